@@ -121,8 +121,9 @@ export class GroupWaker {
   /** Called when a read replica asks for news. Checks the leader if it did not answer the read replica. */
   followed({ silentLeader }: FollowMessage): void {
     if (silentLeader === undefined || silentLeader !== this.#context.core.likelyLeader) return;
-    // A failure of this replica ends its instance, and is reported there.
-    this.#check(silentLeader, "silent").catch(() => undefined);
+    // The read replica has waited for little more than a round trip, so the leader gets the full time for its answer. A
+    // failure of this replica ends its instance, and is reported there.
+    this.#check(silentLeader, "refused").catch(() => undefined);
   }
 
   async #check(leader: string, evidence: SuspectRequest["evidence"]): Promise<void> {

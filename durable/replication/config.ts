@@ -133,6 +133,11 @@ export const LEADER_ANSWER_MS_MIN = 50;
 /** Maximum random delay of each campaign. It separates followers that disagree about whose turn it is. */
 export const CAMPAIGN_JITTER_MS = 8;
 
+/** How long a message of a live leader may take to arrive, in milliseconds. */
+export function leaderAnswerMs({ roundTripMsMax }: ReplicationConfig): number {
+  return Math.max(roundTripMsMax, LEADER_ANSWER_MS_MIN);
+}
+
 export function checkConfig(config: ReplicationConfig): void {
   const { heartbeatMs, leaseMs, nearLeaseMs, electionMinMs, electionMaxMs } = config;
   invariant(heartbeatMs > 0 && heartbeatMs * 2 <= leaseMs, "leaseMs must be at least twice heartbeatMs");

@@ -1,7 +1,7 @@
 // Pure. Elections: first pre-votes (Ongaro's dissertation, section 9.6), then votes (Raft, sections 5.2 and 5.4.1). A
 // voter refuses while a lease that it granted may still be in force (dissertation, section 6.4.1).
 
-import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS } from "./config.ts";
+import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, leaderAnswerMs } from "./config.ts";
 import { campaignTurnMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import type { PreVoteMessage, PreVoteReplyMessage, VoteMessage, VoteReplyMessage } from "./message.ts";
@@ -133,9 +133,11 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   // itself. It ignores candidates that the group has removed, because such a candidate may ask for ever and would keep
   // this replica awake.
   const isStranger = !replica.isMember(message.from) && replica.isMembershipCommitted;
+  // Race: the candidate asked before it knew of the election that is just ending. Its request is no reason for another.
+  const isNeeded = !isUpToDate && !isStranger && winnerDueMs === 0;
   // A sleeping leader wakes too, because the candidate lacks entries: it was out of reach when the group fell asleep.
-  if (!isUpToDate && !isStranger && replica.asleep) wake(replica);
-  if (!isUpToDate && !isStranger) maybeCampaignInstead(replica);
+  if (isNeeded && replica.asleep) wake(replica);
+  if (isNeeded) maybeCampaignInstead(replica);
   if (granted) maybeYield(replica, message, grantedMs);
   // Only the live instance may say that it leads.
   if (leads) replica.outbox.requireFenceCheck();
@@ -190,7 +192,7 @@ export function handleVote(replica: ReplicaState, message: VoteMessage): void {
     // must not make this replica campaign against the winner. Such reports have no effect if the leader is already
     // suspected.
     replica.suspectsLeader = true;
-    replica.winnerDueMs = replica.nowMs + replica.config.roundTripMsMax;
+    replica.winnerDueMs = replica.nowMs + leaderAnswerMs(replica.config);
     replica.electionDeadlineMs = replica.nowMs + replica.config.campaignMs * (1 + replica.config.random());
     if (message.isQuiet === true) sleepUnderWinner(replica);
   }
@@ -250,12 +252,12 @@ function maybeCampaignInstead(replica: ReplicaState): void {
 function maybeYield(replica: ReplicaState, { from, term }: PreVoteMessage, grantedMs: number): void {
   const { voters } = replica.membership;
   const isLater = replica.role === "follower" || voters.indexOf(from) < voters.indexOf(replica.id);
-  if (replica.asleep || !isLater || replica.role === "candidate" || replica.yieldedTerm === term) return;
+  if (!isLater || replica.role === "candidate" || replica.yieldedTerm === term) return;
   replica.yieldedTerm = term;
   if (replica.role === "pre_candidate") becomeFollower(replica, replica.term, undefined);
   const { campaignMs, random } = replica.config;
-  const giveWayMs = grantedMs + campaignMs * (1 + random());
-  replica.electionDeadlineMs = Math.max(replica.electionDeadlineMs, replica.nowMs + giveWayMs);
+  replica.yieldsUntilMs = replica.nowMs + grantedMs + campaignMs * (1 + random());
+  replica.electionDeadlineMs = Math.max(replica.electionDeadlineMs, replica.yieldsUntilMs);
 }
 
 /** How long this replica is still bound by a lease: one that it has granted, or one that it holds as leader. */

@@ -143,6 +143,8 @@ export class ReplicaState {
   winnerDueMs = Number.NEGATIVE_INFINITY;
   /** The term for which this replica has already let another candidate go first. */
   yieldedTerm: number | undefined;
+  /** Until then, that candidate goes first, even if a client wakes this replica. */
+  yieldsUntilMs = Number.NEGATIVE_INFINITY;
   /**
    * As candidate: whether all leases are over that this replica and its voters have granted. Then no earlier leader can
    * have granted a lease to a read replica since.

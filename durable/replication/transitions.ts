@@ -1,6 +1,6 @@
 // Pure. How a replica changes its role.
 
-import { LEADER_ANSWER_MS_MIN } from "./config.ts";
+import { leaderAnswerMs } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { LeaderState } from "./leader-state.ts";
@@ -29,7 +29,7 @@ export function becomePreCandidate(replica: ReplicaState): void {
   replica.role = "pre_candidate";
   replica.leader = undefined;
   replica.electableMs = replica.leaseGrantedUntilMs;
-  const leaderMs = Math.max(replica.config.roundTripMsMax, LEADER_ANSWER_MS_MIN);
+  const leaderMs = leaderAnswerMs(replica.config);
   replica.leaderDueMs = replica.missesLeader ? Number.NEGATIVE_INFINITY : replica.nowMs + leaderMs;
   replica.votes = new Map([[replica.id, true]]);
 }

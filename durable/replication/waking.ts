@@ -22,8 +22,8 @@ export function wake(replica: ReplicaState): void {
     replica.asleep = false;
     replica.suspectsLeader = true;
     // The leader of a sleeping group may be gone. So the first replica that a client asks campaigns at once, or as soon
-    // as its lease grant has ended.
-    replica.electionDeadlineMs = Math.max(replica.nowMs, replica.leaseGrantedUntilMs);
+    // as its lease grant has ended. Race: a client has just woken another replica, which is collecting votes.
+    replica.electionDeadlineMs = Math.max(replica.nowMs, replica.leaseGrantedUntilMs, replica.yieldsUntilMs);
     // The log of a leader ends with entries of its own term, that of a candidate without success does not. A leader that
     // was elected in its sleep may have written none.
     const hasLed = replica.vote === replica.id && (replica.log.lastTerm === replica.term || isQuietGroup(replica));

@@ -54,7 +54,7 @@ export const FAR_MUTANTS: readonly Mutant[] = [
     name: "campaigns-against-the-winner",
     mistake: "a voter that has not heard yet of the leader it has voted for campaigns against it, and helps others to",
     file: ELECTION,
-    find: "    replica.suspectsLeader = true;\n    replica.winnerDueMs = replica.nowMs + replica.config.roundTripMsMax;\n",
+    find: "    replica.suspectsLeader = true;\n    replica.winnerDueMs = replica.nowMs + leaderAnswerMs(replica.config);\n",
     replace: "",
     workload: "far",
   },

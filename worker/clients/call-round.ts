@@ -2,7 +2,7 @@
 // the next replica, and says how long to wait for its answer. shard-call.ts decides what follows from the answers.
 
 import { DEFAULT_URGENCY } from "../../durable/wire/protocol.ts";
-import type { AnswerTimer } from "../../routing/answer-timer.ts";
+import { type AnswerTimer, RECENT_MS } from "../../routing/answer-timer.ts";
 import { ROUND_TRIP_MARGIN } from "../../routing/region-distance.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import type { Redirect } from "./operations.ts";
@@ -33,6 +33,9 @@ const ATTEMPT_PER_SILENCE = 2;
  * this share, it notices when the shedding ends.
  */
 const SHED_TRICKLE = 0.1;
+
+/** Rounds with a majority until a sleeping group answers: pre-votes, votes, and the first entry of the term. */
+const ELECTION_ROUNDS = 3;
 
 export const NEVER = Number.POSITIVE_INFINITY;
 
@@ -117,16 +120,17 @@ export class CallRound<Result extends CallResult> {
     const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
     const { group } = this;
     const patienceMs = this.#patienceMs(member, nowMs);
+    const expectedMs = waitsMs + this.#wakingMs(member, nowMs);
     // The objects of a sleeping group have to start first, which can take long on a busy machine. So a request that
     // cannot be repeated waits until the deadline.
     const mayWake = !isRepeatable && !group.isAwake(nowMs);
     const attemptMs =
-      Math.max(this.#context.times.attemptMs, patienceMs * ATTEMPT_PER_SILENCE) + waitsMs + rarelyWaitsMs;
+      Math.max(this.#context.times.attemptMs, patienceMs * ATTEMPT_PER_SILENCE) + expectedMs + rarelyWaitsMs;
     return {
       group,
       member,
       startedMs: nowMs,
-      silentAtMs: nowMs + patienceMs + waitsMs,
+      silentAtMs: nowMs + patienceMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
       isSilent: false,
@@ -142,7 +146,17 @@ export class CallRound<Result extends CallResult> {
       return silentAtMs;
     const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs;
     const usualMs = meter === undefined ? undefined : this.group.hedgeAfterMs;
-    return startedMs + Math.max(travelMs, usualMs ?? travelMs + hedgeAfterMs);
+    return startedMs + Math.max(travelMs, usualMs ?? travelMs + hedgeAfterMs) + this.#wakingMs(member, startedMs);
+  }
+
+  /**
+   * How much longer than usual the answer may take, because the group may be asleep and its voters far apart. A request
+   * that needs a leader waits for an election, any other for one question to another replica.
+   */
+  #wakingMs(member: GroupMember, nowMs: number): number {
+    if (nowMs - this.group.servedMs < RECENT_MS || member === this.group.near?.member) return 0;
+    const needsLeader = this.#order === undefined || this.#plan.boundMs !== undefined;
+    return ROUND_TRIP_MARGIN * member.spreadMs * (needsLeader ? ELECTION_ROUNDS : 1);
   }
 
   #orderAt(nowMs: number): readonly GroupMember[] | undefined {
@@ -208,6 +222,7 @@ export function learnFromReply<Result extends CallResult>(
     return;
   }
   const { from } = reply;
+  group.servedMs = nowMs;
   // If the answer had to wait for an election, its latency says nothing about how long answers take.
   const hasWaited = plan.waitsMs !== undefined || (term > 0 && from.term > term);
   if (!hasWaited) answerTimerOf(plan, member).onAnswer(latencyMs, nowMs);

@@ -54,6 +54,8 @@ export interface GroupMember {
    * region.
    */
   readonly roundTripMs: number;
+  /** How much longer its round trip to a majority takes than within one region. 0 too if `roundTripMs` is not known. */
+  readonly spreadMs: number;
   /** How long the replica takes to answer reads, most of which need no other replica. */
   readonly readTimer: AnswerTimer;
   /** How long the replica takes to answer writes, which need a majority of the group. */
@@ -102,6 +104,8 @@ export class ShardGroup {
   pingAllDueMs = Number.NEGATIVE_INFINITY;
   /** Number of requests since the last pings to all replicas. */
   requestsSincePing = 0;
+  /** When a replica last served a request of this edge. */
+  servedMs = Number.NEGATIVE_INFINITY;
   /** How long reads below `strong` take at this edge. */
   readonly #readTimes: LatencyQuantile;
   /**
@@ -305,13 +309,14 @@ function addressOf(shard: number, { replica, generation, region, name }: Replica
 function newMember(address: ReplicaAddress, regions: readonly Region[], from: Viewpoint): GroupMember {
   const { region } = address;
   const roundTripMs = from.region === undefined ? 0 : regionRoundTripMs(from.region, region);
-  const agreedMs = from.region === undefined ? 0 : roundTripMs + majorityRoundTripMs(region, regions);
+  const majorityMs = from.region === undefined ? 0 : majorityRoundTripMs(region, regions);
   return {
     address,
     breaker: new CircuitBreaker(),
     roundTripMs,
+    spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
     readTimer: new AnswerTimer(from.silenceMsMin, roundTripMs),
-    writeTimer: new AnswerTimer(from.silenceMsMin, agreedMs),
+    writeTimer: new AnswerTimer(from.silenceMsMin, roundTripMs + majorityMs),
     lag: new FollowerLag(from.nowMs),
     shedUntilMs: Number.NEGATIVE_INFINITY,
     shedFrom: 0,

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { ANSWER_DUE_MS } from "../../../durable/replication/quiet.ts";
-import { append, CoreGroup, entry, type Node, T } from "./core-group.ts";
+import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -325,4 +325,38 @@ test("a vote does not commit an entry that the voter got only from a later leade
   read(a);
   expect(a.log).toBe("1:noop 1:x 1:y 3:noop");
   expect(b.log).toBe("1:noop 1:x");
+});
+
+describe("two clients that wake a group at once", () => {
+  const wake = (node: Node) =>
+    node.act((core, nowMs) => {
+      core.wake(nowMs);
+      core.tick(nowMs);
+    });
+
+  test("cause one election, although a replica that lacks an entry asks the voter right after its vote", () => {
+    const group = sleepingGroup();
+    group.node("a").propose("y");
+    group.deliver();
+    for (const node of group.nodes.values()) node.restart();
+    wake(group.node("a"));
+    const vote = only(group.take("vote"));
+    const voter = group.node(vote.to);
+    voter.step(vote);
+    group.nowMs += 3;
+    wake(group.node(voter.id === "b" ? "c" : "b"));
+    voter.step(only(group.take("pre_vote", voter.id)));
+    expect(voter.core).toMatchObject({ asleep: true, nextDeadlineMs: NEVER });
+  });
+
+  test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
+    const group = sleepingGroup(undefined, 0);
+    for (const node of group.nodes.values()) node.restart();
+    wake(group.node("b"));
+    group.deliver(({ kind }) => kind === "pre_vote_reply");
+    wake(group.node("a"));
+    expect(group.node("a").core.role).toBe("follower");
+    group.deliver();
+    expect(group.node("b").core).toMatchObject({ role: "leader", term: 2 });
+  });
 });

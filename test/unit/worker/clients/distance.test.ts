@@ -67,6 +67,20 @@ describe("a leader that is far away", () => {
     }
   });
 
+  it("gets the time for an election if its group is spread over regions and may be asleep", async () => {
+    const { client, port, clock } = setUp("weur", ["weur", "enam", "apac"]);
+    const electionMs = 3 * 2 * delayBetweenMs("weur", "enam") + 50;
+    port.onRead = () => new Promise((resolve) => clock.after(electionMs, () => resolve(readOk(from(0)))));
+    const reads = [
+      client.read({ ...EVENTUAL, level: "strong" }),
+      client.read({ ...EVENTUAL, level: "bounded", boundMs: 1_000 }),
+    ];
+    await clock.advance(1_000);
+    await Promise.all(reads);
+    expect(port.asked("read")).toHaveLength(2);
+    expect(port.asked("suspect")).toEqual([]);
+  });
+
   it("gets as much time as its answers take if this edge does not know its own region", async () => {
     const { port, clock, ...world } = setUp("weur", ["oc", "oc", "oc"], 500);
     const client = createShardClient({ ...world, port });
