@@ -16,16 +16,16 @@ const CELL_BITS = 12;
 
 export class LastChanges {
   /** Undefined: no key has changed. */
-  #cells: Float64Array | undefined;
+  #cells: number[] | undefined;
 
   /** `cells`: as `all` returned them. */
   constructor(cells: readonly number[] = []) {
-    if (cells.length > 0) this.#cells = Float64Array.from(cells);
+    if (cells.length > 0) this.#cells = cells.slice();
   }
 
   /** Notes a change. `revision`: at least that of every earlier change. */
   note(key: string, revision: number): void {
-    this.#cells ??= new Float64Array(CHANGE_CELLS);
+    this.#cells ??= new Array<number>(CHANGE_CELLS).fill(0);
     const [one, other] = cellsOf(key);
     this.#cells[one] = revision;
     this.#cells[other] = revision;
@@ -40,7 +40,7 @@ export class LastChanges {
 
   /** The revisions in all cells. Empty: no key has changed. */
   all(): readonly number[] {
-    return this.#cells === undefined ? [] : Array.from(this.#cells);
+    return this.#cells?.slice() ?? [];
   }
 }
 
