@@ -36,6 +36,8 @@ export default defineConfig({
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
           environment: "node",
+          // The files share their modules. Loading them anew for each file takes longer than most tests.
+          isolate: false,
           // On a busy machine, a property test with hundreds of runs may take longer than vitest's default of 5 s.
           testTimeout: 60_000,
         },

@@ -80,6 +80,8 @@ function execute(program: string, args: readonly string[]): Promise<number> {
 }
 
 const workDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+// Tests start hundreds of processes and threads with the same sources. Only the first has to strip types and compile.
+process.env.NODE_COMPILE_CACHE = path.join(workDir, "compiled");
 let passed = 0;
 let failed = 0;
 const failedSteps: string[] = [];
