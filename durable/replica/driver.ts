@@ -129,6 +129,13 @@ export class Driver {
     }
   }
 
+  /** Like `Replica.serveFromLease`, and sends the renewal of the lease if it is due. Must be called between turns. */
+  serveFromLease(nowMs: number): boolean {
+    const isServed = this.core.serveFromLease(nowMs);
+    if (this.core.leaderState?.isMajorityWanted === true) this.turn();
+    return isServed;
+  }
+
   /** Handles a peer's message and returns the replies. */
   receive(message: Message): readonly Message[] {
     const replies: Message[] = [];

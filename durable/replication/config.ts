@@ -133,6 +133,14 @@ export const LEADER_ANSWER_MS_MIN = 50;
 /** Maximum random delay of each campaign. It separates followers that disagree about whose turn it is. */
 export const CAMPAIGN_JITTER_MS = 8;
 
+/** How long a follower may take to answer before the leader asks the others too. It may have to start first. */
+export const ANSWER_DUE_MS = 30;
+
+/** Whether the group may sleep on while it serves a request. Distant replicas need a lease: without it, reads are slow. */
+export function isQuietGroup({ config }: { readonly config: ReplicationConfig }): boolean {
+  return config.quietRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
+}
+
 /** How long a message of a live leader may take to arrive, in milliseconds. */
 export function leaderAnswerMs({ roundTripMsMax }: ReplicationConfig): number {
   return Math.max(roundTripMsMax, LEADER_ANSWER_MS_MIN);

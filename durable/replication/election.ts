@@ -1,12 +1,12 @@
 // Pure. Elections: first pre-votes (Ongaro's dissertation, section 9.6), then votes (Raft, sections 5.2 and 5.4.1). A
 // voter refuses while a lease that it granted may still be in force (dissertation, section 6.4.1).
 
-import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, leaderAnswerMs } from "./config.ts";
+import { ANSWER_DUE_MS, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isQuietGroup, leaderAnswerMs } from "./config.ts";
 import { campaignTurnMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import type { PreVoteMessage, PreVoteReplyMessage, VoteMessage, VoteReplyMessage } from "./message.ts";
-import { ANSWER_DUE_MS, askingOrder, isQuietGroup, othersNeeded } from "./quiet.ts";
-import { voteResult } from "./quorum.ts";
+import { askingOrder } from "./quiet.ts";
+import { othersNeeded, voteResult } from "./quorum.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./transitions.ts";
 import { wake } from "./waking.ts";

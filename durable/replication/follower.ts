@@ -8,6 +8,9 @@ import type { AppendMessage } from "./message.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import { becomeFollower } from "./transitions.ts";
 
+/** How long after a client's read a follower asks for each entry at once. */
+export const READERS_STAY_MS = 1_000;
+
 export function handleAppend(replica: ReplicaState, message: AppendMessage): void {
   if (message.term < replica.term) {
     // Tells a deposed leader the current term. This refusal grants no lease.
@@ -121,6 +124,7 @@ function quiesce(replica: ReplicaState, message: AppendMessage): void {
 }
 
 function replyToAppend(replica: ReplicaState, message: AppendMessage, { success, at, damaged }: Accepted): void {
+  replica.hasToldOfReaders = replica.nowMs - replica.readMs < READERS_STAY_MS;
   // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
   replica.outbox.requireFenceCheck();
   replica.outbox.send({
@@ -136,6 +140,7 @@ function replyToAppend(replica: ReplicaState, message: AppendMessage, { success,
     clockMs: replica.nowMs,
     instance: replica.instance,
     quiesced: replica.asleep,
+    ...(replica.hasToldOfReaders ? { hasReaders: true } : {}),
     ...(replica.log.lost === undefined ? {} : { lost: true }),
     ...(damaged === undefined ? {} : { damaged }),
     ...(replica.stateCheck === replica.toldCheck ? {} : { check: replica.stateCheck }),

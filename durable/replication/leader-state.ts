@@ -1,6 +1,6 @@
 // Pure. What a leader knows beyond its replica's state: how far each member is, and how long its lease lasts.
 
-import { CLOCK_DRIFT_MAX, FAR_ROUND_TRIP_MS, type ReplicationConfig } from "./config.ts";
+import { ANSWER_DUE_MS, CLOCK_DRIFT_MAX, FAR_ROUND_TRIP_MS, type ReplicationConfig } from "./config.ts";
 import type { ReplicatedLog } from "./log.ts";
 import { isMember, type Membership } from "./membership.ts";
 import { Progress } from "./progress.ts";
@@ -75,6 +75,12 @@ export class LeaderState {
   commitToldByMs = Number.NEGATIVE_INFINITY;
   /** Whether the next flush sends an append to every member, even without entries. */
   roundWanted = true;
+  /** Whether the next flush sends an append to at least a majority, to confirm reads or to renew the lease. */
+  isMajorityWanted = false;
+  /** From this time on, a read renews the lease. Infinite: heartbeats do. */
+  renewalFromMs = Number.POSITIVE_INFINITY;
+  /** When this leader last served a client. */
+  usedMs = Number.NEGATIVE_INFINITY;
   /**
    * Commit index from which on reads may be answered. It is `termStartIndex`, unless only empty entries were uncommitted
    * when the term began.
@@ -163,9 +169,12 @@ export class LeaderState {
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;
     // A group that is due to sleep but has to wait for a member is looked at again after a heartbeat.
     let earliest = Math.min(this.transferDeadlineMs, quiesceMs > nowMs ? quiesceMs : nowMs + config.heartbeatMs);
+    const sparesFollowers = Number.isFinite(this.renewalFromMs);
     for (const progress of this.progress.values()) {
       earliest = Math.min(earliest, this.heartbeatDueMs(replica, progress));
-      const isUntold = progress.commitSent < replica.commitIndex;
+      const { unansweredSinceMs = Number.POSITIVE_INFINITY } = progress;
+      if (sparesFollowers) earliest = Math.min(earliest, unansweredSinceMs + ANSWER_DUE_MS);
+      const isUntold = !progress.isSpared && progress.commitSent < replica.commitIndex;
       if (isUntold && this.commitToldByMs > nowMs) earliest = Math.min(earliest, this.commitToldByMs);
     }
     return Math.max(Math.min(earliest, this.selfGrantDueMs(replica)), nowMs + 1);
@@ -178,10 +187,15 @@ export class LeaderState {
    * trip, so there heartbeats renew it until the group sleeps.
    */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
+    if (progress.isSpared) {
+      // After a pause of the writes, a spared follower gets what the next write would have brought.
+      const isBehind = progress.commitSent < replica.commitIndex || progress.match < replica.log.lastIndex;
+      return isBehind ? progress.triedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
+    }
     const isNeeded =
       progress.unansweredSinceMs !== undefined ||
       progress.match < replica.log.lastIndex ||
-      replica.lastActivityMs > progress.triedMs ||
+      Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs ||
       this.isWatching ||
       this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
     return isNeeded ? progress.triedMs + replica.config.heartbeatMs : Number.POSITIVE_INFINITY;
@@ -189,7 +203,7 @@ export class LeaderState {
 
   /** When the leader of a group of one must renew its own lease. Infinite: no client has used the lease since. */
   selfGrantDueMs({ config, lastActivityMs }: LeadingReplica): number {
-    const isNeeded = this.progress.size === 0 && lastActivityMs > this.selfGrantMs;
+    const isNeeded = this.progress.size === 0 && Math.max(lastActivityMs, this.usedMs) > this.selfGrantMs;
     return isNeeded ? this.selfGrantMs + config.heartbeatMs : Number.POSITIVE_INFINITY;
   }
 

@@ -6,6 +6,7 @@ import type { AppendReplyMessage } from "./message.ts";
 import type { Progress } from "./progress.ts";
 import { quorumValue } from "./quorum.ts";
 import type { ReplicaState } from "./replica-state.ts";
+import { followersInTurn, renewalFromMs, spareFollowers } from "./thrift.ts";
 import { becomeFollower } from "./transitions.ts";
 
 /**
@@ -28,12 +29,12 @@ export function addRead(replica: ReplicaState, id: number, isElectedSince = fals
     return;
   }
   const index = Math.max(replica.commitIndex, leader.readableFrom);
-  // A round is one append to every member. Reads that arrive during a round share the next one. If the round's messages
+  // A round is one append to a majority. Reads that arrive during a round share the next one. If the round's messages
   // are lost, replies to the next heartbeat confirm the reads instead.
   const oldest = leader.pendingReads[0];
   const isUnderWay = oldest !== undefined && oldest.sequence <= leader.sequence;
   leader.pendingReads.push({ id, index, sequence: leader.sequence + 1 });
-  if (!isUnderWay) leader.roundWanted = true;
+  if (!isUnderWay) leader.isMajorityWanted = true;
 }
 
 export function startTransfer(replica: ReplicaState, to: string): void {
@@ -76,6 +77,7 @@ export function handleAppendReply(replica: ReplicaState, message: AppendReplyMes
   if (leader === undefined || progress === undefined || message.term < replica.term) return;
   progress.noteAnswered(message.sequence, replica.nowMs);
   progress.isPaused = false;
+  progress.hasReaders = message.hasReaders === true;
   progress.noteClock(message.instance, message.clockMs);
   if (message.check !== undefined) {
     progress.check = message.check;
@@ -132,7 +134,7 @@ export function resolveReads(replica: ReplicaState): void {
   if (answered.length === 0) return;
   for (const { id, index } of answered) replica.outbox.answerRead({ id, index });
   leader.pendingReads = leader.pendingReads.filter((read) => !isConfirmed(read));
-  if (leader.pendingReads.length > 0) leader.roundWanted = true;
+  if (leader.pendingReads.length > 0) leader.isMajorityWanted = true;
 }
 
 /**
@@ -142,20 +144,28 @@ export function resolveReads(replica: ReplicaState): void {
 export function flushAppends(replica: ReplicaState): void {
   const leader = leaderStateOf(replica);
   leader.syncMembers(replica);
-  const isRound = leader.roundWanted;
+  spareFollowers(replica, leader);
+  const isForAll = leader.roundWanted;
+  const isRound = isForAll || leader.isMajorityWanted;
+  const inTurn = followersInTurn(replica, leader, isRound);
   leader.roundWanted = false;
+  leader.isMajorityWanted = false;
   if (isRound && leader.progress.size === 0) {
     // In a group of one, the storage access alone confirms the round.
     leader.sequence++;
     grantSelf(replica, leader);
   }
   for (const progress of leader.progress.values()) {
-    let mustSend = isRound && !progress.isPaused && (progress.state !== "probe" || progress.inFlight === 0);
+    if (progress.isSpared && !isForAll && !inTurn.includes(progress)) continue;
+    // Race: a read began its round while this follower was spared, and the follower that was asked is late.
+    const isAsked = isRound || progress.sentSequence < (leader.pendingReads[0]?.sequence ?? 0);
+    let mustSend = isAsked && !progress.isPaused && (progress.state !== "probe" || progress.inFlight === 0);
     // A member learns the new commit index from the next append. If no append to it is under way, one is sent at once.
     const isCommitNews = progress.commitSent < replica.commitIndex && replica.nowMs >= leader.commitToldByMs;
     if (isCommitNews && progress.inFlight === 0 && progress.state === "replicate") mustSend = true;
     sendMissing(replica, leader, progress, mustSend);
   }
+  leader.renewalFromMs = renewalFromMs(replica, leader);
 }
 
 /** Sends the member what it lacks, as far as its window allows. `mustSend`: at least one append, even without entries. */

@@ -130,6 +130,8 @@ export interface AppendReplyMessage extends MessageHeader {
   readonly clockMs: number;
   /** The instance that has received the append (`Replica.instance`). */
   readonly instance: string;
+  /** Present if clients have recently read at the receiver. */
+  readonly hasReaders?: true | undefined;
   /** Whether the receiver sleeps now. */
   readonly quiesced: boolean;
   /**

@@ -48,7 +48,8 @@ export class Progress {
   repair: string | undefined;
   /** When the leader last sent the member an append, or could not, because a probe was unanswered. */
   triedMs = Number.NEGATIVE_INFINITY;
-  #sentSequence = 0;
+  /** Sequence number of the newest append to this member. */
+  sentSequence = 0;
   /**
    * Since when the member has left appends unanswered. Each answer restarts this time. Undefined: the member has
    * answered the newest append.
@@ -56,6 +57,10 @@ export class Progress {
   unansweredSinceMs: number | undefined;
   /** The commit index in the newest append to this member. */
   commitSent = 0;
+  /** Whether clients read at this member, as its newest reply says. It then gets each entry and commit at once. */
+  hasReaders = false;
+  /** Whether this member gets appends only when it is its turn (thrift.ts). */
+  isSpared = false;
 
   constructor(id: string, next: number) {
     this.id = id;
@@ -69,13 +74,13 @@ export class Progress {
   noteSent(sequence: number, hasEntries: boolean, nowMs: number): void {
     if (hasEntries || this.state === "probe") this.#inFlight.add(sequence);
     this.triedMs = nowMs;
-    this.#sentSequence = sequence;
+    this.sentSequence = sequence;
     this.unansweredSinceMs ??= nowMs;
   }
 
   noteAnswered(sequence: number, nowMs: number): void {
     this.#inFlight.delete(sequence);
-    this.unansweredSinceMs = sequence >= this.#sentSequence ? undefined : nowMs;
+    this.unansweredSinceMs = sequence >= this.sentSequence ? undefined : nowMs;
   }
 
   becomeProbe(): void {

@@ -5,18 +5,21 @@
 //   leader that kept its memory   append ─▶ follower ─▶ reply                        one round confirms a read, or stores a write
 //   leader that restarted         vote ─▶ follower ─▶ reply                          the vote confirms the read as well
 
-import { FAR_ROUND_TRIP_MS } from "./config.ts";
+import { ANSWER_DUE_MS, isQuietGroup } from "./config.ts";
 import { grantSelf, leaderStateOf, sendMissing } from "./leader.ts";
 import type { LeaderState } from "./leader-state.ts";
-import { quorumSize } from "./quorum.ts";
+import { othersNeeded } from "./quorum.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import { wakeLeader } from "./waking.ts";
 
 /** Time over which `quietRequestsMax` counts requests. */
 const WINDOW_MS = 1_000;
 
-/** How long a follower may take to answer before the leader asks the others too. It may have to start first. */
-export const ANSWER_DUE_MS = 30;
+/** A write counts as this many requests: with a lease, the leader decides most rate limits without writing. */
+export const WRITE_WEIGHT = 4;
+
+/** Share of `quietRequestsMax` that keeps a group awake. It is below 1, because falling asleep and waking cost rows. */
+const STAY_AWAKE_SHARE = 1 / 4;
 
 /** How long the leader asks a follower last after it has not answered in time. */
 const DOUBT_MS = 10_000;
@@ -32,30 +35,28 @@ export interface QuietRound {
   readonly lastIndex: number;
 }
 
-/** Whether the group may sleep on while it serves a request. Distant replicas need a lease: without it, reads are slow. */
-export function isQuietGroup({ config }: ReplicaState): boolean {
-  return config.quietRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
+/** Counts a request that has reached a sleeping leader. Returns whether the leader serves it without waking the group. */
+export function maybeServeAsleep(replica: ReplicaState): boolean {
+  return replica.asleep && isQuietGroup(replica) && countRequest(replica) <= replica.config.quietRequestsMax;
 }
 
-/**
- * A write counts as this many requests. Its rows cost more than an awake group, which stores it sooner: then the faster of
- * two followers decides.
- */
-export const WRITE_WEIGHT = 4;
+/** Called when a leader serves a client. Frequent requests wake the group and keep it awake. Lone ones do neither. */
+export function noteRequest(replica: ReplicaState, weight = 1): void {
+  const { asleep, config, nowMs } = replica;
+  const requests = isQuietGroup(replica) ? countRequest(replica, weight) : Number.POSITIVE_INFINITY;
+  if (requests > config.quietRequestsMax) wakeLeader(replica);
+  if (asleep || requests > config.quietRequestsMax * STAY_AWAKE_SHARE) replica.lastActivityMs = nowMs;
+  leaderStateOf(replica).usedMs = nowMs;
+}
 
-/**
- * Counts a request that has reached a sleeping leader. Returns whether the leader serves it without waking the group.
- * `weight`: as how many requests it counts.
- */
-export function maybeServeAsleep(replica: ReplicaState, weight = 1): boolean {
-  if (!replica.asleep || !isQuietGroup(replica)) return false;
-  const { config, nowMs, quietWindow } = replica;
+/** Returns the number of requests in the current window, including this one, which counts as `weight`. */
+function countRequest({ nowMs, quietWindow }: ReplicaState, weight = 1): number {
   if (nowMs >= quietWindow.sinceMs + WINDOW_MS) {
     quietWindow.sinceMs = nowMs;
     quietWindow.requests = 0;
   }
   quietWindow.requests += weight;
-  return quietWindow.requests <= config.quietRequestsMax;
+  return quietWindow.requests;
 }
 
 /**
@@ -68,22 +69,17 @@ export function askingOrder({ id, log, membership }: ReplicaState): readonly str
   return [...others.slice(first), ...others.slice(0, first)];
 }
 
-/** Number of other voters that complete a majority. */
-export function othersNeeded({ membership }: ReplicaState): number {
-  return quorumSize(membership.voters.length) - 1;
-}
-
 /** Sends what lone requests need. Called by a sleeping leader at the end of each turn. */
 export function flushQuietly(replica: ReplicaState): void {
   const leader = leaderStateOf(replica);
   if (leader.pendingReads.length === 0 && !isCommitting(replica, leader)) {
     leader.quietRound = undefined;
-    leader.roundWanted = false;
+    leader.isMajorityWanted = false;
     return;
   }
   const round = leader.quietRound;
-  if (leader.roundWanted || round === undefined || round.lastIndex < replica.log.lastIndex) {
-    leader.roundWanted = false;
+  if (leader.isMajorityWanted || round === undefined || round.lastIndex < replica.log.lastIndex) {
+    leader.isMajorityWanted = false;
     beginRound(replica, leader);
     return;
   }

@@ -36,3 +36,8 @@ export function voteResult(voters: readonly string[], votes: ReadonlyMap<string,
   if (granted >= needed) return "won";
   return voters.length - refused < needed ? "lost" : "pending";
 }
+
+/** Number of other voters that complete a majority. */
+export function othersNeeded({ membership }: { readonly membership: { readonly voters: readonly string[] } }): number {
+  return quorumSize(membership.voters.length) - 1;
+}

@@ -1,7 +1,7 @@
 // Pure. What a replica knows, whatever its role: its log, its term and vote, the members, and the leases that it has
 // granted. replica.ts builds the state machine on it; the role files change it by their rules.
 
-import { checkConfig, type ReplicationConfig } from "./config.ts";
+import { checkConfig, isQuietGroup, type ReplicationConfig } from "./config.ts";
 import type { LogEntry } from "./entry.ts";
 import { invariant } from "./invariant.ts";
 import type { LeaderState } from "./leader-state.ts";
@@ -12,7 +12,6 @@ import { MembershipHistory } from "./membership-history.ts";
 import type { SnapshotMeta, StateCheck } from "./message.ts";
 import type { Observer } from "./observers.ts";
 import { Outbox } from "./outbox.ts";
-import { isQuietGroup } from "./quiet.ts";
 import type { StandbyVisit } from "./standby.ts";
 
 export type Role = "follower" | "pre_candidate" | "candidate" | "leader";
@@ -96,6 +95,11 @@ export class ReplicaState {
    */
   lastActivityMs: number;
 
+  /** When a client last asked this replica for a read below `strong`. Set by the code that answers reads. */
+  readMs = Number.NEGATIVE_INFINITY;
+  /** Whether the newest reply to the leader said that clients read here. If not, the leader may spare this follower. */
+  hasToldOfReaders = false;
+
   /** Number of received entries that did not match their checksum. */
   damagedEntries = 0;
   /** Newest hash of this replica's state. Set by the code that applies the entries. */
@@ -162,7 +166,7 @@ export class ReplicaState {
   isQuietElection = false;
   /** As candidate: voters that it asks only if the others do not answer in time. */
   votersLeft: readonly string[] = [];
-  /** Requests that have reached this replica as a sleeping leader, since `sinceMs`. */
+  /** Requests that have reached this replica as leader, since `sinceMs`. */
   readonly quietWindow = { sinceMs: Number.NEGATIVE_INFINITY, requests: 0 };
 
   #memberships: MembershipHistory;

@@ -3,7 +3,7 @@
 // calls advance(). Each call passes the current time in milliseconds. replica-state.ts holds the state; leader.ts,
 // follower.ts and election.ts hold the rules of each role.
 
-import type { ReplicationConfig } from "./config.ts";
+import { isQuietGroup, type ReplicationConfig } from "./config.ts";
 import {
   campaign,
   electionTimedOut,
@@ -39,7 +39,7 @@ import {
 } from "./observers.ts";
 import { askForNews, handleNews, handleRedirect } from "./observing.ts";
 import type { Progress } from "./progress.ts";
-import { flushQuietly, isQuietGroup, maybeServeAsleep, tickQuietly, WRITE_WEIGHT } from "./quiet.ts";
+import { flushQuietly, noteRequest, tickQuietly, WRITE_WEIGHT } from "./quiet.ts";
 import type { Ready } from "./ready.ts";
 import { ReplicaState } from "./replica-state.ts";
 import { handleKeep, handleKept, standbySnapshotFinished, visitStandby } from "./standby.ts";
@@ -70,12 +70,13 @@ export class Replica extends ReplicaState {
     return this.leaderState?.leaseHeld(this) ?? false;
   }
 
-  /** Whether a strong read may be answered from memory now. Counts as a client's request, so the group stays awake. */
+  /** Whether a strong read may be answered from memory now. Counts as a client's request, and may renew the lease. */
   serveFromLease(nowMs: number): boolean {
     if (this.leaderState === undefined) return false;
     this.advanceClock(nowMs);
     if (!this.leaseHeld) return false;
-    this.lastActivityMs = this.nowMs;
+    noteRequest(this);
+    if (this.nowMs >= this.leaderState.renewalFromMs) this.leaderState.isMajorityWanted = true;
     return true;
   }
 
@@ -227,9 +228,9 @@ export class Replica extends ReplicaState {
     const leader = this.leaderState;
     if (leader === undefined || !this.canPropose) return undefined;
     // Housekeeping comes with a client's request, and wakes the group no more than that does.
-    const isServedAsleep = kind === "batch" && (isClients ? maybeServeAsleep(this, WRITE_WEIGHT) : isQuietGroup(this));
-    if (!isServedAsleep) wakeLeader(this);
-    if (isClients) this.lastActivityMs = this.nowMs;
+    if (kind !== "batch") wake(this);
+    else if (isClients) noteRequest(this, WRITE_WEIGHT);
+    else if (!isQuietGroup(this)) wakeLeader(this);
     const entry = withChecksum({ index: this.log.lastIndex + 1, term: this.term, kind, data });
     this.appendToLog([entry]);
     leader.noteProposed(entry.index, entryBytes(entry));
@@ -252,8 +253,7 @@ export class Replica extends ReplicaState {
   readIndex(id: number, nowMs: number, arrivalTerm = this.term): boolean {
     this.advanceClock(nowMs);
     if (this.leaderState === undefined) return false;
-    if (!maybeServeAsleep(this)) wakeLeader(this);
-    this.lastActivityMs = this.nowMs;
+    noteRequest(this);
     addRead(this, id, arrivalTerm < this.term);
     return true;
   }

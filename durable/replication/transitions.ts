@@ -4,7 +4,7 @@ import { leaderAnswerMs } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { LeaderState } from "./leader-state.ts";
-import { othersNeeded } from "./quiet.ts";
+import { othersNeeded } from "./quorum.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import { openTerm } from "./waking.ts";
 
@@ -60,7 +60,6 @@ export function becomeLeader(replica: ReplicaState): void {
   if (replica.isQuietElection && isEndOnMajority(replica)) replica.commitTo(replica.log.lastIndex);
   if (replica.isQuietElection && hasOnlyEmptyEntriesOpen(replica)) {
     replica.leaderState.readableFrom = replica.commitIndex;
-    replica.leaderState.roundWanted = false;
   } else openTerm(replica);
   replica.isQuietElection = false;
 }

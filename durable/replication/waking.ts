@@ -1,8 +1,8 @@
 // Pure. How a client wakes a group that sleeps.
 
+import { isQuietGroup } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { NO_DATA, withChecksum } from "./entry.ts";
-import { isQuietGroup } from "./quiet.ts";
 import type { ReplicaState } from "./replica-state.ts";
 
 /** Called when a client needs this group. Keeps the group awake, or wakes it. */

@@ -247,6 +247,8 @@ const QUIET_SHARE = 0.08;
 const RESHARD_SHARE = 0.12;
 /** Of the others without a theme. */
 const REFORM_SHARE = 0.05;
+/** Of the worlds that are of none of these kinds. */
+const HOME_SHARE = 0.3;
 /** Of the worlds in which no replica is destroyed for good. */
 const ROT_SHARE = 0.15;
 
@@ -275,7 +277,13 @@ export function drawSwarm(seed: number | string, workload?: WorkloadName): Swarm
   if (reforms) return reforming(world, reform);
   const rot = new SeededRandom(seed, "bit rot");
   const rotten = rotting(asked ? resharding(drawn, reshard) : drawn, rot, workload === "rot");
-  return maybeStoring(rotten, new SeededRandom(seed, "sqlite"));
+  const stored = maybeStoring(rotten, new SeededRandom(seed, "sqlite"));
+  return new SeededRandom(seed, "home").chance(HOME_SHARE) ? atHome(stored) : stored;
+}
+
+/** The voters share a region, so their leader spares followers, and serves lone requests in its sleep. */
+function atHome(world: SwarmConfig): SwarmConfig {
+  return { ...world, cluster: { ...world.cluster, regions: ["weur"] } };
 }
 
 function rotting(world: SwarmConfig, random: SeededRandom, isAsked: boolean): SwarmConfig {

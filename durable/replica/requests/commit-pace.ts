@@ -16,6 +16,8 @@ import { FAR_ROUND_TRIP_MS } from "../../replication/config.ts";
  * it forwards the first.
  */
 const RETURN_MS = 32;
+/** Time between a commit and the next batch that no wait for more writes explains. */
+const LEFT_MS = 2 * RETURN_MS;
 
 /**
  * How long a batch waits for more writes, counted from the last commit and again from each new write. It waits because
@@ -84,6 +86,11 @@ export class CommitPace {
   noteCommit({ writes, waiting, tookMs, roundTripMs }: Commit, nowMs: number): void {
     this.#excessMs += (Math.max(0, tookMs - roundTripMs) - this.#excessMs) * EXCESS_WEIGHT;
     this.#isSteady = nowMs <= this.#lastCommitMs + RETURN_MS;
+    // After such a pause the earlier writers have left, and no batch should wait for them.
+    if (nowMs - tookMs > this.#lastCommitMs + LEFT_MS) {
+      this.#lastWrites = 0;
+      this.#writersMax = 0;
+    }
     const expected = Math.max(writes, this.#lastWrites);
     this.#expectedWrites = this.#commits === 0 ? Math.max(expected, writes + waiting) : expected;
     this.#writersMax = Math.max(this.#expectedWrites, this.#writersMax * FORGETTING);

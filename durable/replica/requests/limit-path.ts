@@ -83,10 +83,10 @@ export class LimitPath {
    * the log.
    */
   #fromMemory(mutation: LimitMutation, key: string): Known | undefined {
-    const { core, ports, store } = this.#context;
+    const { ports, store } = this.#context;
     const nowMs = ports.timers.now();
     // Without a lease, another replica may lead, and may have counted the allowance as used up.
-    if (!core.serveFromLease(nowMs)) return undefined;
+    if (!this.#context.driver.serveFromLease(nowMs)) return undefined;
     const clockMs = this.#context.clockAt(nowMs);
     const row = store.read(mutation.slot, key, clockMs);
     const { version, spent } = this.#allowanceOf(key);

@@ -1,6 +1,7 @@
 // Reads at each consistency level: from memory under the leader's lease, from a follower that is fresh enough, or after
 // a round with a majority. Platform-free.
 
+import { isQuietGroup } from "../../replication/config.ts";
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
 import { partKey } from "../../store/keyspace.ts";
@@ -110,10 +111,11 @@ export class ReadPath {
         return isEverywhere() ? answer(level, atMs) : this.#context.notLeader();
       });
     }
-    if (core.serveFromLease(nowMs)) {
+    if (driver.serveFromLease(nowMs)) {
       if (isBeyond(request, core)) return futureBookmark(request, core);
       return answer("strong", nowMs);
     }
+    if (request.level !== "strong") core.readMs = nowMs;
     switch (request.level) {
       case "eventual":
         return this.#contact.isLost(nowMs) ? this.#afterContact(request, answer) : answer("eventual", nowMs);
@@ -189,7 +191,9 @@ export class ReadPath {
 
   async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#context;
-    if (core.asleep || this.#queue.isFull || index - core.appliedIndex > SESSION_ENTRIES_MAX)
+    // A leader that spares this follower sends the entry only with the next one.
+    const isSpared = core.asleep || (isQuietGroup(core) && !core.hasToldOfReaders);
+    if (isSpared || this.#queue.isFull || index - core.appliedIndex > SESSION_ENTRIES_MAX)
       return core.likelyLeader === undefined ? this.#fromLeader(request, answer) : this.#context.notLeader();
     const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
     driver.turn();

@@ -122,6 +122,15 @@ export class Checks {
       this.#world.coverage.count("vote refused for a lease");
     }
     if (message.kind === "append") this.#appendLeaves(by);
+    if (message.kind === "news") this.#newsLeave(by, message.entries);
+  }
+
+  /** Race: a superseded leader learns of a commit, sends the news, and finds its storage gone as it applies the entry. */
+  #newsLeave({ core, host }: Instance, entries: readonly LogEntry[]): void {
+    const truth = this.truthOf(host.options.shard);
+    for (const entry of entries) {
+      if (entry.index === truth.lastIndex + 1 && entry.index <= core.commitIndex) truth.append(entry, core.term);
+    }
   }
 
   /** Before it meets the network. The first ones of a leadership and of a change leave in the event that makes them. */

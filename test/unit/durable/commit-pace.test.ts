@@ -53,6 +53,14 @@ describe("a batch", () => {
     expect(pace.lingerMs(1, 200)).toBe(0);
   });
 
+  test("does not wait for them after a lone write either", () => {
+    const pace = new CommitPace();
+    pace.noteCommit(near(8), 100);
+    pace.noteCommit(near(1), 200);
+    pace.noteArrival(1, 202);
+    expect(pace.lingerMs(1, 202)).toBe(0);
+  });
+
   test("still waits for many writers after a batch with a single one", () => {
     const pace = new CommitPace();
     pace.noteCommit(near(31), 100);

@@ -1,7 +1,7 @@
 // Sleeping groups that serve lone requests: one call to one follower, no lease, and no timer.
 
 import { describe, expect, test } from "vitest";
-import { ANSWER_DUE_MS } from "../../../durable/replication/quiet.ts";
+import { ANSWER_DUE_MS } from "../../../durable/replication/config.ts";
 import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
