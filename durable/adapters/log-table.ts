@@ -1,29 +1,36 @@
-// The replicated log, with one row for each entry. It is divided into tables, which are deleted as a whole: a deleted
-// table costs no rows. Rows up to `startIndex` may still exist, but do not count. Reading a row that does not match its
-// checksum throws DamagedStorageError.
+// The replicated log. Entries that are stored together share a row (log-row.ts), because the platform bills rows. The
+// log is divided into tables, which are deleted as a whole: a deleted table costs no rows. Entries up to `startIndex`
+// may still exist, but do not count. Reading an entry that does not match its checksum throws DamagedStorageError.
 
 import { DamagedStorageError } from "../replica/damage.ts";
-import { ENTRY_OVERHEAD_BYTES, type LogEntry } from "../replication/entry.ts";
+import { entryBytes, type LogEntry } from "../replication/entry.ts";
 import { invariant } from "../replication/invariant.ts";
-import { type LogRow, logRowChecksum, readLogRow } from "../replication/log-row.ts";
+import {
+  type LogRecord,
+  type LogRow,
+  packRow,
+  RECORD_HEAD_BYTES,
+  readRecord,
+  recordOf,
+  unpackRow,
+} from "../replication/log-row.ts";
 import type { MeteredSql } from "./metered-sql.ts";
-import { blob, numberedTables } from "./schema.ts";
+import { numberedTables } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
-
-type SqlLogRow = Record<"idx" | "term" | "commit_idx" | "checksum", number> & {
-  kind: LogEntry["kind"];
-  data: ArrayBuffer;
-};
 
 export interface LogTableLimits {
   /** Number of entries, and size of their data, at which a table ends. */
   readonly tableEntries: number;
   readonly tableBytes: number;
+  /** Maximum size of a row with several entries. The platform allows 2 MB, but reading an entry reads its whole row. */
+  readonly rowBytes: number;
 }
 
-export const DEFAULT_LOG_LIMITS: LogTableLimits = { tableEntries: 1_024, tableBytes: 4 * 1024 * 1024 };
-
-const PREFIX = "log_";
+export const DEFAULT_LOG_LIMITS: LogTableLimits = {
+  tableEntries: 1_024,
+  tableBytes: 4 * 1024 * 1024,
+  rowBytes: 1024 * 1024,
+};
 
 export class LogTable {
   readonly #storage: SqlPort;
@@ -34,8 +41,10 @@ export class LogTable {
   /** Size of the data in the last table. */
   #tableBytes = 0;
   #startIndex: number;
-  #lastIndex: number;
-  #bytes = 0;
+  /** Index of the newest entry. If the log is empty: index of the entry before its first one. */
+  lastIndex = 0;
+  /** Sum of the entries' data. SQLite's own overhead is not counted. */
+  bytes = 0;
 
   /** Opens the log. `startIndex`: index of the entry before its first one. */
   constructor(storage: SqlPort, sql: MeteredSql, startIndex: number, limits: LogTableLimits) {
@@ -43,75 +52,51 @@ export class LogTable {
     this.#sql = sql;
     this.#limits = limits;
     this.#startIndex = startIndex;
-    this.#lastIndex = startIndex;
-    this.#tables = numberedTables(sql, PREFIX);
-    for (const table of this.#tables) {
-      const query = `SELECT MAX(idx) AS last, COALESCE(SUM(LENGTH(data)), 0) AS bytes FROM log_${table} WHERE idx > ?`;
-      const { last, bytes } = sql.exec<{ last: number | null; bytes: number }>(query, startIndex).one();
-      this.#lastIndex = last ?? this.#lastIndex;
-      this.#bytes += bytes;
-      this.#tableBytes = bytes;
+    this.#tables = numberedTables(sql, "log_");
+    this.#measure();
+  }
+
+  /** The entry at `index`, without a check of its checksum. Undefined: the log does not have it. */
+  record(index: number): LogRecord | undefined {
+    const [record] = this.records(index, index);
+    return record;
+  }
+
+  /** Entries `from` to `to` of the rows that match a condition, without a check of their checksums. Default: all. */
+  *records(from = 0, to = this.lastIndex, condition = "TRUE"): Generator<LogRecord> {
+    const start = Math.max(from, this.#startIndex + 1);
+    for (const [at, table] of this.#tables.entries()) {
+      const first = Math.max(start, table);
+      if (first > to || (this.#tables[at + 1] ?? Number.POSITIVE_INFINITY) <= start) continue;
+      for (const record of this.#read(table, first, to - first + 1, condition)) {
+        if (record.index >= start && record.index <= to) yield record;
+      }
     }
-  }
-
-  /** Index of the newest entry. If the log is empty: index of the entry before its first one. */
-  get lastIndex(): number {
-    return this.#lastIndex;
-  }
-
-  /** Sum of the entries' data. SQLite's own overhead is not counted. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** The commit index that was known when the newest row was written; 0: the log is empty. */
-  get commitIndex(): number {
-    const table = this.#tableOf(this.#lastIndex);
-    if (table === undefined) return 0;
-    const query = `SELECT commit_idx FROM log_${table} WHERE idx = ?`;
-    return this.#sql.exec<{ commit_idx: number }>(query, this.#lastIndex).toArray()[0]?.commit_idx ?? 0;
-  }
-
-  /** All rows in order. Does not check their checksums. */
-  *rows(): Generator<LogRow> {
-    for (const row of this.#select("TRUE")) yield logRowOf(row);
-  }
-
-  term(index: number): number | undefined {
-    const table = this.#tableOf(index);
-    if (table === undefined) return undefined;
-    return this.#sql.exec<{ term: number }>(`SELECT term FROM log_${table} WHERE idx = ?`, index).toArray()[0]?.term;
   }
 
   /** Entries `from` to `to`, up to `bytesMax`, but at least one. */
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
     const entries: LogEntry[] = [];
     let bytes = 0;
-    for (const { table, start } of this.#tablesOf(from, to)) {
-      // Looks at the sizes first, because SQLite deletes no table while a query of it has not been read to its end.
-      const query = `FROM log_${table} WHERE idx BETWEEN ? AND ? ORDER BY idx`;
-      const sizes = this.#sql.exec<{ size: number }>(`SELECT LENGTH(data) AS size ${query}`, start, to).toArray();
-      const tooMany = sizes.findIndex(({ size }, at) => {
-        bytes += size + ENTRY_OVERHEAD_BYTES;
-        return bytes > bytesMax && entries.length + at > 0;
-      });
-      const end = tooMany === -1 ? to : start + tooMany - 1;
-      entries.push(...this.#sql.exec<SqlLogRow>(`SELECT * ${query}`, start, end).toArray().map(entryOf));
-      if (tooMany !== -1) break;
+    for (const record of this.records(from, to)) {
+      bytes += entryBytes(record);
+      if (bytes > bytesMax && entries.length > 0) break;
+      entries.push(entryOf(record));
     }
     return entries;
   }
 
   configEntries(): readonly LogEntry[] {
-    return Array.from(this.#select("kind = 'config'"), entryOf);
+    const records = [...this.records(0, this.lastIndex, "instr(kinds, 'c') > 0")];
+    return records.filter(({ kind }) => kind === "config").map(entryOf);
   }
 
   /** Writes `entries`. They replace all entries from the index of the first one on. */
   append(entries: readonly LogEntry[], commitIndex: number): void {
     const first = entries[0];
     if (first === undefined) return;
-    invariant(first.index <= this.#lastIndex + 1, "log rows are contiguous");
-    if (first.index > this.#lastIndex) {
+    invariant(first.index <= this.lastIndex + 1, "log rows are contiguous");
+    if (first.index > this.lastIndex) {
       this.#insert(entries, commitIndex);
       return;
     }
@@ -121,67 +106,55 @@ export class LogTable {
     });
   }
 
+  /** Deletes the end of the log, which may begin inside a row. The caller opens the transaction. */
   deleteFrom(index: number): void {
-    this.#bytes -= this.#bytesOf(index, Number.MAX_SAFE_INTEGER);
     this.#drop((first) => first >= index);
-    const last = this.#tables.at(-1);
-    if (last !== undefined) this.#sql.run(`DELETE FROM log_${last} WHERE idx >= ?`, index);
-    this.#lastIndex = index - 1;
+    const table = this.#tables.at(-1);
+    if (table !== undefined) {
+      const kept = this.#read(table, index, 1).filter((record) => record.index < index);
+      this.#sql.run(`DELETE FROM log_${table} WHERE last >= ?`, index);
+      // A damaged row may claim entries that the row before it has.
+      if (kept.length > 0 && this.record(index - 1) === undefined) this.#write(table, kept);
+    }
+    this.#measure();
   }
 
   /** A read replica has no rows here, so `index` may be above the last one. */
   deleteUpTo(index: number): void {
-    this.#bytes -= this.#bytesOf(0, index);
-    this.#startIndex = index;
-    this.#lastIndex = Math.max(this.#lastIndex, index);
     this.#drop((_, next) => next !== undefined && next <= index + 1);
+    this.#startIndex = index;
+    this.#measure();
   }
 
   /** Deletes all entries. The next one has the index `startIndex + 1`. */
   restartAfter(startIndex: number): void {
     this.#drop(() => true);
-    this.#startIndex = startIndex;
-    this.#lastIndex = startIndex;
-    this.#bytes = 0;
+    this.deleteUpTo(startIndex);
   }
 
-  /** All rows that match a condition, in order. The caller must read them to the end. */
-  *#select(condition: string): Generator<SqlLogRow> {
-    for (const { table, start } of this.#tablesOf(0, this.#lastIndex)) {
-      const query = `SELECT * FROM log_${table} WHERE idx >= ? AND ${condition} ORDER BY idx`;
-      yield* this.#sql.exec<SqlLogRow>(query, start);
-    }
+  /** All entries of up to `rows` rows, from the row with the entry `from` on. */
+  #read(table: number, from: number, rows: number, condition = "TRUE"): readonly LogRecord[] {
+    const query = `SELECT * FROM log_${table} WHERE last >= ? AND ${condition} ORDER BY last LIMIT ?`;
+    // Reads the query to its end: SQLite deletes no table while one is open.
+    return [...this.#sql.exec(query, from, rows).raw<LogRow>()].flatMap(unpackRow);
   }
 
-  /** The table that has the entry at `index`. Undefined: the entry is deleted. */
-  #tableOf(index: number): number | undefined {
-    return index <= this.#startIndex ? undefined : this.#tables.findLast((first) => first <= index);
-  }
-
-  /** The tables with entries `from` to `to`, each with the first of these indexes that it may have. */
-  #tablesOf(from: number, to: number): readonly { readonly table: number; readonly start: number }[] {
-    const first = Math.max(from, this.#startIndex + 1);
-    return this.#tables.flatMap((table, at) => {
-      const next = this.#tables[at + 1] ?? Number.POSITIVE_INFINITY;
-      return table > to || next <= first ? [] : [{ table, start: Math.max(first, table) }];
-    });
+  #write(table: number, records: readonly LogRecord[]): void {
+    this.#sql.run(`INSERT INTO log_${table} VALUES (?, ?, ?, ?)`, ...packRow(records));
   }
 
   #insert(entries: readonly LogEntry[], commitIndex: number): void {
-    for (const entry of entries) {
-      const table = this.#tableFor(entry.index);
-      this.#sql.run(
-        `INSERT INTO log_${table} (idx, term, kind, commit_idx, data, checksum) VALUES (?, ?, ?, ?, ?, ?)`,
-        entry.index,
-        entry.term,
-        entry.kind,
-        commitIndex,
-        blob(entry.data),
-        logRowChecksum(entry, commitIndex),
-      );
-      this.#lastIndex = entry.index;
-      this.#bytes += entry.data.byteLength;
-      this.#tableBytes += entry.data.byteLength;
+    let [row, rowBytes]: [LogRecord[], number] = [[], 0];
+    for (const [at, entry] of entries.entries()) {
+      row.push(recordOf(entry, commitIndex));
+      rowBytes += entryBytes(entry);
+      const next = entries[at + 1];
+      if (next !== undefined && rowBytes + entryBytes(next) <= this.#limits.rowBytes) continue;
+      this.#write(this.#tableFor(this.lastIndex + 1), row);
+      this.lastIndex = entry.index;
+      this.bytes += dataBytes(row);
+      this.#tableBytes += dataBytes(row);
+      [row, rowBytes] = [[], 0];
     }
   }
 
@@ -190,8 +163,7 @@ export class LogTable {
     const { tableEntries, tableBytes } = this.#limits;
     if (last !== undefined && index < last + tableEntries && this.#tableBytes < tableBytes) return last;
     this.#sql.run(`CREATE TABLE log_${index} (
-      idx INTEGER PRIMARY KEY, term INTEGER NOT NULL, kind TEXT NOT NULL, commit_idx INTEGER NOT NULL,
-      data BLOB NOT NULL, checksum INTEGER NOT NULL
+      last INTEGER PRIMARY KEY, kinds TEXT NOT NULL, commit_idx INTEGER NOT NULL, data BLOB NOT NULL
     )`);
     this.#tables.push(index);
     this.#tableBytes = 0;
@@ -204,22 +176,29 @@ export class LogTable {
     this.#tables = this.#tables.filter((table) => !unused.includes(table));
   }
 
-  #bytesOf(from: number, to: number): number {
-    let sum = 0;
-    for (const { table, start } of this.#tablesOf(from, to)) {
-      const query = `SELECT COALESCE(SUM(LENGTH(data)), 0) AS bytes FROM log_${table} WHERE idx BETWEEN ? AND ?`;
-      sum += this.#sql.exec<{ bytes: number }>(query, start, to).one().bytes;
+  /** Finds the end and the size of the stored log. */
+  #measure(): void {
+    const start = this.#startIndex;
+    [this.lastIndex, this.bytes] = [start, 0];
+    for (const table of this.#tables) {
+      const size = `TOTAL(LENGTH(data) - ${RECORD_HEAD_BYTES} * LENGTH(kinds))`;
+      const query = `SELECT MAX(last) AS last, ${size} AS bytes FROM log_${table} WHERE last > ?`;
+      const { last, bytes } = this.#sql.exec<{ last: number | null; bytes: number }>(query, start).one();
+      const deleted = table > start ? [] : this.#read(table, start + 1, 1).filter(({ index }) => index <= start);
+      this.lastIndex = last ?? this.lastIndex;
+      this.bytes += bytes - dataBytes(deleted);
+      this.#tableBytes = bytes;
     }
-    return sum;
   }
 }
 
-function logRowOf({ idx, term, kind, commit_idx, data, checksum }: SqlLogRow): LogRow {
-  return { index: idx, term, kind, commitIndex: commit_idx, data: new Uint8Array(data), checksum };
+function dataBytes(records: readonly LogRecord[]): number {
+  return records.reduce((sum, { data }) => sum + data.byteLength, 0);
 }
 
-function entryOf(row: SqlLogRow): LogEntry {
-  const entry = readLogRow(logRowOf(row));
-  if (entry === undefined) throw new DamagedStorageError(`the log holds a damaged row, at index ${row.idx}`);
+function entryOf(record: LogRecord): LogEntry {
+  // Copies the data: a call would send the whole row with a view of it.
+  const entry = readRecord({ ...record, data: record.data.slice() });
+  if (entry === undefined) throw new DamagedStorageError(`the log holds a damaged row, at index ${record.index}`);
   return entry;
 }

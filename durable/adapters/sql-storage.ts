@@ -10,7 +10,7 @@ import type { ReplicaStorage, SnapshotCursor } from "../replica/ports.ts";
 import type { LogEntry } from "../replication/entry.ts";
 import { invariant } from "../replication/invariant.ts";
 import type { HardState } from "../replication/log-reader.ts";
-import { type Recovery, readLogRow, recoveryOf } from "../replication/log-row.ts";
+import { type Recovery, readRecord, recoveryOf } from "../replication/log-row.ts";
 import { decodeMembership, type Membership } from "../replication/membership.ts";
 import type { SnapshotMeta } from "../replication/message.ts";
 import type {
@@ -68,7 +68,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
     this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint);
     this.recovered = this.#recover();
-    this.#commitIndex = Math.max(this.#log.commitIndex, this.#checkpoint.index);
+    this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.#checkpoint.index);
   }
 
   get rowsWritten(): number {
@@ -114,7 +114,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
   // --- log ---
 
   term(index: number): number | undefined {
-    return this.#log.term(index);
+    return this.#log.record(index)?.term;
   }
 
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
@@ -238,7 +238,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
    */
   #recover(): Recovery | undefined {
     const recovery = recoveryOf({
-      rows: this.#log.rows(),
+      rows: this.#log.records(),
       compacted: this.#snapshot,
       checkpointIndex: this.#checkpoint.index,
       hardState: this.#hardState,
@@ -257,8 +257,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
     // The newest members that can still be read. They may be outdated, which is harmless: the replica cannot be elected
     // before it has caught up.
     let { membership } = this.#snapshot;
-    for (const row of this.#log.rows()) {
-      const entry = readLogRow(row);
+    for (const row of this.#log.records()) {
+      const entry = readRecord(row);
       if (entry?.kind === "config") membership = decodeMembership(entry.data);
     }
     this.#meta.delete("condemned");

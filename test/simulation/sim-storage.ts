@@ -6,7 +6,7 @@ import { DamagedStorageError } from "../../durable/replica/damage.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../../durable/replica/ports.ts";
 import { entryBytes, type LogEntry } from "../../durable/replication/entry.ts";
 import type { HardState } from "../../durable/replication/log-reader.ts";
-import { type LogRow, type Recovery, readLogRow, recoveryOf } from "../../durable/replication/log-row.ts";
+import { type LogRecord, type Recovery, readRecord, recoveryOf } from "../../durable/replication/log-row.ts";
 import { decodeMembership, type Membership } from "../../durable/replication/membership.ts";
 import type { SnapshotMeta } from "../../durable/replication/message.ts";
 import type {
@@ -118,7 +118,7 @@ export class SimStorage implements ReplicaStorage {
     for (let index = from; index <= to; index++) {
       const row = this.content.row(index);
       if (row === undefined) break;
-      const entry = this.#entryOf(logRowOf(row));
+      const entry = this.#entryOf(logRecordOf(row));
       bytes += entryBytes(entry);
       if (entries.length > 0 && bytes > bytesMax) break;
       entries.push(entry);
@@ -129,7 +129,7 @@ export class SimStorage implements ReplicaStorage {
   configEntries(): readonly LogEntry[] {
     this.assertNotFenced();
     const configs = this.content.rows.filter(({ entry }) => entry.kind === "config");
-    return configs.map((row) => this.#entryOf(logRowOf(row)));
+    return configs.map((row) => this.#entryOf(logRecordOf(row)));
   }
 
   entry(_slot: number, key: string): Entry | undefined {
@@ -183,7 +183,7 @@ export class SimStorage implements ReplicaStorage {
   #recover(): Recovery | undefined {
     const { rows, compacted, checkpointIndex, hardState } = this.content;
     const isCondemned = this.content.isCondemned || !this.#areMarksIntact();
-    const recovery = recoveryOf({ rows: rows.map(logRowOf), compacted, checkpointIndex, hardState, isCondemned });
+    const recovery = recoveryOf({ rows: rows.map(logRecordOf), compacted, checkpointIndex, hardState, isCondemned });
     if (recovery !== undefined) this.#write(recover(recovery, this.#newestMembership()));
     return recovery;
   }
@@ -191,14 +191,14 @@ export class SimStorage implements ReplicaStorage {
   #newestMembership(): Membership {
     let { membership } = this.content.compacted;
     for (const row of this.content.rows) {
-      const entry = readLogRow(logRowOf(row));
+      const entry = readRecord(logRecordOf(row));
       if (entry?.kind === "config") membership = decodeMembership(entry.data);
     }
     return membership;
   }
 
-  #entryOf(row: LogRow): LogEntry {
-    const entry = readLogRow(row);
+  #entryOf(row: LogRecord): LogEntry {
+    const entry = readRecord(row);
     if (entry !== undefined) return entry;
     const error = new DamagedStorageError(`the log holds a damaged row, at ${row.index}`);
     this.onDamage(error);
@@ -343,6 +343,10 @@ export class SimStorage implements ReplicaStorage {
   }
 }
 
-function logRowOf({ entry: { index, term, kind, data }, commitIndex, checksum }: DiskContent["rows"][number]): LogRow {
+function logRecordOf({
+  entry: { index, term, kind, data },
+  commitIndex,
+  checksum,
+}: DiskContent["rows"][number]): LogRecord {
   return { index, term, kind, data, commitIndex, checksum };
 }

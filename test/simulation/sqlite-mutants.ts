@@ -32,8 +32,16 @@ export const SQLITE_MUTANTS: readonly Mutant[] = [
     name: "replaced-log-keeps-its-end",
     mistake: "entries replace the end of the log, and later ones stay in the same table",
     file: LOG,
-    find: "WHERE idx >= ?`, index);",
-    replace: "WHERE idx = ?`, index);",
+    find: "WHERE last >= ?`, index);",
+    replace: "WHERE last = ?`, index);",
+    workload,
+  },
+  {
+    name: "deleted-entries-of-a-row-count",
+    mistake: "a read of the log returns the entries of a row that lie before the first one asked for",
+    file: LOG,
+    find: "record.index >= start && ",
+    replace: "",
     workload,
   },
   {

@@ -4,7 +4,7 @@
 import type { StorageLimits } from "../../durable/adapters/sql-storage.ts";
 
 export const SMALL_STORAGE: StorageLimits = {
-  log: { tableEntries: 5, tableBytes: 2_000 },
+  log: { tableEntries: 5, tableBytes: 2_000, rowBytes: 600 },
   checkpoint: {
     blockBytes: 300,
     segmentBytes: 700,

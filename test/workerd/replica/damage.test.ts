@@ -50,7 +50,7 @@ function eventualRead(name: string, key: string): ReadRequest {
 describe("a replica whose storage is altered", () => {
   test("in a row of its log gets that part of the log again from its leader", async () => {
     const { shard, follower } = await stored();
-    await alter(follower, "UPDATE log_1 SET data = zeroblob(40) WHERE kind = 'batch'");
+    await alter(follower, "UPDATE log_1 SET data = zeroblob(40) WHERE instr(kinds, 'b') > 0");
     await abortAllDurableObjects();
     expect(await text(KEY)).toBe("as it was written");
     await haveAll(shard);

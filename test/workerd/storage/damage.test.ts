@@ -41,7 +41,8 @@ function filled(storage: DurableObjectStorage): SqlReplicaStorage {
   const opened = new SqlReplicaStorage(storage, members);
   opened.saveHardState({ term: 5, quiesced: false });
   opened.appendLog([entry(1), entry(2)], 0);
-  opened.appendLog([entry(3), entry(4, 2)], 2);
+  opened.appendLog([entry(3)], 2);
+  opened.appendLog([entry(4, 2)], 2);
   const store = new Store(opened, opened.checkpointState);
   const purge = { kind: "purge", scope: { kind: "tag", namespace: "", tag: "other" }, isSoft: false } as const;
   store.apply({ stampMs: 1_000, mutations: [put, purge] });
@@ -50,10 +51,10 @@ function filled(storage: DurableObjectStorage): SqlReplicaStorage {
 }
 
 const everything = [
-  "SET commit_idx = 9 WHERE idx = 3",
-  "SET data = x'00' WHERE idx = 3",
-  "SET term = 7 WHERE idx = 3",
-  "SET kind = 'noop' WHERE idx = 3",
+  "SET commit_idx = 9 WHERE last = 3",
+  "SET data = x'00' WHERE last = 3",
+  "SET kinds = 'bb' WHERE last = 3",
+  "SET kinds = 'n' WHERE last = 3",
 ] as const;
 
 describe("a damaged row of the log", () => {
@@ -73,7 +74,7 @@ describe("a damaged row of the log", () => {
   test("that is missing counts as damaged", async () => {
     await onStorage((storage) => {
       filled(storage);
-      storage.sql.exec("DELETE FROM log_1 WHERE idx = 3");
+      storage.sql.exec("DELETE FROM log_1 WHERE last = 3");
       expect(new SqlReplicaStorage(storage, members).recovered).toMatchObject({ kind: "cut", from: 3 });
     });
   });
@@ -81,7 +82,7 @@ describe("a damaged row of the log", () => {
   test("before the checkpoint's index makes the replica start again with only its members", async () => {
     await onStorage((storage) => {
       filled(storage);
-      storage.sql.exec("UPDATE log_1 SET data = x'00' WHERE idx = 1");
+      storage.sql.exec("UPDATE log_1 SET data = x'00' WHERE last = 2");
       const opened = new SqlReplicaStorage(storage, { voters: ["9.9"], learners: [] });
       expect(opened.recovered).toEqual({ kind: "begin_anew", lost: { index: 4, term: 2 } });
       expect(opened.snapshot).toEqual({ index: 0, term: 0, membership: members });
@@ -95,7 +96,7 @@ describe("a damaged row of the log", () => {
       const seen: Error[] = [];
       filled(storage);
       const opened = new SqlReplicaStorage(storage, members, (error) => seen.push(error));
-      storage.sql.exec("UPDATE log_1 SET data = x'00' WHERE idx = 3");
+      storage.sql.exec("UPDATE log_1 SET data = x'00' WHERE last = 3");
       expect(() => opened.entries(1, 4, 1_000_000)).toThrow(DamagedStorageError);
       expect(seen).toHaveLength(1);
     });

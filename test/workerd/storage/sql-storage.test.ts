@@ -84,12 +84,12 @@ describe("the log", () => {
     });
   });
 
-  test("writes one row for a batch", async () => {
+  test("writes one row for entries that come together", async () => {
     await onStorage((storage) => {
       const log = new SqlReplicaStorage(storage, members);
       log.appendLog([entry(1, 1)], 0);
       const before = log.rowsWritten;
-      log.appendLog([entry(2, 1)], 0);
+      log.appendLog([entry(2, 1), entry(3, 2)], 0);
       expect(log.rowsWritten - before).toBe(1);
     });
   });
