@@ -31,6 +31,7 @@ async function main(): Promise<number> {
       sample: { type: "string" },
       shards: { type: "string", default: SHARDS_DEFAULT },
       placement: { type: "string", default: "home" },
+      namespaces: { type: "boolean", default: false },
       json: { type: "string" },
     },
   });
@@ -40,7 +41,7 @@ async function main(): Promise<number> {
   const shards = parseCount("--shards", values.shards, { min: 1, max: SHARDS_MAX });
   const failures: Failure[] = [...new Array<Failure>(kills).fill("kill"), "freeze", "freeze", "workerd"];
 
-  const { cluster } = await startDistantCluster(parsePlacement(values.placement), shards);
+  const { cluster } = await startDistantCluster(parsePlacement(values.placement), shards, values);
   try {
     console.log(`${describeMachines(cluster)}, ${shards} shards, edge at ${cluster.url}`);
     console.log(roundHeader());
@@ -71,6 +72,7 @@ const USAGE = `npm run demo:failover -- [options]    kills the leading machine o
   --sample N                          records of the data set; default: all
   --shards N                          default: 4
   --placement home|spread             all replicas in one region, or each on another continent; default: home
+  --namespaces                        a network namespace for each region; needs root and "unshare --net"
   --json FILE                         writes the figures`;
 
 await runCommand(USAGE, main);

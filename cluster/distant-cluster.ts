@@ -5,6 +5,7 @@ import type { Placement } from "../routing/home.ts";
 import { measuredRoundTripMs } from "../routing/measured-round-trips.ts";
 import type { Region } from "../routing/region.ts";
 import { FaultNetwork } from "./chaos/fault-network.ts";
+import { loopbackWires, NamespaceWires } from "./chaos/wires.ts";
 import { UsageError } from "./command.ts";
 import { type RegionCluster, startRegionCluster } from "./supervisor.ts";
 import { newToken } from "./token.ts";
@@ -24,10 +25,15 @@ export function parsePlacement(text: string): Placement {
   throw new UsageError(`--placement is "${text}": expected home or spread`);
 }
 
+/** `namespaces`: whether each region gets a network namespace (chaos/wires.ts). */
 export async function startDistantCluster(
   placement: Placement,
   shards: number,
+  { namespaces = false } = {},
 ): Promise<{ readonly cluster: RegionCluster; readonly network: FaultNetwork }> {
+  const wires = namespaces
+    ? await NamespaceWires.open([...REGIONS_OF[placement], ...EDGES], measuredRoundTripMs)
+    : loopbackWires(measuredRoundTripMs);
   let network: FaultNetwork | undefined;
   const cluster = await startRegionCluster({
     regions: REGIONS_OF[placement],
@@ -36,7 +42,7 @@ export async function startDistantCluster(
     token: newToken(),
     openNetwork: FaultNetwork.opener((opened) => {
       network = opened;
-    }, measuredRoundTripMs),
+    }, wires),
   });
   if (network === undefined) throw new Error("the cluster has opened no network");
   return { cluster, network };

@@ -14,7 +14,17 @@ export interface Site {
   readonly processName: string;
 }
 
+/** A network namespace in which processes run. */
+export interface Host {
+  /** A command that runs its further arguments there, with the same process id. */
+  readonly launcher: readonly string[];
+  /** The address at which the supervisor reaches the loopback ports of the namespace. */
+  readonly address: string;
+}
+
 export interface ClusterNetwork {
+  /** Absent or undefined: the process runs beside the supervisor. */
+  hostOf?(processName: string): Host | undefined;
   /** Returns the directory of the dev registry for this process. The directory exists. */
   registryDirOf(processName: string): string;
   /** Closes the network. Call it after the processes have ended. Further calls have no effect. */

@@ -7,6 +7,8 @@ import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import type { Host } from "./network.ts";
+import { LOOPBACK } from "./ports.ts";
 import { isAlive, killNow, signal, untilGone } from "./processes.ts";
 import type { RuntimePlan } from "./runtime-plan.ts";
 import type { FromRuntime, ToRuntime } from "./runtime-protocol.ts";
@@ -28,6 +30,8 @@ export interface RuntimePlaces {
   readonly runDir: string;
   /** File to which the output of the process and of its workerd is appended. */
   readonly logFile: string;
+  /** Absent: the process shares the network of this one. */
+  readonly host?: Host | undefined;
   /** Called with each line of that output, which then is not written to the file. */
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -43,14 +47,14 @@ export class Runtime {
   readonly #workerdPids: number[] = [];
   #frozen = false;
 
-  private constructor(plan: RuntimePlan, child: ChildProcess, logFile: string) {
+  private constructor(plan: RuntimePlan, child: ChildProcess, logFile: string, address = LOOPBACK) {
     this.plan = plan;
     this.#child = child;
     this.#logFile = logFile;
     child.on("message", (message: FromRuntime) => {
       if (message.kind === "workerd") this.#workerdPids.push(message.pid);
       else if (message.kind === "ready") {
-        this.#url = message.url;
+        this.#url = message.url.replace(LOOPBACK, address);
         this.#inspectorUrl = message.inspectorUrl;
       } else this.#failure = message.reason;
     });
@@ -61,16 +65,18 @@ export class Runtime {
   }
 
   /** Resolves when the Worker answers on its port. Throws with the end of the log if it does not start. */
-  static async start(plan: RuntimePlan, { runDir, logFile, onLine }: RuntimePlaces): Promise<Runtime> {
+  static async start(plan: RuntimePlan, { runDir, logFile, onLine, host }: RuntimePlaces): Promise<Runtime> {
     const temporary = path.join(runDir, "tmp");
     for (const directory of [temporary, path.dirname(logFile), plan.dataDir]) mkdirSync(directory, { recursive: true });
     const { CLOUDFLARE_DEV_REGISTRY_PATH: _overridesOurRegistry, ...environment } = process.env;
     const log = openSync(logFile, "a");
+    const [execPath, ...execArgv] = [...(host?.launcher ?? []), process.execPath];
     const child = fork(CHILD_MODULE, [], {
       // Starts a new process group, so that Ctrl-C in a terminal reaches only the parent. The parent then stops its
       // children in order.
       detached: true,
-      execArgv: [],
+      execPath,
+      execArgv,
       env: { ...environment, TMPDIR: temporary },
       stdio: onLine === undefined ? ["ignore", log, log, "ipc"] : ["ignore", "pipe", "pipe", "ipc"],
     });
@@ -78,7 +84,7 @@ export class Runtime {
     for (const output of [child.stdout, child.stderr]) {
       if (output !== null && onLine !== undefined) createInterface({ input: output }).on("line", onLine);
     }
-    const runtime = new Runtime(plan, child, logFile);
+    const runtime = new Runtime(plan, child, logFile, host?.address);
     child.send({ kind: "start", plan, runDir } satisfies ToRuntime);
     try {
       await runtime.#untilReady();

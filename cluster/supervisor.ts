@@ -225,7 +225,8 @@ class Supervisor implements RegionCluster {
   async #launch(place: Place): Promise<void> {
     const plan = this.#plan(place);
     const logFile = path.join(this.runDir, "logs", `${plan.name}.log`);
-    this.#runtimes.set(place, await Runtime.start(plan, { runDir: this.runDir, logFile }));
+    const host = this.#parts.network.hostOf?.(plan.name);
+    this.#runtimes.set(place, await Runtime.start(plan, { runDir: this.runDir, logFile, host }));
   }
 
   /** Removes the dead process's entry from the dev registry. */

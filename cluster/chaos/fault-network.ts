@@ -16,10 +16,10 @@
 import { mkdirSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import type { Region } from "../../routing/region.ts";
-import type { ClusterNetwork, OpenNetwork, Site } from "../network.ts";
-import { LOOPBACK } from "../ports.ts";
+import type { ClusterNetwork, Host, OpenNetwork, Site } from "../network.ts";
 import { Link } from "./link.ts";
 import { Route } from "./route.ts";
+import { loopbackWires, type Wires } from "./wires.ts";
 
 /** How often to check whether Miniflare has rewritten an entry. It does so when it respawns workerd. */
 const LOOK_EVERY_MS = 20;
@@ -35,9 +35,6 @@ interface Registration {
   readonly instanceId: string;
 }
 
-/** Returns the round trip between two regions, in milliseconds. */
-type RoundTrips = (from: Region, to: Region) => number;
-
 interface Node {
   readonly name: string;
   readonly region: Region;
@@ -49,6 +46,7 @@ interface Node {
 
 export class FaultNetwork implements ClusterNetwork {
   readonly #directory: string;
+  readonly #wires: Wires;
   readonly #nodes: readonly Node[];
   readonly #routes = new Map<string, Route>();
   readonly #links = new Map<string, Link>();
@@ -56,7 +54,8 @@ export class FaultNetwork implements ClusterNetwork {
   /** The number of entries written so far. It makes instance ids unique. */
   #editions = 0;
 
-  private constructor(directory: string, sites: readonly Site[]) {
+  private constructor(directory: string, sites: readonly Site[], wires: Wires) {
+    this.#wires = wires;
     this.#directory = directory;
     this.#nodes = sites.map(({ processName, region }) => ({
       name: processName,
@@ -70,29 +69,34 @@ export class FaultNetwork implements ClusterNetwork {
 
   /**
    * Returns the function that opens the network. Pass it to `startRegionCluster`. `onOpen` receives the network.
-   * `roundTripMs`: the distance between two regions. Default: none.
+   * The network closes `wires` at its end. Default: loopback, without distances.
    */
-  static opener(onOpen: (network: FaultNetwork) => void, roundTripMs: RoundTrips = () => 0): OpenNetwork {
+  static opener(onOpen: (network: FaultNetwork) => void, wires = loopbackWires()): OpenNetwork {
     return async (directory, sites) => {
-      const network = new FaultNetwork(directory, sites);
-      await network.#open(roundTripMs);
+      const network = new FaultNetwork(directory, sites, wires);
+      await network.#open();
       onOpen(network);
       return network;
     };
   }
 
-  async #open(roundTripMs: RoundTrips): Promise<void> {
+  async #open(): Promise<void> {
     for (const [from, to] of this.#pairs()) {
-      const oneWayMs = roundTripMs(this.#node(from).region, this.#node(to).region) / 2;
+      const oneWayMs = this.#wires.between(this.#node(from).region, this.#node(to).region).roundTripMs / 2;
       this.#routes.set(pairName(from, to), new Route(oneWayMs));
     }
     for (const [from, to] of this.#pairs()) {
-      this.#links.set(pairName(from, to), await Link.open(this.route(from, to), this.route(to, from)));
+      const { targetAddress } = this.#wires.between(this.#node(from).region, this.#node(to).region);
+      this.#links.set(pairName(from, to), await Link.open(this.route(from, to), this.route(to, from), targetAddress));
     }
     this.#timers = [
       setInterval(() => this.#look(), LOOK_EVERY_MS),
       setInterval(() => this.#refresh(), REFRESH_EVERY_MS),
     ];
+  }
+
+  hostOf(processName: string): Host | undefined {
+    return this.#wires.hostOf(this.#node(processName).region);
   }
 
   registryDirOf(processName: string): string {
@@ -124,6 +128,7 @@ export class FaultNetwork implements ClusterNetwork {
   async close(): Promise<void> {
     for (const timer of this.#timers) clearInterval(timer);
     for (const link of this.#links.values()) link.close();
+    this.#wires.close();
   }
 
   /** Announces processes that have registered or changed their entry, and points their links to the new port. */
@@ -148,7 +153,7 @@ export class FaultNetwork implements ClusterNetwork {
     this.#editions += 1;
     const entry = {
       ...node.registration,
-      debugPortAddress: `${LOOPBACK}:${link.port}`,
+      debugPortAddress: `${this.#wires.between(to.region, node.region).proxyAddress}:${link.port}`,
       instanceId: `${node.registration.instanceId}-${this.#editions}`,
     };
     // Renames the file into place, so that no process reads half an entry.

@@ -15,21 +15,21 @@ export class Link {
   readonly #server: Server;
   readonly #connections = new Set<Connection>();
 
-  private constructor(server: Server, requests: Route, replies: Route) {
+  private constructor(server: Server, requests: Route, replies: Route, targetAddress: string) {
     this.#server = server;
     this.port = (server.address() as AddressInfo).port;
     server.on("connection", (caller) => {
-      const connection = new Connection(caller, requests, replies, () => this.targetPort);
+      const connection = new Connection(caller, requests, replies, targetAddress, () => this.targetPort);
       this.#connections.add(connection);
       connection.whenClosed(() => this.#connections.delete(connection));
     });
   }
 
-  static async open(requests: Route, replies: Route): Promise<Link> {
+  static async open(requests: Route, replies: Route, targetAddress = LOOPBACK): Promise<Link> {
     const server = createServer({ noDelay: true, allowHalfOpen: true });
     server.listen(0, LOOPBACK);
     await once(server, "listening");
-    return new Link(server, requests, replies);
+    return new Link(server, requests, replies, targetAddress);
   }
 
   /** Breaks every connection for both sides. Returns the number of connections. */
@@ -47,6 +47,7 @@ export class Link {
 
 class Connection {
   readonly #caller: Socket;
+  readonly #targetAddress: string;
   readonly #targetPort: () => number | undefined;
   readonly #requests: Pipe;
   readonly #replies: Pipe;
@@ -54,8 +55,15 @@ class Connection {
   #onClosed: () => void = () => undefined;
   #isClosed = false;
 
-  constructor(caller: Socket, requests: Route, replies: Route, targetPort: () => number | undefined) {
+  constructor(
+    caller: Socket,
+    requests: Route,
+    replies: Route,
+    targetAddress: string,
+    targetPort: () => number | undefined,
+  ) {
     this.#caller = caller;
+    this.#targetAddress = targetAddress;
     this.#targetPort = targetPort;
     this.#requests = new Pipe(requests, {
       source: () => this.#caller,
@@ -81,7 +89,7 @@ class Connection {
       this.#replies.send({ kind: "reset" });
       return;
     }
-    this.#target = connect({ host: LOOPBACK, port, noDelay: true, allowHalfOpen: true });
+    this.#target = connect({ host: this.#targetAddress, port, noDelay: true, allowHalfOpen: true });
     forward(this.#target, this.#replies);
   }
 

@@ -32,6 +32,7 @@ async function main(): Promise<number> {
       placement: { type: "string", default: "home" },
       json: { type: "string" },
       history: { type: "string" },
+      namespaces: { type: "boolean", default: false },
     },
   });
   const minutes = parseMinutes(values.minutes);
@@ -46,7 +47,7 @@ async function main(): Promise<number> {
   const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement}`;
   console.log(`seed ${seed}; again with the same faults: ${again}`);
   const recorder = await Recorder.open(historyFile);
-  const { cluster, network } = await startDistantCluster(placement, shards);
+  const { cluster, network } = await startDistantCluster(placement, shards, values);
   try {
     console.log(
       `${describeMachines(cluster)}, ${shards} shards, ${clients} clients, edge at ${cluster.url}, logs in ${cluster.runDir}`,
@@ -112,6 +113,7 @@ const USAGE = `npm run chaos -- [options]    clients on a cluster with faults, t
   --shards N                  default: 3
   --clients N                 default: ${CLIENTS_DEFAULT}
   --placement home|spread     all replicas in one region, or each on another continent; default: home
+  --namespaces                a network namespace for each region; needs root and "unshare --net"
   --json FILE                 writes the figures
   --history FILE              writes every operation as a line of JSON`;
 
