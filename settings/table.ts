@@ -236,13 +236,13 @@ export const SETTINGS = {
     kind: optional(whole({ unit: "milliseconds", min: 1, max: 5_000 })),
     usual: "",
     reader: "object",
-    help: "How soon a leader renews a lease in use, or repeats a message, at most half the lease; empty: a quarter of it.",
+    help: "How soon a leader repeats a message, or sends a needed heartbeat, at most half the lease; empty: a quarter of it.",
   },
   HALO_QUIESCE_MS: {
     kind: whole({ unit: "milliseconds", min: 500, max: 3_600_000 }),
     usual: String(DEFAULT_TIMING.quiesceAfterMs),
     reader: "object",
-    help: "After this long without a request, the replicas of a shard go to sleep and cost nothing.",
+    help: "After this long with few or no requests, the replicas of a shard stop their timers.",
   },
   HALO_SLOW_MS: {
     kind: whole({ unit: "milliseconds", min: 1, max: 60_000, zero: { means: "never", value: OFF } }),

@@ -143,8 +143,9 @@ class Run {
       async () => {
         const all = await this.#halo.replicas();
         const last = Math.max(...all.map(({ lastIndex }) => lastIndex));
-        const isSettled = ({ appliedIndex, lastIndex, isCheckpointing }: ReplicaStatus) =>
-          appliedIndex === last && lastIndex === last && !isCheckpointing;
+        const isSettled = ({ appliedIndex, quiesced, isCheckpointing }: ReplicaStatus) =>
+          // A sleeping follower gets the newest entry only with the next one.
+          (appliedIndex === last || quiesced) && !isCheckpointing;
         return all.every(isSettled) ? all : undefined;
       },
       { timeoutMs: SETTLED_TIMEOUT_MS },

@@ -2,7 +2,7 @@
 
 import { readFile } from "node:fs/promises";
 import path from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { type HaloBinding, httpTransport } from "../../../client/transport.ts";
 import { projectRoot } from "../../../cluster/project.ts";
 import { connect, URL_OF_TESTS, type User } from "./connect.ts";
@@ -32,6 +32,7 @@ test("the documentation's code runs", async () => {
   const transport = httpTransport(URL_OF_TESTS, edge.token, edge.fetch);
   const printed: unknown[] = [];
   vi.stubGlobal("fetch", edge.fetch);
+  onTestFinished(() => void vi.unstubAllGlobals());
   const binding: HaloBinding = { request: (request) => transport(request, new AbortController().signal) };
   const given: Surroundings = {
     url: URL_OF_TESTS,
