@@ -190,6 +190,8 @@ export class ReplicaContext {
     slots_taken: 0,
     moves_broken_off: 0,
   };
+  /** Whether a write or a purge has found no room since the last whole pass of housekeeping. */
+  isRoomAwaited = false;
 
   constructor(
     options: ShardReplicaOptions,
@@ -396,6 +398,15 @@ export class ReplicaContext {
       if (!(await known)) return this.unavailable("no leader was elected in time");
     }
     return core.role === "leader" ? undefined : this.notLeader();
+  }
+
+  /** Called between turns when the leader refuses a request for want of room. Gives housekeeping a turn to make some. */
+  askForRoom(): void {
+    this.isRoomAwaited = true;
+    if (!this.core.asleep) return;
+    this.driver.turn((nowMs) => {
+      this.core.lastActivityMs = nowMs;
+    });
   }
 
   /** The refusal of a write that was certainly not applied. */

@@ -222,6 +222,7 @@ export class BatchPath {
         continue;
       }
       const answer = this.#context.admission.admit(filled.mutation);
+      if (answer.status === "full" || answer.status === "overloaded") this.#context.askForRoom();
       if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
       else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };
       else if (answer.status === "invalid") items[at] = { kind: "invalid", reason: answer.reason, code: answer.code };

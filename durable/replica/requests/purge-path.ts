@@ -47,7 +47,10 @@ export class PurgePath {
     if (isOutdated) return ownership.wrongOwner();
     // Checks the room for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
     // may still use up the room. A refusal here needs no log entry.
-    if (!marks.hasRoomForPurges(scopes, owner)) return NO_MORE_PURGES;
+    if (!marks.hasRoomForPurges(scopes, owner)) {
+      this.#context.askForRoom();
+      return NO_MORE_PURGES;
+    }
     const outcomes: Outcome[] = [];
     for (const result of await Promise.all(this.#writes.submit(mutations, deadlineMs))) {
       if (result.status === "unknown") return { status: "unknown", reason: result.reason, term: core.term };

@@ -120,6 +120,7 @@ export class WritePath {
     if ("outcome" in filled) return this.#replyOf({ status: "known", clockMs, ...filled }, request.epoch);
     this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
     const admitted = this.#context.admission.admit(filled.mutation);
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
     if (admitted.status !== "admitted") return admitted;
     if (request.trace !== undefined) this.#waitingTrace = request.trace;
     const log = async (logged: KeyMutation): Promise<WriteResult> => {

@@ -2,8 +2,8 @@
 // (expired, purged, or parts without a value). If the shard is above its budget, it also finds the rows that are least
 // worth keeping. It proposes their removal in the log. Platform-free.
 //
-// Housekeeping has no timer and keeps no group awake: slices run at the end of turns that have other causes. An idle
-// group may fall asleep during a pass. A pass begins only if it could find something. The platform's clock stands still
+// Housekeeping has no timer: slices run at the end of turns that have other causes. It keeps a group awake only to make
+// room, because hibernation forgets a pass. A pass begins only if it could find something. The platform's clock stands still
 // within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share of time that slices take.
 
 import { encodeBatch } from "../../store/codec.ts";
@@ -136,6 +136,7 @@ export class Housekeeper {
     if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
     if (!isPressed && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
     if (this.#pass === undefined && !wantsRoom && !this.#isPassDue(nowMs)) return;
+    if (isPressed || this.#context.isRoomAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
     this.#slice(nowMs);
   }
@@ -366,6 +367,7 @@ export class Housekeeper {
     this.#sweptChanges = pass.slotChanges;
     admission.isExhausted = isFruitless;
     admission.hasRefusedForSpace = false;
+    this.#context.isRoomAwaited = false;
     this.#rest = {
       endedMs: nowMs,
       revision: pass.startRevision,

@@ -1,4 +1,4 @@
-// Housekeeping through a whole group: all replicas apply it, the next leader continues it, and it keeps no group awake.
+// Housekeeping through a whole group: all replicas apply it, the next leader continues it, and the group still sleeps.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";

@@ -37,6 +37,7 @@ export class Housekeeping {
     appliedIndex: 0,
     log: { lastIndex: 0 },
     activities: 0,
+    wake() {},
     propose: (_kind: "batch", data: Uint8Array, _nowMs: number, { isClients }: { readonly isClients: boolean }) => {
       const batch = decodeBatch(data);
       this.log.push(batch);
