@@ -67,6 +67,8 @@ export class LeaderState {
   leaseForfeited = false;
   uncommittedBytes = 0;
   #uncommitted: { readonly index: number; readonly bytes: number }[] = [];
+  /** When the newest entry was proposed. */
+  #proposedMs = Number.NEGATIVE_INFINITY;
   pendingReads: PendingRead[] = [];
   /**
    * Time by which another batch is expected. The batch will tell the followers the commit index. Until then, the leader
@@ -188,9 +190,13 @@ export class LeaderState {
    */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
     if (progress.isSpared) {
+      // While another follower renews the lease, this one gets no turn. But only its reply can tell of its own readers.
+      const overdueMs = progress.triedMs + replica.config.electionMinMs;
+      if (Math.min(replica.lastActivityMs, this.selfGrantMs) > overdueMs) return overdueMs;
       // After a pause of the writes, a spared follower gets what the next write would have brought.
       const isBehind = progress.commitSent < replica.commitIndex || progress.match < replica.log.lastIndex;
-      return isBehind ? progress.triedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
+      const pausedMs = Math.max(progress.triedMs, this.#proposedMs);
+      return isBehind ? pausedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
     }
     const isNeeded =
       progress.unansweredSinceMs !== undefined ||
@@ -220,7 +226,8 @@ export class LeaderState {
     return answering.length < quorumSize(voters.length);
   }
 
-  noteProposed(index: number, bytes: number): void {
+  noteProposed(index: number, bytes: number, nowMs: number): void {
+    this.#proposedMs = nowMs;
     this.#uncommitted.push({ index, bytes });
     this.uncommittedBytes += bytes;
   }

@@ -114,8 +114,9 @@ function isCommitting({ commitIndex, log }: ReplicaState, { termStartIndex }: Le
 function beginRound(replica: ReplicaState, leader: LeaderState): void {
   leader.syncMembers(replica);
   const isDoubted = (id: string) => {
-    const sinceMs = leader.progress.get(id)?.unansweredSinceMs;
-    return sinceMs !== undefined && replica.nowMs - sinceMs >= ANSWER_DUE_MS && replica.nowMs - sinceMs < DOUBT_MS;
+    const progress = leader.progress.get(id);
+    if (progress?.unansweredSinceMs === undefined) return false;
+    return replica.nowMs - progress.unansweredSinceMs >= ANSWER_DUE_MS && replica.nowMs - progress.triedMs < DOUBT_MS;
   };
   const nextOf = (id: string) => leader.progress.get(id)?.next ?? 0;
   // An entry goes to the follower that lacks the most. A read asks the one that lacks the least, which has nothing to store.

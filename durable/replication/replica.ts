@@ -233,7 +233,7 @@ export class Replica extends ReplicaState {
     else if (!isQuietGroup(this)) wakeLeader(this);
     const entry = withChecksum({ index: this.log.lastIndex + 1, term: this.term, kind, data });
     this.appendToLog([entry]);
-    leader.noteProposed(entry.index, entryBytes(entry));
+    leader.noteProposed(entry.index, entryBytes(entry), this.nowMs);
     return { index: entry.index, term: entry.term };
   }
 
