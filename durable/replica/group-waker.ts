@@ -40,6 +40,12 @@ export class GroupWaker {
     if (!this.#members.isSettled || !this.#mover.isSettled) this.#wake();
   }
 
+  /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */
+  wakeOwnGroup(): void {
+    const { asleep, id, likelyLeader = id } = this.#context.core;
+    if (asleep && likelyLeader === id) this.#wake();
+  }
+
   #wake(): void {
     const { core, driver } = this.#context;
     driver.turn((nowMs) => {

@@ -264,7 +264,8 @@ export class ShardReplica {
     return this.#waker.suspect(request);
   }
 
-  status({ wantsStates }: Pick<StatusRequest, "wantsStates"> = {}): ReplicaStatus {
+  status({ wantsStates, wakes }: Pick<StatusRequest, "wantsStates" | "wakes"> = {}): ReplicaStatus {
+    if (wakes === true) this.#waker.wakeOwnGroup();
     const status = statusOf(this.#context, this.#checkpoints, this.#members);
     return {
       ...status,

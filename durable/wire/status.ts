@@ -32,6 +32,8 @@ export interface StatusRequest {
   readonly isolate?: string | undefined;
   /** Asks the replica to include `states` in its status. */
   readonly wantsStates?: true | undefined;
+  /** Asks the leader of a sleeping group to wake it, so that all replicas soon apply the whole log. */
+  readonly wakes?: true | undefined;
   /** Takes the counts in `traffic` from the replica, which then begins anew. */
   readonly takesTraffic?: true | undefined;
 }

@@ -106,7 +106,7 @@ export function healthReport({ readHealth, timers }: StatusDeps): Promise<Health
 export function replicaReport(
   { port, timers }: StatusDeps,
   address: ReplicaAddress,
-  wishes: Pick<StatusRequest, "wantsColo" | "wantsStates" | "isolate"> = {},
+  wishes: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wakes" | "isolate"> = {},
 ): Promise<ReplicaReport> {
   const { name, replica, region } = address;
   const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...wishes });

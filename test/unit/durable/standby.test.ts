@@ -101,3 +101,12 @@ test("it serves readers like any read replica", async () => {
   await all.group.clock.until(all.leader.put("key", "second"));
   expect(textIn(await all.group.clock.until(Promise.resolve(all.standby.read("key", "eventual"))))).toBe("second");
 });
+
+test("a lone write reaches it in time, although no replica knows after hibernation that it is committed", async () => {
+  const all = await scene();
+  await all.group.clock.pass(2 * MINUTE);
+  await all.group.clock.until(all.leader.put("key", "lone"));
+  all.group.hosts.forEach(restarted);
+  await all.group.clock.pass(MINUTE);
+  expect(stored(all.standby)).toBe("lone");
+});

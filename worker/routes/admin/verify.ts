@@ -1,8 +1,8 @@
 // POST /admin/v1/verify: compares the replicas of each shard. It asks each for hashes of its state, and compares them
-// at a log index that they have in common. It changes nothing and wakes no sleeping group.
+// at a log index that they have in common. It changes no data, and wakes a group only if there is no such index.
 
-import { agreementOf } from "../../../durable/control/agreement.ts";
-import type { StateSummary } from "../../../durable/wire/protocol.ts";
+import { agreementOf, type Known } from "../../../durable/control/agreement.ts";
+import type { StateSummary, StatusRequest } from "../../../durable/wire/protocol.ts";
 import type { ShardView } from "../../../routing/topology-view.ts";
 import { type VerifyView, verifyRequestSchema } from "../../api/admin-schemas.ts";
 import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
@@ -13,6 +13,11 @@ import { replicaReport, type StatusDeps } from "../status.ts";
 import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
 
 export const VERIFY_PATH = "/admin/v1/verify";
+
+/** Maximum number of further questions to a sleeping group: one elects its leader, one wakes it, and one compares. */
+const REPEATS_MAX = 3;
+/** Time between these questions, in which a leader tells its followers what is committed. */
+const REPEAT_AFTER_MS = 500;
 
 export async function handleVerify(deps: ClusterViewDeps, request: Request): Promise<Response> {
   const query = readQuery(request.url, noQuerySchema);
@@ -27,15 +32,33 @@ export async function handleVerify(deps: ClusterViewDeps, request: Request): Pro
   return jsonReply(view, {});
 }
 
-async function verifyShard(deps: StatusDeps, { shard, replicas }: ShardView): Promise<VerifyView["shards"][number]> {
+async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes: Pick<StatusRequest, "wakes"> = {}) {
   const reports = await Promise.all(
-    replicas.map((placed) => replicaReport(deps, { ...placed, shard }, { wantsStates: true })),
+    replicas.map((placed) => replicaReport(deps, { ...placed, shard }, { wantsStates: true, ...wishes })),
   );
-  const known = reports.map((report) => ({
+  return reports.map((report) => ({
     name: report.name,
     error: "error" in report ? report.error : null,
     states: "error" in report ? [] : (report.states ?? []),
+    isAsleep: !("error" in report) && report.quiesced,
   }));
+}
+
+/** Whether all replicas that report hashes have one for the same log index. */
+function areComparable(known: readonly Known[]): boolean {
+  const reporting = known.filter(({ states }) => states.length > 0);
+  return reporting.length < 2 || agreementOf(reporting)?.silent.length === 0;
+}
+
+export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<VerifyView["shards"][number]> {
+  const { shard } = view;
+  let known = await statesOf(deps, view);
+  // Lone writes leave each replica of a sleeping group at another log index.
+  const repeats = known.some(({ isAsleep }) => isAsleep) ? REPEATS_MAX : 0;
+  for (let repeat = 0; repeat < repeats && !areComparable(known); repeat++) {
+    if (repeat > 0) await new Promise<void>((resolve) => deps.timers.after(REPEAT_AFTER_MS, resolve));
+    known = await statesOf(deps, view, { wakes: true });
+  }
   const agreement = agreementOf(known);
   return {
     shard,
