@@ -84,13 +84,18 @@ export class Halo extends ManyClient {
   }
 
   /**
-   * Takes `cost` (default: 1) out of the budget, if enough is left. Needs one round trip.
+   * Takes `cost` (default: 1) out of the budget, if enough is left. Needs one round trip. If a reply is lost, the
+   * retry may count again. An `idempotencyKey` prevents that, at the price of a write for each call.
    *
    * @example
    * const { allowed } = await halo.rateLimit(`ip:${ip}`, { limit: 100, windowMs: 60_000 });
    */
   async rateLimit(name: string, limit: RateLimit, options: WriteOptions = {}): Promise<RateLimitResult> {
-    const { headers, body } = await this.core.send(callOf("POST", "/v1/limits/", name, jsonBody(limit)), options);
+    const kind = options.idempotencyKey ? "keyed" : "repeatable";
+    const { headers, body } = await this.core.send(
+      callOf("POST", "/v1/limits/", name, { ...jsonBody(limit), kind }),
+      options,
+    );
     return { ...parseBody<RateLimitResult>(body), retryAfterMs: retryAfterMsOf(headers) };
   }
 }

@@ -1,8 +1,8 @@
 // Pure. Formats the required values (bars) and the results as Markdown for docs/understand/benchmarks/table.md. Columns
 // are padded, so that the source is readable too.
 
-import { type Verdict, verdictLine } from "../harness/bars.ts";
-import { padded } from "../harness/statistics.ts";
+import { barsTable, type Verdict } from "../harness/bars.ts";
+import { table } from "../harness/statistics.ts";
 import { assertBars, type PartReport, type PartReports, verdictsOf } from "./results.ts";
 
 /**
@@ -22,14 +22,7 @@ export function tableMarkdown(parts: PartReports, tried: Tried, plots: readonly 
     "Written by `npm run bench -- --all --plots docs/understand/benchmarks`. [Benchmarks](../benchmarks.md) says how it measures.",
     `${count("met")} bars are met, ${count("missed")} missed, ${count("not measured")} not measured.`,
     "",
-    table([
-      ["bar", "asked for", "found", "", "note", "what was tried"],
-      ...verdicts.map((verdict) => {
-        const [state = "", title = "", found = "", bar = "", note = ""] = verdictLine(verdict);
-        if (state !== "missed") return [title, bar, found, state, note, ""];
-        return [title, bar, found, "**missed**", note, tried[verdict.id] ?? ""];
-      }),
-    ]),
+    barsTable(verdicts, tried),
     "",
     "## Machine and versions",
     "",
@@ -54,13 +47,4 @@ function placeOf({ machine, versions }: PartReport): string {
   const { cpu, cores, memory_gib, kernel, filesystem } = machine;
   const programs = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
   return `${cpu}, ${cores} cores, ${memory_gib} GiB, Linux ${kernel}, ${filesystem}; ${programs.join(", ")}.`;
-}
-
-/** Formats a table. The first row has the titles. */
-function table(rows: readonly (readonly string[])[]): string {
-  // Puts each cell on one line, and escapes `|`, which would end the cell.
-  const cells = rows.map((row) => row.map((text) => text.replaceAll("|", "\\|").replaceAll(/\s+/g, " ").trim()));
-  const [head = [], ...others] = padded(cells);
-  const line = head.map((cell) => "-".repeat(cell.length));
-  return [head, line, ...others].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }

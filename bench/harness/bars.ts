@@ -1,7 +1,7 @@
 // Pure. A bar is the value that a measured figure must reach. This module judges each bar: it is met, missed or, with a
 // reason, not measured.
 
-import type { Spread } from "./statistics.ts";
+import { type Spread, spread, table } from "./statistics.ts";
 
 /** The required value: the median must be at least `least`, or at most `most`. */
 type Bound = { readonly least: number; readonly most?: never } | { readonly most: number; readonly least?: never };
@@ -22,6 +22,11 @@ export function bar(id: string, title: string, bound: Bound, unit: Bar["unit"] =
 export type Finding = { readonly value: Spread; readonly note?: string | undefined } | { readonly reason: string };
 /** Findings by the id of their bar. */
 export type Findings = Readonly<Record<string, Finding>>;
+
+/** The finding of a single measurement. */
+export function found(value: number, note?: string): Finding {
+  return { value: spread([value]), note };
+}
 
 export interface Verdict extends Bar {
   readonly finding: Finding;
@@ -50,6 +55,17 @@ export function verdictLine({ state, title, finding, bound, unit }: Verdict): re
   const { median, min, max } = finding.value;
   const shown = min === max ? number(median) : `${number(median)} (${number(min)}–${number(max)})`;
   return [state, title, `${shown} ${unit}`.trim(), asked, finding.note ?? ""];
+}
+
+/** Formats verdicts as Markdown. `tried`: what was tried for missed bars, by their ids. Absent: no such column. */
+export function barsTable(verdicts: readonly Verdict[], tried?: Readonly<Record<string, string>>): string {
+  const rows = verdicts.map((verdict) => {
+    const [state = "", title = "", figure = "", asked = "", note = ""] = verdictLine(verdict);
+    if (state !== "missed") return [title, asked, figure, state, note, ""];
+    return [title, asked, figure, "**missed**", note, tried?.[verdict.id] ?? ""];
+  });
+  const all = [["bar", "asked for", "found", "", "note", "what was tried"], ...rows];
+  return table(tried === undefined ? all.map((row) => row.slice(0, -1)) : all);
 }
 
 function number(value: number): string {

@@ -68,3 +68,12 @@ export function padded(rows: readonly (readonly string[])[], side?: "right"): st
     }),
   );
 }
+
+/** Formats a table as Markdown. The first row has the titles. */
+export function table(rows: readonly (readonly string[])[]): string {
+  // Puts each cell on one line, and escapes `|`, which would end the cell.
+  const cells = rows.map((row) => row.map((text) => text.replaceAll("|", "\\|").replaceAll(/\s+/g, " ").trim()));
+  const [head = [], ...others] = padded(cells);
+  const line = head.map((cell) => "-".repeat(cell.length));
+  return [head, line, ...others].map((row) => `| ${row.join(" | ")} |`).join("\n");
+}

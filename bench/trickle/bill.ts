@@ -1,7 +1,8 @@
-// Bills a simulated cluster as the platform would: each call to an object, each row written, and each second in which an
+// Bills a simulated cluster as the platform would: each call to an object, each row written or read, and each second in which an
 // object cannot hibernate. An object that is idle, without a call or a timer, costs nothing. After ten such seconds it
 // loses its memory.
 
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
 import type { Instance } from "../../test/simulation/instance.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
@@ -12,21 +13,27 @@ import { round } from "../harness/statistics.ts";
 const HIBERNATES_AFTER_MS = 10_000;
 const LOOK_MS = 250;
 const MILLION = 1_000_000;
+/** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
+const ROWS_PER_ALARM = 2;
+/** Each entry's share of the next checkpoint at rest, which takes about five rows besides its data. */
+const ROWS_PER_ENTRY = 5 / (DEFAULT_CHECKPOINT_LIMITS.entriesAtRest ?? Number.POSITIVE_INFINITY);
 
 export interface Usage {
-  /** Calls to objects, those of the Worker included. */
+  /** Calls to objects, those of the Worker and alarms included. */
   readonly calls: number;
   readonly billed_seconds: number;
   /** Rows written, and those that the replicas will have to write or delete later because of them. */
   readonly rows: number;
+  readonly rows_read: number;
 }
 
-export function dollars({ calls, billed_seconds, rows }: Usage, workerRequests: number): number {
+export function dollars({ calls, billed_seconds, rows, rows_read }: Usage, workerRequests: number): number {
   const { workerMillionRequests, objectMillionRequests, objectMillionGbSeconds, objectGb, millionRowsWritten } = PRICES;
   const total =
     workerRequests * workerMillionRequests +
     calls * objectMillionRequests +
     billed_seconds * objectGb * objectMillionGbSeconds +
+    rows_read * PRICES.millionRowsRead +
     rows * millionRowsWritten;
   return total / MILLION;
 }
@@ -37,6 +44,8 @@ interface Account {
   /** Rows that earlier instances have written. */
   rowsBefore: number;
   rows: number;
+  readBefore: number;
+  read: number;
   /** Rows that are still due. */
   owed: number;
   isInUse: boolean;
@@ -75,9 +84,16 @@ export class Bill {
   }
 
   get usage(): Usage {
+    for (const host of this.#world.hosts) if (host.current !== undefined) count(this.#accountOf(host), host.current);
     const accounts = [...this.#accounts.values()];
     const rows = accounts.reduce((sum, { rowsBefore, rows, owed }) => sum + rowsBefore + rows + owed, 0);
-    return { calls: this.#calls, billed_seconds: round(this.#billedMs / 1_000), rows };
+    const alarms = this.#world.hosts.reduce((sum, host) => sum + host.alarms, 0);
+    return {
+      calls: this.#calls + alarms,
+      billed_seconds: round(this.#billedMs / 1_000),
+      rows: rows + ROWS_PER_ALARM * alarms,
+      rows_read: accounts.reduce((sum, { readBefore, read }) => sum + readBefore + read, 0),
+    };
   }
 
   /** Adds the time since the last event for each object that was in use, and looks which ones are in use now. */
@@ -90,14 +106,22 @@ export class Bill {
       if (account.isInUse) this.#billedMs += passedMs;
       const { current } = host;
       account.isInUse = current?.isInUse === true;
-      if (current !== undefined) count(account, current);
     }
   }
 
   #accountOf(host: ReplicaHost): Account {
     const known = this.#accounts.get(host);
     if (known !== undefined) return known;
-    const account = { instance: undefined, rowsBefore: 0, rows: 0, owed: 0, isInUse: false, activeMs: 0 };
+    const account = {
+      instance: undefined,
+      rowsBefore: 0,
+      rows: 0,
+      readBefore: 0,
+      read: 0,
+      owed: 0,
+      isInUse: false,
+      activeMs: 0,
+    };
     this.#accounts.set(host, account);
     return account;
   }
@@ -108,7 +132,9 @@ export class Bill {
       for (const host of hosts) {
         const { isInUse, activeMs } = this.#accountOf(host);
         const isDue = !isInUse && loop.nowMs - activeMs >= HIBERNATES_AFTER_MS;
-        if (isDue && host.current !== undefined) host.crash("hibernates");
+        if (!isDue || host.current === undefined) continue;
+        count(this.#accountOf(host), host.current);
+        host.crash("hibernates");
       }
       this.#hibernateLater();
     });
@@ -118,9 +144,11 @@ export class Bill {
 function count(account: Account, instance: Instance): void {
   if (account.instance !== instance) {
     account.rowsBefore += account.rows;
+    account.readBefore += account.read;
     account.instance = instance;
   }
-  const { counters, dirtyKeys, firstIndex, lastIndex } = instance.replica.status();
+  const { counters, rowsOwed, lastIndex } = instance.replica.status();
   account.rows = counters.rows_written ?? 0;
-  account.owed = dirtyKeys + Math.max(0, lastIndex - firstIndex + 1);
+  account.read = counters.rows_read ?? 0;
+  account.owed = rowsOwed + ROWS_PER_ENTRY * (lastIndex - instance.storage.checkpointIndex);
 }

@@ -2,15 +2,17 @@
 // default cluster, and gets a request a second or less. `bill.ts` applies the platform's price rules. Exit status 0:
 // every bar is met.
 
+import { DEFAULT_STORAGE_LIMITS } from "../../durable/adapters/sql-storage.ts";
 import { systemKey } from "../../durable/store/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
-import { type Bar, bar, judge, verdictLine } from "../harness/bars.ts";
+import { type Bar, bar, found, judge } from "../harness/bars.ts";
 import { command, JSON_FILE, writeJson } from "../harness/command.ts";
-import { align, round, spread } from "../harness/statistics.ts";
+import { report, TABLE_FILE } from "../harness/report.ts";
+import { align, round } from "../harness/statistics.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
 import { User } from "../world/user.ts";
 import { Bill, dollars, type Usage } from "./bill.ts";
@@ -62,7 +64,7 @@ interface Figures extends Usage {
   readonly dollars_a_day: number;
 }
 
-export const trickle = command("trickle", { json: JSON_FILE }, async ({ json }) => {
+export const trickle = command("trickle", { json: JSON_FILE, table: TABLE_FILE }, async ({ json, table }) => {
   const measured: Record<string, Figures> = {};
   for (const [name, { streams }] of Object.entries(TRICKLES)) measured[name] = await measure(streams);
   const { put, strong_get: gets } = measured;
@@ -76,16 +78,20 @@ export const trickle = command("trickle", { json: JSON_FILE }, async ({ json }) 
     String(rows),
   ]);
   console.log(align([["a day of", "dollars", "calls to objects", "billed seconds", "rows"], ...rows]));
-  const values = Object.entries(figures).map(([name, { dollars_a_day }]) => [name, { value: spread([dollars_a_day]) }]);
-  const verdicts = judge(BARS, Object.fromEntries(values));
-  console.log(`\n${align(verdicts.map(verdictLine))}`);
+  const findings = Object.entries(figures).map(([name, { dollars_a_day, calls, rows }]) => [
+    name,
+    found(dollars_a_day, `$${dollars_a_day.toFixed(4)}: ${calls} calls, ${rows} rows`),
+  ]);
   writeJson(json, figures);
-  return verdicts.every(({ state }) => state === "met") ? 0 : 1;
+  return report("trickle", judge(BARS, Object.fromEntries(findings)), table);
 });
 
 /** Figures for a day, measured for an hour. */
 async function measure(streams: readonly Stream[]): Promise<Figures> {
-  const world = new World(healthy(["weur"], JITTER_MS, SHARDS), new Trace({ keepsText: false }));
+  const world = new World(
+    { ...healthy(["weur"], JITTER_MS, SHARDS), storageLimits: DEFAULT_STORAGE_LIMITS },
+    new Trace({ keepsText: false }),
+  );
   world.isStormy = false;
   world.network.isCalm = true;
   const { checks, loop, keys } = world;
@@ -120,7 +126,8 @@ async function measure(streams: readonly Stream[]): Promise<Figures> {
       dollars_a_day: dollars(usage, requests - requestsBefore) * scale,
       calls: usage.calls * scale,
       billed_seconds: round(usage.billed_seconds * scale),
-      rows: usage.rows * scale,
+      rows: Math.round(usage.rows * scale),
+      rows_read: usage.rows_read * scale,
     };
   } finally {
     world.dispose();

@@ -1,54 +1,49 @@
-// The blocks of the checkpoint's tree. Each segment is a table with one row for each block. Deleting a table costs no
-// rows, while each row that is deleted alone costs one.
+// The pages of the checkpoint's tree, with one row each. Each segment is a table, because deleting a table costs no rows.
+// All blobs share the table of segment 0, and are deleted one by one.
 
 import { DamagedStorageError } from "../replica/damage.ts";
 import { blockChecksum } from "../store/tree/block.ts";
+import type { Place } from "../store/tree/row.ts";
 import type { BlockStorage } from "../store/tree/segment.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import { blob, numberedTables } from "./schema.ts";
 
-const PREFIX = "segment_";
-
 export class BlockTables implements BlockStorage {
   readonly #sql: MeteredSql;
-  readonly #segments: Set<number>;
+  readonly #tables: Set<number>;
 
   constructor(sql: MeteredSql) {
     this.#sql = sql;
-    this.#segments = new Set(numberedTables(sql, PREFIX));
+    this.#tables = new Set(numberedTables(sql, "segment_"));
   }
 
-  segments(): readonly number[] {
-    return [...this.#segments];
+  ids(): readonly number[] {
+    const blobs = () => [...this.#sql.exec("SELECT page FROM segment_0").raw<[number]>()].flat();
+    return [...this.#tables].flatMap((table) => (table === 0 ? blobs() : table));
   }
 
-  write(segment: number, block: number, bytes: Uint8Array): void {
-    if (!this.#segments.has(segment)) {
-      this.#sql.run(
-        `CREATE TABLE ${PREFIX}${segment} (block INTEGER PRIMARY KEY, data BLOB NOT NULL, checksum INTEGER NOT NULL)`,
-      );
-      this.#segments.add(segment);
+  write(id: number, page: number, bytes: Uint8Array): void {
+    const table = Math.max(0, id);
+    if (!this.#tables.has(table)) {
+      this.#sql.run(`CREATE TABLE segment_${table} (page INTEGER PRIMARY KEY, data BLOB NOT NULL)`);
+      this.#tables.add(table);
     }
-    const query = `INSERT INTO ${PREFIX}${segment} (block, data, checksum) VALUES (?, ?, ?)`;
-    this.#sql.run(query, block, blob(bytes), blockChecksum(bytes, seedOf(segment, block)));
+    this.#sql.run(`INSERT INTO segment_${table} VALUES (?, ?)`, page, blob(bytes));
   }
 
-  read(segment: number, block: number): Uint8Array {
+  read({ id, page, start, length, checksum }: Place): Uint8Array {
+    const table = Math.max(0, id);
     // A missing table would be an error of SQLite, and a restart would not help.
-    if (!this.#segments.has(segment)) throw new DamagedStorageError(`the checkpoint has lost its segment ${segment}`);
-    const query = `SELECT data, checksum FROM ${PREFIX}${segment} WHERE block = ?`;
-    const [row] = this.#sql.exec<{ data: ArrayBuffer; checksum: number }>(query, block).toArray();
+    if (!this.#tables.has(table)) throw new DamagedStorageError(`the checkpoint has lost its segment ${table}`);
+    const query = `SELECT substr(data, ?, ?) AS data FROM segment_${table} WHERE page = ?`;
+    const [row] = this.#sql.exec<{ data: ArrayBuffer }>(query, start + 1, length, page).toArray();
     const bytes = row === undefined ? undefined : new Uint8Array(row.data);
-    if (bytes !== undefined && blockChecksum(bytes, seedOf(segment, block)) === row?.checksum) return bytes;
-    throw new DamagedStorageError(`the checkpoint holds a damaged block: ${block} of segment ${segment}`);
+    if (bytes !== undefined && blockChecksum(bytes) === checksum) return bytes;
+    throw new DamagedStorageError(`the checkpoint holds a damaged block: in page ${page} of segment ${table}`);
   }
 
-  drop(segment: number): void {
-    this.#sql.run(`DROP TABLE IF EXISTS ${PREFIX}${segment}`);
-    this.#segments.delete(segment);
+  drop(id: number): void {
+    if (this.#tables.delete(id)) this.#sql.run(`DROP TABLE segment_${id}`);
+    else if (id < 0 && this.#tables.has(0)) this.#sql.run("DELETE FROM segment_0 WHERE page = ?", id);
   }
-}
-
-function seedOf(segment: number, block: number): number {
-  return Math.imul(segment, 0x9e37_79b1) + block;
 }

@@ -34,7 +34,7 @@ import {
   toTreeRows,
 } from "../store/tree/checkpoint-codec.ts";
 import { type Row, successor } from "../store/tree/row.ts";
-import type { RunWriter } from "../store/tree/segment.ts";
+import type { RunWriter, Segment } from "../store/tree/segment.ts";
 import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeLimits } from "../store/tree/tree.ts";
 import { BlockTables } from "./block-tables.ts";
 import type { MetaTable } from "./meta-table.ts";
@@ -44,6 +44,8 @@ import type { SqlPort } from "./sql-port.ts";
 export interface CheckpointStorageLimits extends TreeLimits {
   /** A chunk of a snapshot ends with the row that passes this size. */
   readonly snapshotPartBytes: number;
+  /** Size from which on a value has a block of its own. Default: BODY_BYTES_MIN. */
+  readonly bodyBytes?: number;
 }
 
 export const DEFAULT_CHECKPOINT_STORAGE_LIMITS: CheckpointStorageLimits = {
@@ -55,14 +57,16 @@ interface Saved {
   /** Log index of the last entry whose effect is in the checkpoint. */
   readonly index: number;
   readonly state: StoreState;
+  /** Indexes of the log's membership entries up to `index`, so that a start need not search that part of the log. */
+  readonly configs: readonly number[];
 }
 
-const NO_CHECKPOINT: Saved = { index: 0, state: EMPTY_STORE_STATE };
+const NO_CHECKPOINT: Saved = { index: 0, state: EMPTY_STORE_STATE, configs: [] };
 
 /** The stored form. Keys are in base64. It fits into one row, because SEGMENTS_MAX limits its size. */
 interface StoredCheckpoint extends Saved {
   readonly runs: readonly {
-    readonly segments: readonly (readonly [id: number, first: string, blocks: number, bytes: number])[];
+    readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
     readonly from?: string | undefined;
   }[];
 }
@@ -82,7 +86,7 @@ interface Import {
 export class Checkpoint implements CheckpointReader {
   readonly #storage: SqlPort;
   readonly #meta: MetaTable;
-  readonly #partBytes: number;
+  readonly #limits: CheckpointStorageLimits;
   readonly #tree: Tree;
   #saved: Saved = NO_CHECKPOINT;
   /** The rows of the next checkpoint, as far as they are written. */
@@ -95,20 +99,16 @@ export class Checkpoint implements CheckpointReader {
   constructor(storage: SqlPort, sql: MeteredSql, meta: MetaTable, limits: CheckpointStorageLimits) {
     this.#storage = storage;
     this.#meta = meta;
-    this.#partBytes = limits.snapshotPartBytes;
+    this.#limits = limits;
     const stored = intactOrUndefined(() => meta.get<StoredCheckpoint>("checkpoint") ?? { ...NO_CHECKPOINT, runs: [] });
-    if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state };
+    if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
     const isForgotten = (row: Row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row));
     this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, isForgotten);
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.marks()) === undefined;
   }
 
-  get index(): number {
-    return this.#saved.index;
-  }
-
-  get state(): StoreState {
-    return this.#saved.state;
+  get saved(): Saved {
+    return this.#saved;
   }
 
   // --- reading ---
@@ -176,15 +176,15 @@ export class Checkpoint implements CheckpointReader {
 
   stageRows(rows: CheckpointRows): void {
     this.#staged ??= this.#tree.newRun();
-    for (const row of toTreeRows(rows)) this.#staged.add(row);
+    for (const row of toTreeRows(rows, this.#limits.bodyBytes)) this.#staged.add(row);
   }
 
-  save(state: StoreState, index: number): void {
-    invariant(index >= this.#saved.index, "checkpoints move forward");
+  save(saved: Saved): void {
+    invariant(saved.index >= this.#saved.index, "checkpoints move forward");
     const staged = this.#staged;
     this.#storage.transactionSync(() => {
       if (staged !== undefined) this.#tree.add(staged);
-      this.#store({ index, state });
+      this.#store(saved);
     });
     this.#staged = undefined;
   }
@@ -209,7 +209,7 @@ export class Checkpoint implements CheckpointReader {
     let bytes = 0;
     let next: Uint8Array | undefined;
     for (const row of this.#tree.scan(from)) {
-      if (bytes >= this.#partBytes) {
+      if (bytes >= this.#limits.snapshotPartBytes) {
         next = new Uint8Array(row.key);
         break;
       }
@@ -238,8 +238,14 @@ export class Checkpoint implements CheckpointReader {
   importChunk(bytes: Uint8Array): void {
     const { writer, ranges } = this.#importing();
     const { state, entries, idempotency, marks } = decodeSnapshotChunk(bytes);
-    const rows = { upserts: entries, idempotencyUpserts: idempotency, markUpserts: marks };
-    for (const row of toTreeRows({ ...rows, removals: [], markRemovals: [] })) writer.add(row);
+    const rows = {
+      upserts: entries,
+      idempotencyUpserts: idempotency,
+      markUpserts: marks,
+      removals: [],
+      markRemovals: [],
+    };
+    for (const row of toTreeRows(rows, this.#limits.bodyBytes)) writer.add(row);
     for (const entry of entries) ranges.added(entry);
     this.#import = { writer, ranges, state: { ...state, ranges: ranges.all() } };
   }
@@ -250,7 +256,7 @@ export class Checkpoint implements CheckpointReader {
     invariant(state !== undefined, "something was imported");
     this.#storage.transactionSync(() => {
       replaceLog();
-      this.#replaceTree(writer, { index, state });
+      this.#replaceTree(writer, { index, state, configs: [] });
     });
     this.#import = undefined;
   }
@@ -287,14 +293,14 @@ function pushed<T>(list: T[], item: T): T {
 
 function storedRunOf({ segments, from }: Run): StoredCheckpoint["runs"][number] {
   return {
-    segments: segments.map(({ id, first, blocks, bytes }) => [id, textOf(first), blocks, bytes]),
+    segments: segments.map((segment) => ({ ...segment, first: textOf(segment.first) })),
     from: from && textOf(from),
   };
 }
 
 function runOf({ segments, from }: StoredCheckpoint["runs"][number]): Run {
   return {
-    segments: segments.map(([id, first, blocks, bytes]) => ({ id, first: bytesOf(first), blocks, bytes })),
+    segments: segments.map((segment) => ({ ...segment, first: bytesOf(segment.first) })),
     from: from === undefined ? undefined : bytesOf(from),
   };
 }

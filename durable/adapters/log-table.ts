@@ -5,15 +5,7 @@
 import { DamagedStorageError } from "../replica/damage.ts";
 import { entryBytes, type LogEntry } from "../replication/entry.ts";
 import { invariant } from "../replication/invariant.ts";
-import {
-  type LogRecord,
-  type LogRow,
-  packRow,
-  RECORD_HEAD_BYTES,
-  readRecord,
-  recordOf,
-  unpackRow,
-} from "../replication/log-row.ts";
+import { type LogRecord, type LogRow, packRow, readRecord, recordOf, unpackRow } from "../replication/log-row.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import { numberedTables } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
@@ -27,7 +19,7 @@ export interface LogTableLimits {
 }
 
 export const DEFAULT_LOG_LIMITS: LogTableLimits = {
-  tableEntries: 1_024,
+  tableEntries: 4_096,
   tableBytes: 4 * 1024 * 1024,
   rowBytes: 1024 * 1024,
 };
@@ -38,13 +30,14 @@ export class LogTable {
   readonly #limits: LogTableLimits;
   /** The tables, each by the index of its first entry, in ascending order. */
   #tables: number[];
-  /** Size of the data in the last table. */
-  #tableBytes = 0;
+  /** Offset at which the last table begins. */
+  #tableOffset = 0;
   #startIndex: number;
   /** Index of the newest entry. If the log is empty: index of the entry before its first one. */
   lastIndex = 0;
-  /** Sum of the entries' data. SQLite's own overhead is not counted. */
-  bytes = 0;
+  /** Offsets of the log's first and last byte of data. Each row stores its own offset, so a start adds up nothing. */
+  #startOffset = 0;
+  #endOffset = 0;
 
   /** Opens the log. `startIndex`: index of the entry before its first one. */
   constructor(storage: SqlPort, sql: MeteredSql, startIndex: number, limits: LogTableLimits) {
@@ -54,6 +47,11 @@ export class LogTable {
     this.#startIndex = startIndex;
     this.#tables = numberedTables(sql, "log_");
     this.#measure();
+  }
+
+  /** Sum of the entries' data. SQLite's own overhead is not counted. */
+  get bytes(): number {
+    return this.#endOffset - this.#startOffset;
   }
 
   /** The entry at `index`, without a check of its checksum. Undefined: the log does not have it. */
@@ -77,18 +75,24 @@ export class LogTable {
   /** Entries `from` to `to`, up to `bytesMax`, but at least one. */
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
     const entries: LogEntry[] = [];
-    let bytes = 0;
+    let [next, bytes] = [Math.max(from, this.#startIndex + 1), 0];
     for (const record of this.records(from, to)) {
       bytes += entryBytes(record);
-      if (bytes > bytesMax && entries.length > 0) break;
-      entries.push(entryOf(record));
+      if (bytes > bytesMax && entries.length > 0) return entries;
+      // Copies the data: a call would send the whole row with a view of it.
+      const entry = readRecord({ ...record, data: record.data.slice() });
+      if (entry?.index !== next) break;
+      entries.push(entry);
+      next += 1;
     }
-    return entries;
+    if (next > Math.min(to, this.lastIndex)) return entries;
+    throw new DamagedStorageError(`the log holds a damaged row, at index ${next}`);
   }
 
-  configEntries(): readonly LogEntry[] {
-    const records = [...this.records(0, this.lastIndex, "instr(kinds, 'c') > 0")];
-    return records.filter(({ kind }) => kind === "config").map(entryOf);
+  /** Indexes of the membership entries from `from` to `to`. */
+  configs(from: number, to: number): readonly number[] {
+    const records = [...this.records(from, to, "instr(kinds, 'c') > 0")];
+    return records.filter(({ kind }) => kind === "config").map(({ index }) => index);
   }
 
   /** Writes `entries`. They replace all entries from the index of the first one on. */
@@ -112,16 +116,17 @@ export class LogTable {
     const table = this.#tables.at(-1);
     if (table !== undefined) {
       const kept = this.#read(table, index, 1).filter((record) => record.index < index);
+      const offset = this.#offsetOf(index) - dataBytes(kept);
       this.#sql.run(`DELETE FROM log_${table} WHERE last >= ?`, index);
       // A damaged row may claim entries that the row before it has.
-      if (kept.length > 0 && this.record(index - 1) === undefined) this.#write(table, kept);
+      if (kept.length > 0 && this.record(index - 1) === undefined) this.#write(table, kept, offset);
     }
     this.#measure();
   }
 
-  /** A read replica has no rows here, so `index` may be above the last one. */
+  /** A read replica stores few entries or none, so `index` may be above the last one. */
   deleteUpTo(index: number): void {
-    this.#drop((_, next) => next !== undefined && next <= index + 1);
+    this.#drop((_, next) => (next === undefined ? index > this.lastIndex : next <= index + 1));
     this.#startIndex = index;
     this.#measure();
   }
@@ -134,13 +139,13 @@ export class LogTable {
 
   /** All entries of up to `rows` rows, from the row with the entry `from` on. */
   #read(table: number, from: number, rows: number, condition = "TRUE"): readonly LogRecord[] {
-    const query = `SELECT * FROM log_${table} WHERE last >= ? AND ${condition} ORDER BY last LIMIT ?`;
+    const query = `SELECT last, kinds, commit_idx, data FROM log_${table} WHERE last >= ? AND ${condition} ORDER BY last LIMIT ?`;
     // Reads the query to its end: SQLite deletes no table while one is open.
     return [...this.#sql.exec(query, from, rows).raw<LogRow>()].flatMap(unpackRow);
   }
 
-  #write(table: number, records: readonly LogRecord[]): void {
-    this.#sql.run(`INSERT INTO log_${table} VALUES (?, ?, ?, ?)`, ...packRow(records));
+  #write(table: number, records: readonly LogRecord[], offset: number): void {
+    this.#sql.run(`INSERT INTO log_${table} VALUES (?, ?, ?, ?, ?)`, offset, ...packRow(records));
   }
 
   #insert(entries: readonly LogEntry[], commitIndex: number): void {
@@ -150,10 +155,9 @@ export class LogTable {
       rowBytes += entryBytes(entry);
       const next = entries[at + 1];
       if (next !== undefined && rowBytes + entryBytes(next) <= this.#limits.rowBytes) continue;
-      this.#write(this.#tableFor(this.lastIndex + 1), row);
+      this.#write(this.#tableFor(this.lastIndex + 1), row, this.#endOffset);
       this.lastIndex = entry.index;
-      this.bytes += dataBytes(row);
-      this.#tableBytes += dataBytes(row);
+      this.#endOffset += dataBytes(row);
       [row, rowBytes] = [[], 0];
     }
   }
@@ -161,12 +165,14 @@ export class LogTable {
   #tableFor(index: number): number {
     const last = this.#tables.at(-1);
     const { tableEntries, tableBytes } = this.#limits;
-    if (last !== undefined && index < last + tableEntries && this.#tableBytes < tableBytes) return last;
+    if (last !== undefined && index < last + tableEntries && this.#endOffset < this.#tableOffset + tableBytes)
+      return last;
     this.#sql.run(`CREATE TABLE log_${index} (
+      offset INTEGER NOT NULL,
       last INTEGER PRIMARY KEY, kinds TEXT NOT NULL, commit_idx INTEGER NOT NULL, data BLOB NOT NULL
     )`);
     this.#tables.push(index);
-    this.#tableBytes = 0;
+    this.#tableOffset = this.#endOffset;
     return index;
   }
 
@@ -178,27 +184,26 @@ export class LogTable {
 
   /** Finds the end and the size of the stored log. */
   #measure(): void {
-    const start = this.#startIndex;
-    [this.lastIndex, this.bytes] = [start, 0];
-    for (const table of this.#tables) {
-      const size = `TOTAL(LENGTH(data) - ${RECORD_HEAD_BYTES} * LENGTH(kinds))`;
-      const query = `SELECT MAX(last) AS last, ${size} AS bytes FROM log_${table} WHERE last > ?`;
-      const { last, bytes } = this.#sql.exec<{ last: number | null; bytes: number }>(query, start).one();
-      const deleted = table > start ? [] : this.#read(table, start + 1, 1).filter(({ index }) => index <= start);
-      this.lastIndex = last ?? this.lastIndex;
-      this.bytes += bytes - dataBytes(deleted);
-      this.#tableBytes = bytes;
-    }
+    const lastOf = (table: number) => this.#sql.exec(`SELECT MAX(last) AS last FROM log_${table}`).one().last;
+    const table = this.#tables.findLast((each) => lastOf(each) !== null);
+    this.lastIndex = Math.max(this.#startIndex, table === undefined ? 0 : Number(lastOf(table)));
+    this.#endOffset = this.#offsetOf(this.lastIndex, true);
+    this.#startOffset = this.lastIndex === this.#startIndex ? this.#endOffset : this.#offsetOf(this.#startIndex + 1);
+    this.#tableOffset = this.#offsetOf(table ?? 0);
+  }
+
+  /** Offset at which the data of an entry begins, or ends. 0: no row has the entry. */
+  #offsetOf(index: number, isEnd = false): number {
+    const table = this.#tables.findLast((first) => first <= index);
+    if (table === undefined) return 0;
+    const query = `SELECT * FROM log_${table} WHERE last >= ? ORDER BY last LIMIT 1`;
+    const [found] = [...this.#sql.exec(query, index).raw<[number, ...LogRow]>()];
+    if (found === undefined) return 0;
+    const [offset, ...row] = found;
+    return offset + dataBytes(unpackRow(row).filter((record) => record.index < index + Number(isEnd)));
   }
 }
 
 function dataBytes(records: readonly LogRecord[]): number {
   return records.reduce((sum, { data }) => sum + data.byteLength, 0);
-}
-
-function entryOf(record: LogRecord): LogEntry {
-  // Copies the data: a call would send the whole row with a view of it.
-  const entry = readRecord({ ...record, data: record.data.slice() });
-  if (entry === undefined) throw new DamagedStorageError(`the log holds a damaged row, at index ${record.index}`);
-  return entry;
 }

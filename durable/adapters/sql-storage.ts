@@ -1,9 +1,9 @@
 // ReplicaStorage on a Durable Object's SQLite: log, checkpoint and the replica's own values. Everything is synchronous,
 // because the platform commits what is written between two awaits as one transaction.
 //
-// Every row has a checksum, which is checked whenever the row is read. Opening the storage reads the whole log, but not
-// the checkpoint. If a row is damaged, the instance ends, and the next one repairs the storage when it opens it
-// (`#recover`).
+// Everything has a checksum, which is checked whenever it is read. Opening the storage reads the log from the checkpoint
+// on, and nothing else that grows with the data. If a read finds damage, the instance ends, and the next one repairs the
+// storage when it opens it (`#recover`).
 
 import { DamagedStorageError } from "../replica/damage.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../replica/ports.ts";
@@ -68,7 +68,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
     this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint);
     this.recovered = this.#recover();
-    this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.#checkpoint.index);
+    this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.checkpointIndex);
   }
 
   get rowsWritten(): number {
@@ -104,25 +104,31 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   get checkpointIndex(): number {
-    return this.#checkpoint.index;
+    return this.#checkpoint.saved.index;
   }
 
   get checkpointState(): StoreState {
-    return this.#checkpoint.state;
+    return this.#checkpoint.saved.state;
   }
 
   // --- log ---
 
   term(index: number): number | undefined {
-    return this.#log.record(index)?.term;
+    return this.entries(index, index, 0)[0]?.term;
   }
 
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
-    return this.#reportDamage(() => this.#log.entries(from, to, bytesMax));
+    return this.#checked(() => this.#log.entries(from, to, bytesMax), from >= this.checkpointIndex);
   }
 
   configEntries(): readonly LogEntry[] {
-    return this.#reportDamage(() => this.#log.configEntries());
+    return this.#configs(this.lastIndex).flatMap((index) => this.entries(index, index, 0));
+  }
+
+  /** Indexes of the log's membership entries up to `upTo`, which is at least the checkpoint's index. */
+  #configs(upTo: number): readonly number[] {
+    const { index, configs } = this.#checkpoint.saved;
+    return [...configs.filter((config) => config > this.#snapshot.index), ...this.#log.configs(index + 1, upTo)];
   }
 
   appendLog(entries: readonly LogEntry[], commitIndex: number): void {
@@ -130,7 +136,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   compactLog(meta: SnapshotMeta): void {
-    invariant(meta.index <= this.#checkpoint.index, "the log is kept from the checkpoint on");
+    invariant(meta.index <= this.checkpointIndex, "the log is kept from the checkpoint on");
     this.#storage.transactionSync(() => {
       this.#log.deleteUpTo(meta.index);
       this.#meta.set("compacted", meta);
@@ -150,31 +156,31 @@ export class SqlReplicaStorage implements ReplicaStorage {
   // --- checkpoint ---
 
   entry(slot: number, key: string): Entry | undefined {
-    return this.#condemnIfDamaged(() => this.#checkpoint.entry(slot, key));
+    return this.#checked(() => this.#checkpoint.entry(slot, key));
   }
 
   head(slot: number, key: string): EntryHead | undefined {
-    return this.#condemnIfDamaged(() => this.#checkpoint.head(slot, key));
+    return this.#checked(() => this.#checkpoint.head(slot, key));
   }
 
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
-    return this.#condemnIfDamaged(() => this.#checkpoint.idempotency(slot, key, id));
+    return this.#checked(() => this.#checkpoint.idempotency(slot, key, id));
   }
 
   records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
-    return this.#condemnIfDamaged(() => this.#checkpoint.records(slot, after, limit));
+    return this.#checked(() => this.#checkpoint.records(slot, after, limit));
   }
 
   heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[] {
-    return this.#condemnIfDamaged(() => this.#checkpoint.heads(slot, range, limit));
+    return this.#checked(() => this.#checkpoint.heads(slot, range, limit));
   }
 
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
-    return this.#condemnIfDamaged(() => this.#checkpoint.headsAfter(after, limit));
+    return this.#checked(() => this.#checkpoint.headsAfter(after, limit));
   }
 
   marks(): readonly Mark[] {
-    return this.#condemnIfDamaged(() => this.#checkpoint.marks());
+    return this.#checked(() => this.#checkpoint.marks());
   }
 
   stageRows(rows: CheckpointRows): void {
@@ -183,11 +189,11 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   saveCheckpoint(state: StoreState, index: number): void {
-    this.#checkpoint.save(state, index);
+    this.#checkpoint.save({ state, index, configs: this.#configs(index) });
   }
 
   tidy(): boolean {
-    return this.#condemnIfDamaged(() => this.#checkpoint.tidy());
+    return this.#checked(() => this.#checkpoint.tidy());
   }
 
   // --- snapshots ---
@@ -196,7 +202,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   } {
-    return this.#condemnIfDamaged(() => this.#checkpoint.exportChunk(after as Uint8Array | undefined));
+    return this.#checked(() => this.#checkpoint.exportChunk(after as Uint8Array | undefined));
   }
 
   beginImport(): void {
@@ -237,12 +243,16 @@ export class SqlReplicaStorage implements ReplicaStorage {
    * how far it had acknowledged entries (`HardState.lost`).
    */
   #recover(): Recovery | undefined {
+    const hasDamagedMembers = this.#configs(this.checkpointIndex).some((index) => {
+      const record = this.#log.record(index);
+      return record === undefined || readRecord(record) === undefined;
+    });
     const recovery = recoveryOf({
-      rows: this.#log.records(),
+      rows: this.#log.records(this.checkpointIndex),
       compacted: this.#snapshot,
-      checkpointIndex: this.#checkpoint.index,
+      checkpointIndex: this.checkpointIndex,
       hardState: this.#hardState,
-      isCondemned: this.#meta.has("condemned") || this.#checkpoint.isDamaged,
+      isCondemned: this.#meta.has("condemned") || this.#checkpoint.isDamaged || hasDamagedMembers,
     });
     if (recovery === undefined) return undefined;
     this.#storage.transactionSync(() => {
@@ -268,28 +278,15 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   /**
-   * Reads from the log. If it finds damage, the instance ends. The next instance finds the damage again when it opens
-   * the storage.
+   * Runs a read. If it finds damage, the instance ends. `isCheckedAtStart`: whether the next instance will find the damage
+   * by itself. Otherwise the fact is stored.
    */
-  #reportDamage<T>(read: () => T): T {
-    try {
-      return read();
-    } catch (error) {
-      if (error instanceof DamagedStorageError) this.#onDamage(error);
-      throw error;
-    }
-  }
-
-  /**
-   * Reads from the checkpoint. If it finds damage, it stores that fact, because the next instance does not check the
-   * checkpoint when it opens the storage.
-   */
-  #condemnIfDamaged<T>(read: () => T): T {
+  #checked<T>(read: () => T, isCheckedAtStart = false): T {
     try {
       return read();
     } catch (error) {
       if (error instanceof DamagedStorageError) {
-        this.condemn();
+        if (!isCheckedAtStart) this.condemn();
         this.#onDamage(error);
       }
       throw error;

@@ -268,7 +268,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   async copyStatus(name: string): Promise<CopyStatus> {
     // The stored topology, because that of the variables may be of a later era.
     const topology = this.ctx.storage.kv.get<Topology>(TOPOLOGY_KEY) ?? null;
-    return { ...this.#copies.status(name, this.#open?.storage), topology };
+    return { ...this.#copies.status(name, this.#open), topology };
   }
 
   async handOver(name: string, after: SnapshotCursor | undefined): Promise<HandOverReply> {

@@ -8,10 +8,11 @@ import type { ObjectSettings } from "../../settings/read.ts";
 import { SqlReplicaStorage } from "../adapters/sql-storage.ts";
 import { memberId, type Ownership } from "../replica/ownership.ts";
 import type { SnapshotCursor } from "../replica/ports.ts";
-import { type CopyPart, takeOver } from "../replica/takeover.ts";
+import { type CopyPart, completeCopy, copyPart, takeOver } from "../replica/takeover.ts";
 import type { CopyStatus } from "../wire/status.ts";
 import { copyIn } from "./copies.ts";
 import type { HaloEnv } from "./namespaces.ts";
+import type { OpenReplica } from "./open-replica.ts";
 
 /** Key in the object's key-value storage: present once this object has taken over a copy. */
 const TAKEN_OVER_KEY = "taken_over";
@@ -36,17 +37,17 @@ export class CopyHolder {
     this.#parts = parts;
   }
 
-  /** `storage`: that of the running replica. Undefined: none runs. */
-  status(name: string, storage = this.#stored(name)): Omit<CopyStatus, "topology"> {
-    const { checkpointIndex: index, checkpointState } = storage;
+  /** `open`: the running replica. Undefined: none runs. */
+  status(name: string, open: OpenReplica | undefined): Omit<CopyStatus, "topology"> {
+    if (open?.isReadReplica === true) open.replica.storeAll();
+    const { checkpointIndex: index, checkpointState } = open?.storage ?? completeCopy(this.#stored(name));
     return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys };
   }
 
   /** Must not be called while a replica runs here. */
   part(name: string, after: SnapshotCursor | undefined): CopyPart {
-    this.#handedOver ??= this.#stored(name);
-    const { checkpointIndex: index, snapshot } = this.#handedOver;
-    return { index, term: snapshot.term, ...this.#handedOver.exportChunk(after) };
+    this.#handedOver ??= completeCopy(this.#stored(name));
+    return copyPart(this.#handedOver, after);
   }
 
   /** Pending while this object takes over a copy, which it does before its replica first runs. Undefined: it need not. */

@@ -329,6 +329,11 @@ export class ShardReplica {
     return this.#standby.visit(debt);
   }
 
+  /** Takes a checkpoint of everything that is applied. */
+  storeAll(): void {
+    this.#checkpoints.storeAll();
+  }
+
   // --- the peers' calls ---
 
   receive(message: Message, trace?: string): readonly Message[] | Promise<readonly Message[]> {
@@ -340,7 +345,7 @@ export class ShardReplica {
       const isAnsweredSoon = message.cause === "ask" && core.role === "leader" && replies.length === 0;
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
     }
-    if (message.kind === "keep") this.#checkpoints.storeAll();
+    if (message.kind === "keep") this.#checkpoints.keep(message.entries);
     const known = this.#watch.traceOf(trace);
     if (known !== undefined) {
       this.#watch.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);

@@ -3,7 +3,9 @@
 // empty ones could elect a leader without the data. Platform-free.
 
 import { ERA_STRIDE } from "../../routing/era.ts";
+import { decodeBatch } from "../store/codec.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk } from "../store/snapshot-codec.ts";
+import { Store, type StoreOptions } from "../store/store.ts";
 import type { ReplicaStorage, SnapshotCursor } from "./ports.ts";
 
 /** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
@@ -14,6 +16,28 @@ export interface CopyPart {
   readonly bytes: Uint8Array;
   /** Where the next part begins. Undefined: this is the last part. */
   readonly next: SnapshotCursor | undefined;
+}
+
+/**
+ * Applies the log of a standby to its checkpoint, which is then the whole copy. That log is short, and all its entries
+ * are committed. No replica may run on the storage.
+ */
+export function completeCopy<Copy extends ReplicaStorage>(copy: Copy, options?: StoreOptions): Copy {
+  const { checkpointIndex, commitIndex } = copy;
+  if (commitIndex <= checkpointIndex) return copy;
+  const store = new Store(copy, copy.checkpointState, options);
+  for (const { kind, data } of copy.entries(checkpointIndex + 1, commitIndex, Number.POSITIVE_INFINITY)) {
+    if (kind === "batch") store.apply(decodeBatch(data));
+  }
+  copy.stageRows(store.checkpointDelta());
+  copy.saveCheckpoint(store.state, commitIndex);
+  return copy;
+}
+
+/** Reads a part of a complete copy. `after`: `next` of the part before. */
+export function copyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined): CopyPart {
+  const index = copy.checkpointIndex;
+  return { index, term: copy.term(index) ?? copy.snapshot.term, ...copy.exportChunk(after) };
 }
 
 /**

@@ -40,7 +40,7 @@ export function readRecord({ index, term, kind, commitIndex, data, checksum }: L
  */
 export type LogRow = [last: number, kinds: string, commitIndex: number, data: ArrayBuffer];
 
-export const RECORD_HEAD_BYTES = 16;
+const RECORD_HEAD_BYTES = 16;
 const KINDS: Readonly<Record<string, EntryKind>> = { n: "noop", b: "batch", c: "config" };
 
 /** `records`: at least one, all with the same commit index. */
@@ -91,7 +91,7 @@ export type Recovery =
   | { readonly kind: "cut"; readonly from: number; readonly lost: LostEnd }
   | { readonly kind: "begin_anew"; readonly lost: LostEnd };
 
-/** Decides how to recover. Undefined if nothing is damaged. `rows`: the whole log, in order. */
+/** Decides how to recover. Undefined if nothing is damaged. `rows`: the log from the checkpoint's entry on. */
 export function recoveryOf(stored: {
   readonly rows: Iterable<LogRecord>;
   readonly compacted: SnapshotMeta;
@@ -101,7 +101,7 @@ export function recoveryOf(stored: {
   readonly isCondemned: boolean;
 }): Recovery | undefined {
   const { compacted, checkpointIndex, hardState, isCondemned } = stored;
-  let expected = compacted.index + 1;
+  let expected = Math.max(compacted.index + 1, checkpointIndex);
   let damagedFrom: number | undefined;
   let end: LostEnd = { index: compacted.index, term: compacted.term };
   for (const row of stored.rows) {

@@ -200,7 +200,8 @@ export class Instance implements Caller {
     this.#durableTurn = disk.endTurn();
     world.coverage.count("instance on SQLite");
     const founders = this.host.disk.compacted.membership;
-    const sql = new SqlReplicaStorage(disk.open(), founders, (error) => this.#fail(error), SMALL_STORAGE);
+    const { storageLimits = SMALL_STORAGE } = world.config;
+    const sql = new SqlReplicaStorage(disk.open(), founders, (error) => this.#fail(error), storageLimits);
     return new SqlMirror(sql, this.storage, (what) => world.checks.report("storage", `${this.label}, ${what}`));
   }
 

@@ -2,7 +2,7 @@
 // home is gone, a new home begins with the copy, and the old one returns. What may be missing is what the copy says, and
 // nothing else.
 
-import { takeOver } from "../../durable/replica/takeover.ts";
+import { completeCopy, copyPart, takeOver } from "../../durable/replica/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
 import { ERA_STRIDE, recoveredTopology, startingTopology } from "../../routing/era.ts";
 import type { Region } from "../../routing/region.ts";
@@ -63,7 +63,7 @@ export async function loseHome(world: World, history: readonly Operation[], rand
     () => {},
     () => {},
   );
-  const { checkpointIndex: index, checkpointState } = copy;
+  const { checkpointIndex: index, checkpointState } = completeCopy(copy, config);
   world.note("operator", "gives up the home", `with ${index} of ${truth.lastIndex}`);
   world.coverage.count("home lost");
   if (index > 0 && truth.hashOf(new Store(copy, checkpointState)) !== truth.at(index)?.stateHash)
@@ -115,11 +115,7 @@ async function begin(
     first.restart();
   }
   if (random.chance(0.3)) await takeOver(first.storage, first.member, interrupted).catch(() => restarted(first));
-  await takeOver(first.storage, first.member, async (after) => ({
-    index: copy.content.checkpointIndex,
-    term: copy.content.compacted.term,
-    ...copy.exportChunk(after),
-  }));
+  await takeOver(first.storage, first.member, async (after) => copyPart(copy, after));
   restarted(first);
   const leader = await group.lead(0, keys[0]);
   for (const key of keys) {

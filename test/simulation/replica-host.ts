@@ -52,6 +52,8 @@ export class ReplicaHost {
   slowMs = 0;
   /** What the last instance had applied when it died, and nobody could have heard of. */
   unpublished: Instance["unpublished"] = [];
+  /** Number of alarms that were set. */
+  alarms = 0;
   #incarnations = 0;
   #isReminded = false;
 
@@ -87,6 +89,7 @@ export class ReplicaHost {
   remind(debt: StandbyDebt, afterMs: number): void {
     if (this.#isReminded) return;
     this.#isReminded = true;
+    this.alarms += 1;
     const ring = (): void => {
       if (this.isDestroyed) return;
       if (this.isDown) return void this.world.loop.after(ALARM_RETRY_MS, ring);

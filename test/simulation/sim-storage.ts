@@ -107,8 +107,7 @@ export class SimStorage implements ReplicaStorage {
   }
 
   term(index: number): number | undefined {
-    this.assertNotFenced();
-    return this.content.row(index)?.entry.term;
+    return this.entries(index, index, 0)[0]?.term;
   }
 
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
@@ -118,7 +117,7 @@ export class SimStorage implements ReplicaStorage {
     for (let index = from; index <= to; index++) {
       const row = this.content.row(index);
       if (row === undefined) break;
-      const entry = this.#entryOf(logRecordOf(row));
+      const entry = this.#entryOf(logRecordOf(row), from);
       bytes += entryBytes(entry);
       if (entries.length > 0 && bytes > bytesMax) break;
       entries.push(entry);
@@ -181,9 +180,14 @@ export class SimStorage implements ReplicaStorage {
   // --- damage, as the production adapter finds and settles it ---
 
   #recover(): Recovery | undefined {
-    const { rows, compacted, checkpointIndex, hardState } = this.content;
-    const isCondemned = this.content.isCondemned || !this.#areMarksIntact();
-    const recovery = recoveryOf({ rows: rows.map(logRecordOf), compacted, checkpointIndex, hardState, isCondemned });
+    const { compacted, checkpointIndex, hardState } = this.content;
+    const all = this.content.rows.map(logRecordOf);
+    const rows = all.filter(({ index }) => index >= checkpointIndex);
+    const hasDamagedMembers = all.some(
+      (row) => row.kind === "config" && row.index <= checkpointIndex && !readRecord(row),
+    );
+    const isCondemned = this.content.isCondemned || !this.#areMarksIntact() || hasDamagedMembers;
+    const recovery = recoveryOf({ rows, compacted, checkpointIndex, hardState, isCondemned });
     if (recovery !== undefined) this.#write(recover(recovery, this.#newestMembership()));
     return recovery;
   }
@@ -197,10 +201,11 @@ export class SimStorage implements ReplicaStorage {
     return membership;
   }
 
-  #entryOf(row: LogRecord): LogEntry {
+  #entryOf(row: LogRecord, from = row.index): LogEntry {
     const entry = readRecord(row);
     if (entry !== undefined) return entry;
     const error = new DamagedStorageError(`the log holds a damaged row, at ${row.index}`);
+    if (from < this.checkpointIndex) this.condemn();
     this.onDamage(error);
     throw error;
   }

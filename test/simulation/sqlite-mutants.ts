@@ -56,9 +56,8 @@ export const SQLITE_MUTANTS: readonly Mutant[] = [
     name: "unsaved-rows-count",
     mistake: "rows of a checkpoint are named before the checkpoint is saved",
     file: CHECKPOINT,
-    find: "for (const row of toTreeRows(rows)) this.#staged.add(row);",
-    replace:
-      "for (const row of toTreeRows(rows)) this.#staged.add(row);\n    this.#tree.add(this.#staged);\n    this.#staged = undefined;",
+    find: "this.#staged.add(row);",
+    replace: "this.#staged.add(row);\n    this.#tree.add(this.#staged);\n    this.#staged = undefined;",
     workload,
   },
   {
@@ -139,6 +138,22 @@ export const SQLITE_MUTANTS: readonly Mutant[] = [
     file: SEGMENT,
     find: "this.#hashes.push(filterHash(key));",
     replace: "if (value !== undefined) this.#hashes.push(filterHash(key));",
+    workload,
+  },
+  {
+    name: "merged-blob-deleted",
+    mistake: "a merge passes on the place of a large value, and its result does not name the blob",
+    file: SEGMENT,
+    find: "this.blobs.push(place.id);",
+    replace: "if (blob === undefined) this.blobs.push(place.id);",
+    workload,
+  },
+  {
+    name: "last-page-not-written",
+    mistake: "the list of runs names a segment whose last page is only in memory",
+    file: SEGMENT,
+    find: "this.#endPage();\n    const counts",
+    replace: "const counts",
     workload,
   },
 ];

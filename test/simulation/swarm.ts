@@ -1,6 +1,7 @@
 // What kind of world a seed stands for. Every seed switches whole kinds of faults on and off and draws how strong the others
 // are (swarm testing), because some bugs show only where some faults are absent.
 
+import type { StorageLimits } from "../../durable/adapters/sql-storage.ts";
 import type { CopyLimits } from "../../durable/replica/moves/copy-limits.ts";
 import type { QueueLimits } from "../../durable/replica/requests/write-queue.ts";
 import type { CheckpointLimits } from "../../durable/replica/upkeep/checkpoint-limits.ts";
@@ -134,6 +135,8 @@ export interface SwarmConfig {
   readonly snapshotPartRows?: number | undefined;
   /** Replicas run the production adapter, on SQLite; absent: the stand-in alone. */
   readonly storesInSqlite?: boolean | undefined;
+  /** Sizes of the adapter's tables and blocks. Absent: tiny ones. */
+  readonly storageLimits?: StorageLimits | undefined;
   /** By changes that an operator asks for, planned by the production code: shards come, are drained and go, weights change. */
   readonly reshapes: boolean;
   /** What a replica may hold, until the operator gives more when the storm is over; absent: more than there ever is. */
@@ -591,6 +594,7 @@ function drawCheckpoints(random: SeededRandom): CheckpointLimits {
     // More than clients write while a snapshot travels, or a member that needs one never catches up.
     logBytes: random.logarithmic(4_000, 30_000),
     entriesKept: random.pick([0, 3, 20, 100]),
+    entriesAtRest: random.fork("at rest").pick([3, 20, 256]),
     snapshotHoldBytes: 4_000_000,
   };
 }

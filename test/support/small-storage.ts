@@ -6,9 +6,13 @@ import type { StorageLimits } from "../../durable/adapters/sql-storage.ts";
 export const SMALL_STORAGE: StorageLimits = {
   log: { tableEntries: 5, tableBytes: 2_000, rowBytes: 600 },
   checkpoint: {
-    blockBytes: 300,
+    blockBytes: 200,
+    pageBytes: 400,
+    bodyBytes: 5,
+    blobBytes: 6,
     segmentBytes: 700,
-    cacheBytes: 1_000,
+    cacheBytes: 500,
+    indexCacheBytes: 500,
     mergeRows: 5,
     mergeBytes: 1_000,
     runsMerged: 2,

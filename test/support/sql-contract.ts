@@ -7,6 +7,7 @@ const KEYS = ["b", "ключ", "\u{1f600}", "\uffee", "a"];
 
 export const EXPECTED = {
   rowsWritten: {
+    "a new table": 2,
     "an insert into a table without row ids": 1,
     "an insert of three rows": 3,
     "an upsert of two rows": 2,
@@ -60,6 +61,7 @@ export function observed({ sql, transactionSync }: SqlPort): typeof EXPECTED {
     "a delete of nothing": run("DELETE FROM pairs WHERE a > 9").rowsWritten,
     "a delete of two rows": run("DELETE FROM pairs WHERE a IN (2, 3)").rowsWritten,
     "a delete of all that is left": run("DELETE FROM log").rowsWritten,
+    "a new table": run("CREATE TABLE new (a INTEGER PRIMARY KEY)").rowsWritten,
     "a dropped table": run("DROP TABLE log").rowsWritten,
   };
   const bytes = new Uint8Array([1, 2, 3, 4]).subarray(1, 3) as unknown as ArrayBuffer;

@@ -128,6 +128,7 @@ export class SqliteDisk {
     }
     this.#beginTurn();
     const { changes } = statement.run(...values);
+    if (/^\s*create table (?!if)/i.test(query)) return { rows: [], rowsWritten: 2 };
     // SQLite leaves the count of the last change as it was where a statement changes no rows.
     return { rows: [], rowsWritten: /^\s*(insert|update|delete|replace)\b/i.test(query) ? Number(changes) : 0 };
   }

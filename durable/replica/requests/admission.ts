@@ -8,7 +8,12 @@ import type { Growth } from "../../store/commands/command.ts";
 import { OPERATIONS } from "../../store/commands/operations.ts";
 import { commandOf } from "../../store/commands/table.ts";
 import { operationGrowths } from "../../store/commands/transaction.ts";
-import { EVICTION_START_SHARE, EVICTION_STOP_SHARE, STORAGE_BYTES_MAX_DEFAULT } from "../../store/eviction/budget.ts";
+import {
+  DATABASE_BYTES_MAX,
+  EVICTION_START_SHARE,
+  EVICTION_STOP_SHARE,
+  STORAGE_BYTES_MAX_DEFAULT,
+} from "../../store/eviction/budget.ts";
 import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { parsePartKey, partKey } from "../../store/keyspace.ts";
 import {
@@ -23,7 +28,7 @@ import { accountedBytes } from "../../store/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize, Refusal } from "../../wire/protocol.ts";
 import type { Ownership } from "../ownership.ts";
-import { LEADER_WAIT_MS } from "../ports.ts";
+import { LEADER_WAIT_MS, type ReplicaStorage } from "../ports.ts";
 
 export interface StorageOptions {
   /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
@@ -34,7 +39,10 @@ export interface StorageOptions {
 /** What admission needs of its replica's context. */
 interface AdmissionContext {
   readonly options: { readonly shard: number; readonly storage?: StorageOptions | undefined };
-  readonly ports: { readonly ownership: Ownership };
+  readonly ports: {
+    readonly ownership: Ownership;
+    readonly storage: Pick<ReplicaStorage, "checkpointIndex" | "storedBytes">;
+  };
   readonly eviction: EvictionPolicy;
   readonly store: Store;
 }
@@ -73,6 +81,8 @@ export class Admission {
    * housekeeping.
    */
   hasRefusedForSpace = false;
+  /** Index of the checkpoint with which the database was last found to have room. */
+  #roomyIndex: number | undefined;
 
   constructor(context: AdmissionContext) {
     const { storageBytesMax, namespaces } = context.options.storage ?? DEFAULT_STORAGE_OPTIONS;
@@ -86,6 +96,9 @@ export class Admission {
     const { eviction, store } = this.#context;
     eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
+    if (this.#isDatabaseFull() && growthsOf(mutation).length > 0 && !this.#isRepeated(mutation)) {
+      return { status: "full", reason: "the shard's Durable Object is full: delete values, or add a shard" };
+    }
     const isNearlyFull = store.usage.bytes >= this.#bytesMax * EVICTION_START_SHARE;
     if (!isNearlyFull && this.#namespaces.size === 0) return { status: "admitted", mutation };
     if (!this.#isRepeated(mutation)) {
@@ -98,6 +111,15 @@ export class Admission {
       }
     }
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
+  }
+
+  /** Asks once for each checkpoint while there is room: between two, the database grows by a few megabytes. */
+  #isDatabaseFull(): boolean {
+    const { storage } = this.#context.ports;
+    if (this.#roomyIndex === storage.checkpointIndex) return false;
+    if ((storage.storedBytes ?? 0) >= DATABASE_BYTES_MAX) return true;
+    this.#roomyIndex = storage.checkpointIndex;
+    return false;
   }
 
   /** How many bytes must be evicted from the shard. 0: none. `isUnderWay`: whether eviction has started. */

@@ -17,6 +17,11 @@ export interface CheckpointLimits {
   /** Number of log entries kept before the checkpoint, so that a follower that was away briefly needs no snapshot. */
   readonly entriesKept: number;
   /**
+   * Number of entries since the last checkpoint at which a sleeping replica takes the next one. It may lose its memory
+   * at any time, and the next request then waits while these entries are read and applied. Absent: no limit.
+   */
+  readonly entriesAtRest?: number | undefined;
+  /**
    * Number of dirty bytes at which sending a snapshot is broken off. While a snapshot is sent, checkpoints wait, and
    * dirty bytes fill the memory.
    */
@@ -30,14 +35,15 @@ export interface CheckpointLimits {
 
 export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
   dirtyKeys: 8_192,
-  // With small values, every replica reaches its own limit for keys first, at 5 MiB or less. If this limit were lower,
+  // With small values, every replica reaches its own limit for keys first, just below this size. If this limit were lower,
   // all replicas would reach it at the same time.
-  dirtyBytes: 6 * 1024 * 1024,
+  dirtyBytes: 5 * 1024 * 1024,
   sliceRows: 1_024,
   sliceBytes: 512 * 1024,
   logBytes: 16 * 1024 * 1024,
   entriesKept: 512,
-  snapshotHoldBytes: 12 * 1024 * 1024,
+  entriesAtRest: 256,
+  snapshotHoldBytes: 10 * 1024 * 1024,
   snapshotHoldLogBytes: 32 * 1024 * 1024,
 };
 

@@ -1,10 +1,9 @@
 // Checkpoints, log compaction and snapshots of one replica. Decides when the changes in memory are written, and how much
 // log is kept. Sends the whole state to a member that is too far behind. Platform-free.
 
+import { isIntact, type LogEntry } from "../../replication/entry.ts";
 import { invariant } from "../../replication/invariant.ts";
-import { accountedBytes } from "../../store/sizes.ts";
 import { Store } from "../../store/store.ts";
-import { BODY_BYTES_MIN } from "../../store/tree/checkpoint-codec.ts";
 import { DEFAULT_TREE_LIMITS } from "../../store/tree/tree.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -20,12 +19,16 @@ import { CheckpointWriter } from "./checkpoint-writer.ts";
 import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
 
 /**
- * How often a change is written: once by its checkpoint, and then by merges. With this number, the estimate is a quarter
- * above the measured rows of 400,000 new entries of 100 bytes.
+ * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
+ * `npm run bench -- storage` shows the estimate beside the counted rows.
  */
-const WRITES_PER_CHANGE = 3;
-/** Estimated size of a stored removal, mark or outcome. */
-const SMALL_CHANGE_BYTES = 60;
+const WRITES_PER_CHANGE = 4;
+/** Estimated size of a stored change, without its key and value. */
+const CHANGE_BYTES = 30;
+/** A blob is written once and deleted once. */
+const ROWS_PER_BLOB = 2;
+/** Applying this many bytes takes about as long as applying one small entry. */
+const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
 
 export class Checkpoints {
   readonly #context: ReplicaContext;
@@ -34,6 +37,9 @@ export class Checkpoints {
   /** Called when a snapshot up to `index` has replaced log and store. */
   readonly #onInstalled: (index: number) => void;
   #isDue = false;
+  /** Whether the checkpoint that is due only shortens the next start. Read replicas may still need the log before it. */
+  #keepsLog = false;
+  #wasAsleep = false;
   #isTidying = false;
   /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
   #writer: CheckpointWriter | undefined;
@@ -50,13 +56,16 @@ export class Checkpoints {
 
   /** Estimated number of rows that writing and merging the unwritten changes will cost. */
   get rowsOwed(): number {
-    const { dirtyKeys, unwritten } = this.#context.store;
-    let [bodies, bytes] = [0, dirtyKeys * SMALL_CHANGE_BYTES];
-    for (const entry of unwritten.upserts) {
-      if (entry.value.byteLength >= BODY_BYTES_MIN) bodies += 1;
-      else bytes += accountedBytes(entry) - SMALL_CHANGE_BYTES;
+    const { dirtyKeys, unwritten, unwrittenRecords } = this.#context.store;
+    const { blobBytes, pageBytes } = DEFAULT_TREE_LIMITS;
+    let [blobs, bytes] = [0, dirtyKeys * CHANGE_BYTES];
+    for (const { key, value } of unwritten.upserts) {
+      if (value.byteLength >= blobBytes) blobs += 1;
+      else bytes += key.length + value.byteLength;
     }
-    return WRITES_PER_CHANGE * (bodies + bytes / DEFAULT_TREE_LIMITS.blockBytes);
+    // A record has its key and id twice: in the key of its row, and in the value.
+    for (const { key, id, fingerprint } of unwrittenRecords) bytes += 2 * (key.length + id.length) + fingerprint.length;
+    return ROWS_PER_BLOB * blobs + (WRITES_PER_CHANGE * bytes) / pageBytes;
   }
 
   get waitingWork(): WaitingWork {
@@ -79,7 +88,7 @@ export class Checkpoints {
   }
 
   /**
-   * Drops the log of a read replica, which exists in memory only. Keeps the entries after a checkpoint that is being
+   * Drops the log of a read replica from memory. Keeps the entries after a checkpoint that is being
    * written, because the term of that checkpoint's last entry is stored with it.
    */
   #dropAppliedLog(): void {
@@ -96,19 +105,37 @@ export class Checkpoints {
     const { dirtyKeys, dirtyBytes } = store;
     const newLogBytes = storage.logBytes - this.#logBytesKept;
     const patience = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
-    // A read replica continues from its checkpoint after a restart. If the leader no longer had the next entry, the
+    // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
     // replica would need a snapshot of everything.
-    const isLeftBehind = core.leaderFirstIndex > storage.checkpointIndex + 1;
+    const isLeftBehind = core.leaderFirstIndex > storage.lastIndex + 1;
     const isDue =
       dirtyKeys >= limits.dirtyKeys * patience ||
       dirtyBytes >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.appliedIndex > storage.checkpointIndex);
-    if (!isDue) return;
+    if (!this.#isDueAtRest() && !isDue) return;
     const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
     if (this.#streams > 0 && dirtyBytes < snapshotHoldBytes && newLogBytes < snapshotHoldLogBytes) return;
     this.#isDue = true;
+    this.#keepsLog = !isDue;
     // Writes the checkpoint in a turn of its own, so that replies do not wait for its flush.
-    timers.after(0, () => this.#take());
+    timers.after(isDue ? 0 : CHECKPOINT_PAUSE_MS, () => this.#take());
+  }
+
+  /**
+   * Whether the replica sleeps, and would take long to start again. The size of the entries counts only when it has just
+   * fallen asleep or started. Otherwise every few lone batches would pay for a checkpoint.
+   */
+  #isDueAtRest(): boolean {
+    const { core, isReadReplica, ports, store } = this.#context;
+    const wasAsleep = this.#wasAsleep;
+    this.#wasAsleep = core.asleep;
+    if (!core.asleep || isReadReplica) return false;
+    const changes = wasAsleep ? 0 : Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
+    return Math.max(changes, core.appliedIndex - ports.storage.checkpointIndex) >= this.#entriesAtRest;
+  }
+
+  get #entriesAtRest(): number {
+    return this.#limits.entriesAtRest ?? Number.POSITIVE_INFINITY;
   }
 
   #take(): void {
@@ -124,9 +151,20 @@ export class Checkpoints {
   }
 
   /**
-   * Stores everything that is applied, in one turn. The standby calls this before it replies, because its reply says
-   * what would survive.
+   * Stores everything that is applied. The standby calls this before it replies, because its reply says what would
+   * survive. `told`: the entries of this visit. If they continue the stored log, they cost one row instead of a checkpoint.
    */
+  keep(told: readonly LogEntry[]): void {
+    const { core, driver, ports } = this.#context;
+    const { checkpointIndex, lastIndex } = ports.storage;
+    const { appliedIndex } = core;
+    const news = told.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
+    const isWhole = news.length === appliedIndex - lastIndex;
+    if (!isWhole || appliedIndex - checkpointIndex >= this.#entriesAtRest) this.storeAll();
+    else if (news.length > 0) driver.turn(() => ports.storage.appendLog(news, appliedIndex));
+  }
+
+  /** Takes a checkpoint of everything that is applied, in one turn. */
   storeAll(): void {
     const { core, driver, ports } = this.#context;
     driver.turn(() => {
@@ -144,7 +182,7 @@ export class Checkpoints {
     if (isSaved) {
       counters.checkpoints++;
       store.markCheckpointed(writer.delta);
-      this.#compactLog();
+      if (!this.#keepsLog) this.#compactLog();
       this.#end();
       return;
     }

@@ -6,7 +6,6 @@
 // group may fall asleep during a pass. A pass begins only if it could find something. The platform's clock stands still
 // within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share of time that slices take.
 
-import { encodeBatch } from "../../store/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { Sweep } from "../../store/eviction/sweep.ts";
@@ -15,6 +14,7 @@ import { exists } from "../../store/lifetime.ts";
 import { accountedHeadBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { nameOf, Removals } from "./removals.ts";
 
 /**
  * Number of rows in one slice. At 10 µs per row, a slice takes 3 ms. One log entry removes all its dead rows, or evicts an
@@ -98,16 +98,13 @@ export class Housekeeper {
    * before.
    */
   #sweptChanges = 0;
-  /**
-   * Log index of the last proposed removal. The next slice waits until this entry is applied, so that it does not find
-   * the same rows again.
-   */
-  #proposedIndex = 0;
+  readonly #removals: Removals;
   /** Called with every batch that housekeeping proposes. */
   onProposed: (index: number, term: number, batch: Batch) => void = () => undefined;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
+    this.#removals = new Removals(context, (...proposed) => this.onProposed(...proposed));
   }
 
   /**
@@ -116,7 +113,7 @@ export class Housekeeper {
    */
   leadershipChanged(): void {
     this.#pass = undefined;
-    this.#proposedIndex = 0;
+    this.#removals.proposedIndex = 0;
     this.#isEvicting = false;
     this.#orphans.clear();
     this.#orphanBytes = 0;
@@ -127,10 +124,16 @@ export class Housekeeper {
 
   /** Called at the end of a turn. Checks the next slice of rows if it is time for that. */
   turnEnded(nowMs: number): void {
+    this.#maybeSlice(nowMs);
+    this.#removals.turnEnded(nowMs);
+  }
+
+  #maybeSlice(nowMs: number): void {
     const { core } = this.#context;
     // A sleeping leader does this work in the turn of a client's request.
     if (core.asleep && core.lastActivityMs < nowMs) return;
-    if (core.role !== "leader" || core.appliedIndex < this.#proposedIndex || !core.canPropose) return;
+    // Waits until the last removal is applied, so that the next slice does not find the same rows again.
+    if (core.role !== "leader" || core.appliedIndex < this.#removals.proposedIndex || !core.canPropose) return;
     const isPressed = this.#isPressed(nowMs);
     const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
     if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
@@ -193,10 +196,10 @@ export class Housekeeper {
   }
 
   #slice(nowMs: number): void {
-    const { counters, ports, store } = this.#context;
+    const { admission, counters, ports, store } = this.#context;
     const { revision } = store;
     if (this.#pass === undefined) {
-      this.#context.admission.mayHaveParts = false;
+      admission.mayHaveParts = false;
       this.#passes += 1;
     }
     this.#pass ??= {
@@ -226,10 +229,12 @@ export class Housekeeper {
     counters.rows_reclaimed += dead.length;
     counters.rows_evicted += victims.length;
     const mutations: Mutation[] = [];
-    if (dead.length > 0) mutations.push({ kind: "reclaim", rows: dead.map(nameOf) });
+    const mayWait = !this.#isEvicting && !admission.hasRefusedForSpace && dead.every((row) => !exists(row, clockMs));
+    const isHeld = mayWait && this.#removals.maybeHold(dead);
+    if (dead.length > 0 && !isHeld) mutations.push({ kind: "reclaim", rows: dead.map(nameOf) });
     if (victims.length > 0) mutations.push({ kind: "reclaim", rows: victims.map(nameOf), evicts: true });
     if (softened.length > 0) mutations.push({ kind: "reclaim", rows: softened.map(nameOf), softens: true });
-    if (mutations.length > 0) this.#propose(mutations, nowMs);
+    if (mutations.length > 0) this.#removals.propose(mutations, nowMs);
   }
 
   /**
@@ -380,19 +385,6 @@ export class Housekeeper {
     // A value is refused if it was loaded before the newest forgotten purge. So purges stay while an older right is in
     // force.
     const upTo = Math.min(pass.forgetUpTo, this.#context.fills.oldestRevision(this.#clockMs(nowMs)));
-    this.#propose([{ kind: "forget_purges", revision: upTo }], nowMs);
+    this.#removals.propose([{ kind: "forget_purges", revision: upTo }], nowMs);
   }
-
-  #propose(mutations: readonly Mutation[], nowMs: number): void {
-    const { core, store } = this.#context;
-    const batch: Batch = { stampMs: Math.max(nowMs, store.clockMs), mutations };
-    const proposal = core.propose("batch", encodeBatch(batch), nowMs, { isClients: false });
-    if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
-    this.#proposedIndex = proposal.index;
-    this.onProposed(proposal.index, proposal.term, batch);
-  }
-}
-
-function nameOf({ slot, key, version }: EntryHead): Pick<EntryHead, "slot" | "key" | "version"> {
-  return { slot, key, version };
 }

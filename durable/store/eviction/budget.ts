@@ -16,6 +16,11 @@ export const STORAGE_BYTES_MIN = 64 * 1024 * 1024;
  * as the others until they are merged.
  */
 export const STORAGE_BYTES_LIMIT = 6 * 1024 * 1024 * 1024;
+/**
+ * Size of the database from which on writes that need room are refused, whatever the budget counts. The rest of the 10 GB
+ * is for votes, deletions and merges: an object that cannot write could not elect a leader for reads either.
+ */
+export const DATABASE_BYTES_MAX = 9_500_000_000;
 
 export const EVICTION_START_SHARE = 0.98;
 export const EVICTION_STOP_SHARE = 0.96;

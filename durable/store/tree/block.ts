@@ -1,10 +1,10 @@
-// Pure. A block has rows in the order of their keys, and is stored as one row of the database:
+// Pure. A block has rows in the order of their keys:
 //
 //   ┌───────┬───────────────────┬────────────────────────────────────────────┐
 //   │ count │ start of each row │ rows: length of the key and flags,  key,  value │
 //   └───────┴───────────────────┴────────────────────────────────────────────┘
 
-/** A row as a block stores it. `isApart`: the value begins with the number of the block that has the row's body. */
+/** A row as a block stores it. `isApart`: the value begins with the place of the row's body. */
 export interface BlockRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
@@ -101,14 +101,14 @@ export class Block {
 const PRIME = 0x85eb_ca77;
 
 /**
- * Checksum of a block. `seed`: its place, so that a block at a wrong place counts as damaged. It detects every change of
- * a single word. For whole blocks it is several times faster than the routing hash.
+ * Signed 32-bit checksum of a block. It detects every change of a single word.
+ * For whole blocks it is several times faster than the routing hash.
  */
-export function blockChecksum(bytes: Uint8Array, seed: number): number {
+export function blockChecksum(bytes: Uint8Array): number {
   const isAligned = bytes.byteOffset % Uint32Array.BYTES_PER_ELEMENT === 0;
   const { buffer, byteOffset, length } = isAligned ? bytes : new Uint8Array(bytes);
   const words = new Int32Array(buffer, byteOffset, length >>> 2);
-  let [one, two] = [seed ^ length, PRIME];
+  let [one, two] = [length, PRIME];
   let at = 0;
   for (; at + 1 < words.length; at += 2) {
     one = Math.imul(one ^ (words[at] ?? 0), PRIME);
@@ -118,5 +118,5 @@ export function blockChecksum(bytes: Uint8Array, seed: number): number {
   }
   if (at < words.length) one = Math.imul(one ^ (words[at] ?? 0), PRIME);
   for (let rest = words.length << 2; rest < length; rest++) two = Math.imul(two ^ (bytes[rest] ?? 0), PRIME);
-  return (Math.imul(one ^ (one >>> 13), PRIME) ^ two) >>> 0;
+  return Math.imul(one ^ (one >>> 13), PRIME) ^ two;
 }

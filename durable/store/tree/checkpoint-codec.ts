@@ -28,10 +28,7 @@ export const RECORDS = 2;
 /** First byte of each encoded value. */
 const VALUE_CODEC_VERSION = 1;
 
-/**
- * Size from which on a value has a block of its own. Scans then read only the entry's other fields. Smaller values do not
- * pay for the additional row.
- */
+/** Size from which on a value has a block of its own. Scans then read only the entry's other fields. */
 export const BODY_BYTES_MIN = 8 * 1024;
 
 /** Content types that take one byte. The index of a type is its number in stored rows, so only append to this list. */
@@ -89,21 +86,21 @@ export function slotOfRow({ key }: Row): number {
   return ((key[1] ?? 0) << 8) | (key[2] ?? 0);
 }
 
-/** Encodes the rows in the order of the tree. */
-export function toTreeRows(rows: CheckpointRows): readonly Row[] {
+/** Encodes the rows in the order of the tree. `bodyBytes`: as BODY_BYTES_MIN. */
+export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): readonly Row[] {
   const { upserts, removals, idempotencyUpserts, markUpserts, markRemovals } = rows;
   return [
     ...markUpserts.map((mark) => ({ key: markKey(mark), value: encodeMark(mark) })),
     ...markRemovals.map((mark) => ({ key: markKey(mark), value: undefined })),
-    ...upserts.map(entryToRow),
+    ...upserts.map((entry) => entryToRow(entry, bodyBytes)),
     ...removals.map(({ slot, key }) => ({ key: slotKey(ENTRIES, slot, key), value: undefined })),
     ...idempotencyUpserts.map(recordToRow),
   ].sort((left, right) => compareBytes(left.key, right.key));
 }
 
-function entryToRow(entry: Entry): Row {
+function entryToRow(entry: Entry, bodyBytes: number): Row {
   const { slot, key, version, value, contentType, createdMs, modifiedMs, expiresMs, extras } = entry;
-  const isApart = value.byteLength >= BODY_BYTES_MIN;
+  const isApart = value.byteLength >= bodyBytes;
   const laterMs = modifiedMs === createdMs ? undefined : modifiedMs;
   const knownType = CONTENT_TYPES.indexOf(contentType);
   const type = knownType === -1 ? contentType : knownType;

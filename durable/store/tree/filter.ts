@@ -10,7 +10,7 @@ export function filterHash(key: Uint8Array): number {
   for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] ?? 0), 0x0100_0193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85eb_ca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
+  return hash ^ (hash >>> 16);
 }
 
 /** Creates the filter for keys with these hashes. */
@@ -36,6 +36,6 @@ export function mayContain(filter: Uint8Array, hash: number): boolean {
 
 /** Derives all probes from one hash (Kirsch and Mitzenmacher 2006). */
 function bitOf(filter: Uint8Array, hash: number, probe: number): number {
-  const step = ((hash >>> 17) | (hash << 15)) >>> 0;
-  return (hash + probe * step) % (filter.length * 8);
+  const step = (hash >>> 17) | (hash << 15);
+  return ((hash + Math.imul(probe, step)) >>> 1) % (filter.length * 8);
 }

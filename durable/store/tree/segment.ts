@@ -1,25 +1,26 @@
-// Pure. A run of the tree consists of segments, and a segment of blocks:
+// Pure. A run of the tree consists of segments, and a segment of blocks: those with rows, those with the body of one row,
+// and at last the index. The index has the first key and the place of each block with rows, and the filter.
 //
-//   …, -2, -1   bodies of rows: large values, each alone in its block
-//   0, 1, …     rows, in order
-//   last        the index: the first key of each block with rows, and at the end the filter
+//   page 1: block block body block │ page 2: block block … │ last page: block index
 //
-// A segment never changes. It is written block by block, and deleted as a whole.
+// The platform bills a page as one row, whatever its size. A read checks and keeps only one block. So pages are large,
+// and blocks are small. A segment never changes. It is written page by page, and deleted as a whole.
+//
+// A large body is a blob: it lies outside the segments, and merges pass on its place (Lu et al., "WiscKey", FAST 2016).
 
-import { type BlockRow, encodeBlock, rowBytes } from "./block.ts";
+import { type BlockRow, blockChecksum, encodeBlock, rowBytes } from "./block.ts";
 import { filterHash, filterOf } from "./filter.ts";
-import { compareBytes, type Row } from "./row.ts";
+import { compareBytes, type Place, type Row } from "./row.ts";
 
-/** Stores the blocks of segments. */
+/** Stores segments, whose ids are positive, and blobs, whose ids are negative. A blob has one page. */
 export interface BlockStorage {
-  /** Ids of all stored segments, also of those that were never finished. */
-  segments(): readonly number[];
-  /** Writes a block of a segment. The first block creates the segment. */
-  write(segment: number, block: number, bytes: Uint8Array): void;
+  /** Ids of everything stored, also of segments that were never finished. */
+  ids(): readonly number[];
+  write(id: number, page: number, bytes: Uint8Array): void;
   /** Returns the block as it was written, in a buffer of its own. Throws if it is damaged or missing. */
-  read(segment: number, block: number): Uint8Array;
-  /** Deletes a segment. It may have no blocks yet. */
-  drop(segment: number): void;
+  read(place: Place): Uint8Array;
+  /** Deletes a blob, or a segment, which may have no pages yet. */
+  drop(id: number): void;
 }
 
 /** A finished segment, as the manifest names it. */
@@ -27,112 +28,173 @@ export interface Segment {
   readonly id: number;
   /** Its first key. */
   readonly first: Uint8Array;
-  /** Number of blocks with rows. The index has this number. */
-  readonly blocks: number;
+  readonly index: Place;
+  /** Ids of the blobs of its rows. */
+  readonly blobs: readonly number[];
+  /** Its size, blobs included. */
   readonly bytes: number;
+  /** Number of its rows, and of those among them that remove a key. */
+  readonly rows: number;
+  readonly removals: number;
 }
 
 export interface SegmentLimits {
-  /** Size at which a block ends. The platform bills each block as a row, and a read from the tree reads one. */
+  /** Sizes at which a block and a page end. SQLite loads a whole page for each block that is read. */
   readonly blockBytes: number;
-  /** Size at which a segment ends. Deleting a segment takes about a millisecond for each MiB. */
+  readonly pageBytes: number;
+  /** Size at which a segment ends, without its blobs. Deleting a segment takes about a millisecond for each MiB. */
   readonly segmentBytes: number;
+  /** Size from which on a body is a blob. The manifest names every blob, so they must be few. */
+  readonly blobBytes: number;
 }
 
 /** Key of the filter in the index. It sorts after all keys of rows. */
 export const FILTER_KEY = new Uint8Array([0xff]);
 const NOTHING = new Uint8Array(0);
-/** Size of the block number in front of a value whose body is in another block. */
-const BODY_NUMBER_BYTES = 4;
+const PLACE_BYTES = 20;
 
 /** Writes rows as the segments of one run. Throws RangeError if the keys of the added rows do not ascend. */
 export class RunWriter {
   /** The finished segments. */
   readonly segments: Segment[] = [];
+  readonly #begin: () => SegmentWriter;
+  /** Undefined: the next row begins a segment. */
+  #open: SegmentWriter | undefined;
+  #lastKey: Uint8Array = NOTHING;
+
+  constructor(storage: BlockStorage, nextId: () => number, limits: SegmentLimits) {
+    this.#begin = () => new SegmentWriter(storage, nextId, limits);
+  }
+
+  /** Ids of all segments, finished or not, and of their blobs. */
+  get ids(): readonly number[] {
+    return [...this.segments, ...(this.#open ? [this.#open] : [])].flatMap(({ id, blobs }) => [id, ...blobs]);
+  }
+
+  /** Size of the blocks of the unfinished segment. */
+  get openBytes(): number {
+    return this.#open?.bytes ?? 0;
+  }
+
+  add(row: Row): void {
+    if (compareBytes(this.#lastKey, row.key) >= 0) throw new RangeError("halo: the rows of a run must be in order");
+    this.#lastKey = row.key;
+    this.#open ??= this.#begin();
+    this.#open.add(row);
+    if (this.#open.isFull) this.endSegment();
+  }
+
+  /** Finishes the current segment, if it has rows. */
+  endSegment(): void {
+    if (this.#open !== undefined) this.segments.push(this.#open.finish());
+    this.#open = undefined;
+  }
+}
+
+class SegmentWriter {
+  readonly id: number;
+  readonly blobs: number[] = [];
+  bytes = 0;
   readonly #storage: BlockStorage;
   readonly #nextId: () => number;
   readonly #limits: SegmentLimits;
-  /** Id of the segment that is being written. Undefined: the next row begins a segment. */
-  #id: number | undefined;
-  #index: BlockRow[] = [];
-  #hashes: number[] = [];
-  #lastKey: Uint8Array = NOTHING;
-  #rows: BlockRow[] = [];
-  #rowBytes = 0;
-  #bodies = 0;
-  #bytes = 0;
-  /** Size of all blocks that this writer has written. */
-  bytesWritten = 0;
+  readonly #index: BlockRow[] = [];
+  readonly #hashes: number[] = [];
+  #block = { rows: [] as BlockRow[], bytes: 0 };
+  #page = { number: 1, blocks: [] as Uint8Array[], bytes: 0 };
+  #blobBytes = 0;
+  #removals = 0;
 
   constructor(storage: BlockStorage, nextId: () => number, limits: SegmentLimits) {
+    this.id = nextId();
     this.#storage = storage;
     this.#nextId = nextId;
     this.#limits = limits;
   }
 
-  /** Ids of all segments that have blocks, finished or not. */
-  get ids(): readonly number[] {
-    const ids = this.segments.map(({ id }) => id);
-    return this.#id === undefined ? ids : [...ids, this.#id];
+  get isFull(): boolean {
+    return this.bytes >= this.#limits.segmentBytes;
   }
 
-  add({ key, value, body }: Row): void {
-    if (compareBytes(this.#lastKey, key) >= 0) throw new RangeError("halo: the rows of a run must be in order");
-    this.#lastKey = key;
-    this.#id ??= this.#nextId();
-    const isApart = value !== undefined && body !== undefined;
-    const row: BlockRow = { key, value: isApart ? this.#withBody(value, body()) : value, isApart };
-    this.#rows.push(row);
-    this.#rowBytes += rowBytes(row);
+  add({ key, value, body, blob }: Row): void {
+    const place = value && body && (blob ?? this.#writeBody(body()));
+    if (place !== undefined && place.id < 0) {
+      this.blobs.push(place.id);
+      this.#blobBytes += place.length;
+    }
+    const row: BlockRow = { key, value: place ? withPlace(place, value) : value, isApart: place !== undefined };
+    this.#block.rows.push(row);
+    this.#block.bytes += rowBytes(row);
     this.#hashes.push(filterHash(key));
-    if (this.#rowBytes >= this.#limits.blockBytes) this.#endBlock();
-    if (this.#bytes >= this.#limits.segmentBytes) this.endSegment();
+    if (value === undefined) this.#removals += 1;
+    if (this.#block.bytes >= this.#limits.blockBytes) this.#endBlock();
   }
 
-  /** Finishes the current segment, if it has rows. */
-  endSegment(): void {
-    if (this.#id === undefined) return;
+  finish(): Segment {
     this.#endBlock();
-    const index = encodeBlock([...this.#index, { key: FILTER_KEY, value: filterOf(this.#hashes) }]);
-    const blocks = this.#index.length;
-    this.#write(blocks, index);
-    this.segments.push({ id: this.#id, first: this.#index[0]?.key ?? NOTHING, blocks, bytes: this.#bytes });
-    this.#id = undefined;
-    this.#index = [];
-    this.#hashes = [];
-    this.#bodies = 0;
-    this.#bytes = 0;
+    const index = this.#append(encodeBlock([...this.#index, { key: FILTER_KEY, value: filterOf(this.#hashes) }]));
+    this.#endPage();
+    const counts = { bytes: this.bytes + this.#blobBytes, rows: this.#hashes.length, removals: this.#removals };
+    return { id: this.id, first: this.#index[0]?.key ?? NOTHING, index, blobs: this.blobs, ...counts };
+  }
+
+  #writeBody(body: Uint8Array): Place {
+    if (body.length < this.#limits.blobBytes) return this.#append(body);
+    const id = -this.#nextId();
+    this.#storage.write(id, id, body);
+    return { id, page: id, start: 0, length: body.length, checksum: blockChecksum(body) };
   }
 
   #endBlock(): void {
-    const [first] = this.#rows;
-    if (first === undefined) return;
-    this.#write(this.#index.length, encodeBlock(this.#rows));
+    const { rows } = this.#block;
+    if (rows[0] === undefined) return;
     // Copies the key, which may be a view of a whole block.
-    this.#index.push({ key: new Uint8Array(first.key), value: NOTHING });
-    this.#rows = [];
-    this.#rowBytes = 0;
+    this.#index.push({ key: new Uint8Array(rows[0].key), value: withPlace(this.#append(encodeBlock(rows))) });
+    this.#block = { rows: [], bytes: 0 };
   }
 
-  #withBody(value: Uint8Array, body: Uint8Array): Uint8Array {
-    this.#bodies += 1;
-    this.#write(-this.#bodies, body);
-    const whole = new Uint8Array(BODY_NUMBER_BYTES + value.length);
-    new DataView(whole.buffer).setUint32(0, this.#bodies, true);
-    whole.set(value, BODY_NUMBER_BYTES);
-    return whole;
+  #append(block: Uint8Array): Place {
+    if (this.#page.bytes >= this.#limits.pageBytes) this.#endPage();
+    const { number: page, bytes: start } = this.#page;
+    this.#page.blocks.push(block);
+    this.#page.bytes += block.length;
+    this.bytes += block.length;
+    return { id: this.id, page, start, length: block.length, checksum: blockChecksum(block) };
   }
 
-  #write(block: number, bytes: Uint8Array): void {
-    this.#storage.write(this.#id ?? 0, block, bytes);
-    this.#bytes += bytes.length;
-    this.bytesWritten += bytes.length;
+  #endPage(): void {
+    const { number, blocks, bytes } = this.#page;
+    const page = new Uint8Array(bytes);
+    let end = 0;
+    for (const block of blocks) {
+      page.set(block, end);
+      end += block.length;
+    }
+    this.#storage.write(this.id, number, page);
+    this.#page = { number: number + 1, blocks: [], bytes: 0 };
   }
 }
 
-/** Returns a row of a block for readers. `bodyOf`: reads a body by its number. */
-export function rowOf({ key, value, isApart }: BlockRow, bodyOf: (number: number) => Uint8Array): Row {
-  if (isApart !== true || value === undefined) return { key, value };
-  const number = new DataView(value.buffer, value.byteOffset).getUint32(0, true);
-  return { key, value: value.subarray(BODY_NUMBER_BYTES), body: () => bodyOf(-number) };
+/** Puts a place in front of a value. */
+function withPlace({ id, page, start, length, checksum }: Place, value: Uint8Array = NOTHING): Uint8Array {
+  const bytes = new Uint8Array(PLACE_BYTES + value.length);
+  const view = new DataView(bytes.buffer);
+  for (const [at, number] of [id, page, start, length, checksum].entries()) view.setInt32(4 * at, number);
+  bytes.set(value, PLACE_BYTES);
+  return bytes;
+}
+
+/** The place in a row of an index, or in a row whose body is apart. */
+export function placeIn({ value = NOTHING }: BlockRow): Place {
+  const view = new DataView(value.buffer, value.byteOffset);
+  const at = (field: number) => view.getInt32(4 * field);
+  return { id: at(0), page: at(1), start: at(2), length: at(3), checksum: at(4) };
+}
+
+/** Returns a row of a block for readers. */
+export function rowOf(row: BlockRow, storage: BlockStorage): Row {
+  if (row.isApart !== true) return row;
+  const place = placeIn(row);
+  const blob = place.id < 0 ? place : undefined;
+  return { key: row.key, value: row.value?.subarray(PLACE_BYTES), body: () => storage.read(place), blob };
 }

@@ -9,8 +9,16 @@
 import { LRUCache } from "lru-cache";
 import { Block } from "./block.ts";
 import { filterHash, mayContain } from "./filter.ts";
-import { compareBytes, mergeRows, type Row, successor } from "./row.ts";
-import { type BlockStorage, FILTER_KEY, RunWriter, rowOf, type Segment, type SegmentLimits } from "./segment.ts";
+import { compareBytes, mergeRows, type Place, type Row, successor } from "./row.ts";
+import {
+  type BlockStorage,
+  FILTER_KEY,
+  placeIn,
+  RunWriter,
+  rowOf,
+  type Segment,
+  type SegmentLimits,
+} from "./segment.ts";
 
 export interface Run {
   /** In order of their keys. */
@@ -23,8 +31,12 @@ export interface Run {
 }
 
 export interface TreeLimits extends SegmentLimits {
-  /** Maximum size of the blocks that are kept in memory. */
+  /**
+   * Maximum sizes of the blocks with rows, and of the indexes, that are kept in memory. Every read needs several indexes,
+   * so other blocks must not push them out. Those of a million small values have 2 MB.
+   */
   readonly cacheBytes: number;
+  readonly indexCacheBytes: number;
   /** Number of rows, and size of the blocks, after which one turn's part of a merge ends. */
   readonly mergeRows: number;
   readonly mergeBytes: number;
@@ -33,16 +45,19 @@ export interface TreeLimits extends SegmentLimits {
 }
 
 export const DEFAULT_TREE_LIMITS: TreeLimits = {
-  blockBytes: 16 * 1024,
+  blockBytes: 8 * 1024,
+  pageBytes: 64 * 1024,
+  blobBytes: 256 * 1024,
   segmentBytes: 4 * 1024 * 1024,
-  cacheBytes: 1024 * 1024,
+  cacheBytes: 256 * 1024,
+  indexCacheBytes: 2.75 * 1024 * 1024,
   mergeRows: 2_048,
   mergeBytes: 512 * 1024,
   runsMerged: 6,
 };
 
 /**
- * A run is merged with all newer ones once it has at most this many times their size. So each row is written about six
+ * A run is merged with all newer ones once it has at most this many times their size. So each row is written about four
  * times while a tree grows to a million rows, and replaced rows take at most half as much room as the others.
  */
 const SIZE_RATIO = 2;
@@ -53,8 +68,8 @@ const SIZE_RATIO = 2;
  */
 const SEGMENTS_MAX = 512;
 
-/** Blocks of one segment have numbers below this. */
-const BLOCKS_MAX = 2 ** 20;
+/** All runs are merged once this share of their rows are removals. Removals are too small to cause a merge by size. */
+const REMOVALS_SHARE = 1 / 3;
 
 interface Merge {
   readonly rows: Iterator<Row, void>;
@@ -70,12 +85,14 @@ export class Tree {
   readonly #storage: BlockStorage;
   readonly #limits: TreeLimits;
   readonly #isForgotten: (row: Row) => boolean;
-  readonly #cache: LRUCache<number, Block>;
+  readonly #blocks: LRUCache<string, Block>;
+  readonly #indexes: LRUCache<Place, Block>;
   #runs: readonly Run[];
   #merge: Merge | undefined;
-  /** Segments that can be deleted. */
-  readonly #unused: Set<number>;
-  #lastId: number;
+  /** Segments and blobs that can be deleted. */
+  readonly #unused = new Set<number>();
+  /** 0: this instance has only read so far. */
+  #nextId = 0;
 
   /**
    * Opens a tree. `runs`: the stored list, newest first. `isForgotten`: whether a row may be left out when it is merged
@@ -90,12 +107,10 @@ export class Tree {
     this.#storage = storage;
     this.#limits = limits;
     this.#isForgotten = isForgotten;
-    this.#cache = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation: ({ bytes }) => bytes });
+    const sizeCalculation = ({ bytes }: Block) => bytes;
+    this.#blocks = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation });
+    this.#indexes = new LRUCache({ maxSize: limits.indexCacheBytes, sizeCalculation });
     this.#runs = runs;
-    const stored = storage.segments();
-    const used = idsOf(runs);
-    this.#unused = new Set(stored.filter((id) => !used.has(id)));
-    this.#lastId = stored.reduce((last, id) => Math.max(last, id), 0);
   }
 
   get runs(): readonly Run[] {
@@ -109,12 +124,12 @@ export class Tree {
       if (run.from !== undefined && compareBytes(key, run.from) < 0) continue;
       const segment = run.segments[segmentsBefore(run, next) - 1];
       if (segment === undefined) continue;
-      const index = this.#block(segment.id, segment.blocks);
-      if (!mayContain(index.row(segment.blocks).value ?? FIRST_KEY, hash)) continue;
-      const block = this.#block(segment.id, index.countBefore(next) - 1);
+      const index = this.#index(segment);
+      if (!mayContain(index.row(index.count - 1).value ?? FIRST_KEY, hash)) continue;
+      const block = this.#block(placeIn(index.row(index.countBefore(next) - 1)));
       const at = block.countBefore(key);
       if (at === block.count || compareBytes(block.row(at).key, key) !== 0) continue;
-      const row = this.#rowOf(segment, block, at);
+      const row = rowOf(block.row(at), this.#storage);
       return row.value === undefined ? undefined : row;
     }
     return undefined;
@@ -136,9 +151,9 @@ export class Tree {
 
   /** Begins a new run, which counts once it is given to `add` or `replaceBy`. */
   newRun(): RunWriter {
-    const bytes = this.#runs.reduce((sum, run) => sum + sizeOf(run), 0);
-    const segmentBytes = Math.max(this.#limits.segmentBytes, bytes / SEGMENTS_MAX);
-    return new RunWriter(this.#storage, () => ++this.#lastId, { ...this.#limits, segmentBytes });
+    this.#findUnused();
+    const segmentBytes = Math.max(this.#limits.segmentBytes, sumOf(this.#runs, "bytes") / SEGMENTS_MAX);
+    return new RunWriter(this.#storage, () => this.#nextId++, { ...this.#limits, segmentBytes });
   }
 
   /** Adds a run, whose rows replace those with the same keys. */
@@ -165,6 +180,7 @@ export class Tree {
    * store `runs`, before it calls this method again. `idle`: nothing is due.
    */
   tidy(): "idle" | "working" | "changed" {
+    this.#findUnused();
     const [unused] = this.#unused;
     if (unused !== undefined) {
       this.#storage.drop(unused);
@@ -175,10 +191,18 @@ export class Tree {
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
   }
 
+  /** Looks at what earlier instances have left, before the first change. An instance that only reads starts faster. */
+  #findUnused(): void {
+    if (this.#nextId > 0) return;
+    const used = idsOf(this.#runs);
+    for (const id of this.#storage.ids()) if (!used.has(id)) this.#unused.add(id);
+    this.#nextId = 1 + [...used, ...this.#unused].reduce((last, id) => Math.max(last, Math.abs(id)), 0);
+  }
+
   #continue(merge: Merge): "working" | "changed" {
     const { rows, writer, older } = merge;
-    const endBytes = writer.bytesWritten + this.#limits.mergeBytes;
-    for (let count = 0; count < this.#limits.mergeRows && writer.bytesWritten < endBytes; count++) {
+    const endBytes = writer.openBytes + this.#limits.mergeBytes;
+    for (let count = 0; count < this.#limits.mergeRows && writer.openBytes < endBytes; count++) {
       const row = rows.next().value;
       if (!row) {
         writer.endSegment();
@@ -216,10 +240,13 @@ export class Tree {
 
   /** Number of runs, from the newest on, that should be merged. */
   #dueRuns(): number {
-    if (this.#runs.length < this.#limits.runsMerged) return 0;
+    const runs = this.#runs;
+    const isMostlyRemoved = sumOf(runs, "removals") > REMOVALS_SHARE * sumOf(runs, "rows");
+    if (isMostlyRemoved && sumOf(runs, "bytes") >= this.#limits.segmentBytes) return runs.length;
+    if (runs.length < this.#limits.runsMerged) return 0;
     let [due, newer] = [0, 0];
-    for (const [at, run] of this.#runs.entries()) {
-      const size = sizeOf(run);
+    for (const [at, run] of runs.entries()) {
+      const size = sumOf([run], "bytes");
       if (at > 0 && size <= SIZE_RATIO * newer) due = at + 1;
       newer += size;
     }
@@ -249,24 +276,28 @@ export class Tree {
     const start = run.from !== undefined && compareBytes(run.from, from) > 0 ? run.from : from;
     const next = successor(start);
     for (const segment of run.segments.slice(Math.max(0, segmentsBefore(run, next) - 1))) {
-      const index = this.#block(segment.id, segment.blocks);
-      for (let number = Math.max(0, index.countBefore(next) - 1); number < segment.blocks; number++) {
-        const block = isCached ? this.#block(segment.id, number) : new Block(this.#storage.read(segment.id, number));
-        for (let at = block.countBefore(start); at < block.count; at++) yield this.#rowOf(segment, block, at);
+      const index = this.#index(segment);
+      for (let number = Math.max(0, index.countBefore(next) - 1); number < index.count - 1; number++) {
+        const place = placeIn(index.row(number));
+        const block = isCached ? this.#block(place) : new Block(this.#storage.read(place));
+        for (let at = block.countBefore(start); at < block.count; at++) yield rowOf(block.row(at), this.#storage);
       }
     }
   }
 
-  #rowOf({ id }: Segment, block: Block, at: number): Row {
-    return rowOf(block.row(at), (number) => this.#storage.read(id, number));
+  #index({ index }: Segment): Block {
+    return this.#cached(this.#indexes, index, index);
   }
 
-  #block(segment: number, number: number): Block {
-    const place = segment * BLOCKS_MAX + number;
-    let block = this.#cache.get(place);
+  #block(place: Place): Block {
+    return this.#cached(this.#blocks, `${place.id} ${place.page} ${place.start}`, place);
+  }
+
+  #cached<Name extends Place | string>(cache: LRUCache<Name, Block>, name: Name, place: Place): Block {
+    let block = cache.get(name);
     if (block === undefined) {
-      block = new Block(this.#storage.read(segment, number));
-      this.#cache.set(place, block);
+      block = new Block(this.#storage.read(place));
+      cache.set(name, block);
     }
     return block;
   }
@@ -274,12 +305,12 @@ export class Tree {
 
 const FIRST_KEY = new Uint8Array(0);
 
-function sizeOf({ segments }: Run): number {
-  return segments.reduce((sum, { bytes }) => sum + bytes, 0);
+function sumOf(runs: readonly Run[], field: "bytes" | "rows" | "removals"): number {
+  return runs.flatMap(({ segments }) => segments).reduce((sum, segment) => sum + segment[field], 0);
 }
 
 function idsOf(runs: readonly Run[]): Set<number> {
-  return new Set(runs.flatMap(({ segments }) => segments.map(({ id }) => id)));
+  return new Set(runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs])));
 }
 
 /** Number of the run's segments whose first keys sort before `key`. */

@@ -289,3 +289,11 @@ test("a rate limit returns what is left and when to retry", async () => {
   await vi.advanceTimersByTimeAsync(refused.retryAfterMs ?? 0);
   expect(await halo.rateLimit("ip", limit)).toMatchObject({ allowed: true });
 });
+
+test("a rate limit has an idempotency key only if the caller gives one, because the key costs a write", async () => {
+  const { edge, halo } = connect();
+  const limit = { limit: 2, windowMs: 60_000 } as const;
+  await halo.rateLimit("ip", limit);
+  await halo.rateLimit("ip", limit, { idempotencyKey: "once" });
+  expect(edge.requests.map(({ headers }) => headers["idempotency-key"])).toEqual([undefined, "once"]);
+});

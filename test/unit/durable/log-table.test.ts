@@ -74,3 +74,36 @@ test("any flipped bit of a row cuts the log at its entry, and the replica rememb
     disk.close();
   }
 });
+
+/** 100 entries in rows of their own, with a checkpoint after the 98th. The tenth has the members. */
+function longLog(): SqliteDisk {
+  const disk = new SqliteDisk();
+  const log = new SqlReplicaStorage(disk.open(), MEMBERS);
+  for (let index = 1; index <= 100; index++) log.appendLog([entry(index, 1, index === 10 ? 7 : 3)], index);
+  log.saveCheckpoint(EMPTY_STORE_STATE, 98);
+  return disk;
+}
+
+test("a start reads only the members of the log before the checkpoint", () => {
+  const log = open(longLog());
+  expect([log.configEntries(), log.logBytes]).toEqual([[entry(10, 1, 7)], 304]);
+  expect(log.rowsRead).toBeLessThan(20);
+});
+
+test("a start notices if these members no longer look like members", () => {
+  const disk = longLog();
+  disk.open().sql.exec("UPDATE log_1 SET kinds = 'b'");
+  expect(open(disk).recovered).toMatchObject({ kind: "begin_anew" });
+});
+
+test.each(["UPDATE log_1 SET commit_idx = 0", "DELETE FROM log_1"])(
+  "other damage there is found by a read: %s",
+  (change) => {
+    const disk = longLog();
+    disk.open().sql.exec(`${change} WHERE last = 50`);
+    const log = open(disk);
+    expect(() => log.term(50)).toThrow("damaged");
+    expect(() => log.entries(49, 51, ALL)).toThrow("damaged");
+    expect(disk.open().sql.exec("SELECT 1 FROM meta WHERE name = 'condemned'").toArray()).toHaveLength(1);
+  },
+);

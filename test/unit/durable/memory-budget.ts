@@ -19,7 +19,7 @@ const MARKS_BYTES = 2 * 1024 * 1024;
 
 export const MEMORY_PARTS: Readonly<Record<string, number>> = {
   clean_cache: CACHE_BYTES_MAX_DEFAULT,
-  blocks: DEFAULT_TREE_LIMITS.cacheBytes,
+  blocks: DEFAULT_TREE_LIMITS.cacheBytes + DEFAULT_TREE_LIMITS.indexCacheBytes,
   /** While a snapshot is sent. Otherwise a checkpoint follows at half of this. */
   dirty: DEFAULT_CHECKPOINT_LIMITS.snapshotHoldBytes,
   log_window: DEFAULT_LIMITS.logCacheBytesMax,

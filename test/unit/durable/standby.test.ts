@@ -1,6 +1,7 @@
 // The standby: a copy of the shard outside its home that comes into being and stays by itself.
 
 import { expect, test } from "vitest";
+import { completeCopy } from "../../../durable/replica/takeover.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
@@ -24,7 +25,8 @@ function callsOf({ group, standby }: Scene): number {
 
 /** What the standby would still have if it lost its memory now. */
 function stored(standby: Host, key = "key"): string | undefined {
-  const entry = restarted(standby).storage.entry(slotOf(key), key);
+  const entry = completeCopy(standby.disk.open()).entry(slotOf(key), key);
+  restarted(standby);
   return entry === undefined ? undefined : new TextDecoder().decode(entry.value);
 }
 
@@ -100,4 +102,15 @@ test("it serves readers like any read replica", async () => {
   await all.group.clock.pass(MINUTE);
   await all.group.clock.until(all.leader.put("key", "second"));
   expect(textIn(await all.group.clock.until(Promise.resolve(all.standby.read("key", "eventual"))))).toBe("second");
+});
+
+test("a visit costs it one row, also after it has lost its memory", async () => {
+  const all = await scene();
+  for (const value of ["first", "second", "third"]) {
+    restarted(all.standby);
+    await all.group.clock.until(all.leader.put(value, value));
+    await all.group.clock.pass(MINUTE);
+    expect(all.standby.storage.rowsWritten).toBe(1);
+  }
+  expect([stored(all.standby, "first"), stored(all.standby, "third")]).toEqual(["first", "third"]);
 });

@@ -2,12 +2,15 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { compareBytes, type Row } from "../../../durable/store/tree/row.ts";
+import { compareBytes, type Place, type Row } from "../../../durable/store/tree/row.ts";
 import type { BlockStorage } from "../../../durable/store/tree/segment.ts";
 import { type Run, Tree, type TreeLimits } from "../../../durable/store/tree/tree.ts";
 
 const LIMITS: TreeLimits = {
-  blockBytes: 60,
+  blockBytes: 40,
+  pageBytes: 80,
+  blobBytes: 3,
+  indexCacheBytes: 500,
   segmentBytes: 150,
   cacheBytes: 500,
   mergeRows: 4,
@@ -25,7 +28,7 @@ class Disk implements BlockStorage {
   writesLeft = Number.POSITIVE_INFINITY;
   reads = 0;
 
-  segments(): readonly number[] {
+  ids(): readonly number[] {
     return [...this.content.keys()];
   }
 
@@ -36,11 +39,11 @@ class Disk implements BlockStorage {
     this.content.set(segment, blocks.set(block, new Uint8Array(bytes)));
   }
 
-  read(segment: number, block: number): Uint8Array {
+  read({ id: segment, page: block, start, length }: Place): Uint8Array {
     this.reads += 1;
     const bytes = this.content.get(segment)?.get(block);
     if (bytes === undefined) throw new Error(`block ${block} of segment ${segment} does not exist`);
-    return bytes;
+    return bytes.slice(start, start + length);
   }
 
   drop(segment: number): void {
@@ -135,12 +138,40 @@ describe("the tree", () => {
         for (let turn = 0; tidy(); turn++) expect(turn).toBeLessThan(1_000);
         check();
         // Nothing is stored that is not used.
-        const used = tree.runs.flatMap(({ segments }) => segments.map(({ id }) => id));
-        expect(disk.segments().toSorted()).toEqual(used.toSorted());
+        const used = tree.runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs]));
+        expect(disk.ids().toSorted()).toEqual(used.toSorted());
       }),
       { numRuns: 500 },
     );
     expect(merges).toBeGreaterThan(500);
     expect(endings).toBeGreaterThan(200);
   });
+});
+
+/** Adds a run with 100 keys, and does all that is due then. */
+function addRun(tree: Tree, prefix: number, row: Omit<Row, "key">): void {
+  const writer = tree.newRun();
+  for (let key = 0; key < 100; key++) writer.add({ key: new Uint8Array([prefix, key]), ...row });
+  tree.add(writer);
+  while (tree.tidy() !== "idle");
+}
+
+const LARGE = { value: new Uint8Array(1), body: () => new Uint8Array(1_000) };
+
+test("merges do not copy large values", () => {
+  const disk = new Disk();
+  const tree = new Tree(disk, [], LIMITS);
+  addRun(tree, 1, LARGE);
+  const blobs = disk.ids().filter((id) => id < 0);
+  addRun(tree, 2, LARGE);
+  expect([tree.runs.length, blobs.length]).toEqual([1, 100]);
+  expect(disk.ids()).toEqual(expect.arrayContaining(blobs));
+});
+
+test("removed values give their room back, although their removals are small and no other writes follow", () => {
+  const disk = new Disk();
+  const tree = new Tree(disk, [], LIMITS);
+  addRun(tree, 1, LARGE);
+  addRun(tree, 1, { value: undefined });
+  expect(disk.ids()).toEqual([]);
 });

@@ -82,7 +82,7 @@ describe("a replica whose storage is altered", () => {
       replica.stageRows(rows);
       replica.saveCheckpoint(replica.checkpointState, replica.checkpointIndex);
     });
-    await alter(follower, "UPDATE segment_1 SET checksum = 12345");
+    await alter(follower, "UPDATE segment_1 SET data = zeroblob(length(data))");
     await abortAllDurableObjects();
     const read = eventualRead(follower, ghost);
     // The object ends in the middle of the call.

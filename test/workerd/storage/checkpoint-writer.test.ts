@@ -82,8 +82,8 @@ describe("a checkpoint in slices", () => {
       const { replica, writer } = writing(storage);
       const before = replica.rowsWritten;
       while (!writer.step());
-      // Two rows for a new table, one for a block of nearly 16 KiB, the index, and the checkpoint's own row.
-      expect(replica.rowsWritten - before).toBe(5);
+      // Two rows for a new table, one for the page with all blocks, and the checkpoint's own row.
+      expect(replica.rowsWritten - before).toBe(4);
     });
   });
 

@@ -106,8 +106,8 @@ describe("a damaged row of the log", () => {
 describe("a damaged block of the checkpoint", () => {
   const changes = [
     "UPDATE segment_1 SET data = x'00'",
-    "UPDATE segment_1 SET checksum = checksum + 1",
-    "UPDATE segment_1 SET block = -block",
+    "UPDATE segment_1 SET data = zeroblob(length(data))",
+    "UPDATE segment_1 SET page = -page",
     "DELETE FROM segment_1",
     "DROP TABLE segment_1",
   ];

@@ -123,8 +123,8 @@ describe("a checkpoint", () => {
       const delta = store.checkpointDelta();
       saveCheckpoint(replica, delta, 2);
       store.markCheckpointed(delta);
-      // Two rows for the table, one for the block with the key, one for its index, and the checkpoint's own row.
-      expect(replica.rowsWritten - before).toBe(5);
+      // Two rows for the table, one for the page with the key and the index, and the checkpoint's own row.
+      expect(replica.rowsWritten - before).toBe(4);
       replica.compactLog({ index: 2, term: 1, membership: members });
 
       const restarted = new SqlReplicaStorage(storage, members);
