@@ -132,6 +132,7 @@ export interface HaloOptions {
   readonly shards?: number;
   readonly token?: string;
   readonly isInspectable?: boolean;
+  readonly vars?: Readonly<Record<string, string>>;
 }
 
 /** Starts the edge and `shards` × 3 replicas in one workerd, without any keys. */
@@ -139,8 +140,8 @@ export async function startHalo({ name, directory, shards = 1, ...options }: Hal
   const persistTo = path.join(directory, name);
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
-  const { token = newToken(), isInspectable } = options;
-  const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable });
+  const { token = newToken(), isInspectable, vars } = options;
+  const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable, vars });
   return {
     name,
     url: cluster.url,

@@ -22,10 +22,21 @@ export interface Command {
   readonly run: (send: Send, key: string, at: number) => Promise<unknown>;
   /** Largest number of runs, for commands with large values or many operations. */
   readonly operationsMax?: number;
+  /** Multiplies the number of runs. The first and last of those that come at once have little company. Default: 1. */
+  readonly operationsFactor?: number;
   /** Number of operations in one run. Default: 1. */
   readonly operationsPerRun?: number;
   /** Whether the command fills so much memory that replicas take checkpoints while it runs. */
   readonly makesCheckpoints?: boolean;
+}
+
+/** Costs per operation, over all replicas. */
+export interface Cost {
+  readonly command: string;
+  readonly rows_per_op: number;
+  readonly calls_per_op: number;
+  readonly rows_per_op_together: number;
+  readonly calls_per_op_together: number;
 }
 
 const VALUE = "v".repeat(100);
@@ -81,7 +92,7 @@ export const COMMANDS: readonly Command[] = [
     send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual" } }),
   ),
   onValue("HEAD", "headValue", (send, key) => send("HEAD", kv(key), 200)),
-  command("PUT, new key", "putValue", write),
+  command("PUT, new key", "putValue", write, undefined, { operationsFactor: 8 }),
   onValue("PUT, replaced", "putValue", (send, key) => send("PUT", kv(key), 204, { body: OTHER })),
   command(
     "PUT, the same key again and again",

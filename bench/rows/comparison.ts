@@ -3,8 +3,7 @@
 
 import { PRICES } from "../all/money.ts";
 import { align } from "../harness/statistics.ts";
-import { COMMANDS } from "./commands.ts";
-import type { Cost } from "./main.ts";
+import { COMMANDS, type Cost } from "./commands.ts";
 
 interface Elsewhere {
   readonly title: string;

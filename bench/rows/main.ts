@@ -1,16 +1,18 @@
 // `npm run bench -- rows`: counts the rows that each command of the API writes, and the calls between replicas, on one
 // shard with three replicas in a local workerd. The figures are counts from the replicas, not times. They include rows
-// that a later checkpoint and the deletion of the log will write. Exit status 0: every reply was right.
+// that checkpoints and merges will write later. Exit status 0: every reply was right.
 
-import { until } from "../../cluster/until.ts";
+import { pause, until } from "../../cluster/until.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
 import { patientFetch } from "../harness/patient-fetch.ts";
+import { report, TABLE_FILE } from "../harness/report.ts";
 import { onStage } from "../harness/stage.ts";
 import { align, sum } from "../harness/statistics.ts";
 import { type Halo, workOf, workSince } from "../harness/system.ts";
-import { COMMANDS, type Command, type Send, type Sent } from "./commands.ts";
+import { verdictsOn } from "./bars.ts";
+import { COMMANDS, type Command, type Cost, type Send, type Sent } from "./commands.ts";
 import { comparisonOf } from "./comparison.ts";
 
 /** Concurrent operations in the second run of each command. */
@@ -20,28 +22,25 @@ const FILLER_BATCH = 1_000;
 /** The most batches of filler keys. Every replica takes a checkpoint after far fewer. */
 const FILLER_BATCHES_MAX = 50;
 const SETTLED_TIMEOUT_MS = 30_000;
+/** A group that falls asleep takes a checkpoint, which would count for one command. */
+const AWAKE = { HALO_QUIESCE_MS: "3600000" };
+/** How often a request is sent that a busy machine refuses. A refused one has written nothing. */
+const ATTEMPTS_MAX = 10;
 
 const OPTIONS = {
   // The default is small, so that all commands together write too few rows to cause a checkpoint.
   operations: whole(50, `operations of each command, one at a time and ${TOGETHER} at once`),
   dir: DIR,
   json: JSON_FILE,
+  table: TABLE_FILE,
 };
 
-/** Costs per operation, over all replicas. */
-export interface Cost {
-  readonly command: string;
-  readonly rows_per_op: number;
-  readonly calls_per_op: number;
-  readonly rows_per_op_together: number;
-  readonly calls_per_op_together: number;
-}
-
-export const rows = command("rows", OPTIONS, async ({ operations, dir, json }) =>
+export const rows = command("rows", OPTIONS, async ({ operations, dir, json, table }) =>
   onStage(dir, async (stage) => {
-    const commands = await new Run(await stage.ownHalo("rows"), operations).measureAll();
+    const commands = await new Run(await stage.ownHalo("rows", { vars: AWAKE }), operations).measureAll();
     console.log(`${tableOf(commands)}\n\n${comparisonOf(commands)}`);
     writeJson(json, { commands, operations, together: TOGETHER, ...factsOf(stage.directory) });
+    report("rows", verdictsOn(commands), table);
     return 0;
   }),
 );
@@ -93,17 +92,27 @@ class Run {
   }
 
   #keysOf(command: Command, lanes: number): readonly string[] {
-    const length = Math.min(this.#operations, command.operationsMax ?? this.#operations);
+    const length = Math.min(
+      this.#operations * (command.operationsFactor ?? 1),
+      command.operationsMax ?? Number.POSITIVE_INFINITY,
+    );
     return Array.from({ length }, (_, at) => `lanes-${lanes}-${COMMANDS.indexOf(command)}-${at}`);
   }
 
   readonly #send: Send = async (method, path, expected, { headers, body, json }: Sent = {}) => {
     const { url, target } = this.#halo;
-    const response = await patientFetch(`${url}${path}`, {
-      method,
-      headers: { ...target.headers, ...headers },
-      body: (json === undefined ? body : JSON.stringify(json)) ?? null,
-    });
+    const send = () =>
+      patientFetch(`${url}${path}`, {
+        method,
+        headers: { ...target.headers, ...headers },
+        body: (json === undefined ? body : JSON.stringify(json)) ?? null,
+      });
+    let response = await send();
+    for (let attempt = 1; response.status === 503 && attempt < ATTEMPTS_MAX; attempt++) {
+      await response.arrayBuffer();
+      await pause(1_000);
+      response = await send();
+    }
     // Reads the whole body, because an unread one keeps its connection busy.
     const bytes = await response.arrayBuffer();
     if (expected === "any" ? response.ok : response.status === expected) {
@@ -135,7 +144,7 @@ class Run {
 
   /**
    * Waits until every replica has applied the same log and finished its checkpoint. Otherwise, entries that a follower
-   * applies later, and the journal that a checkpoint deletes at its end, would count for the next command.
+   * applies later, and merges, would count for the next command.
    */
   async #settled(): Promise<readonly ReplicaStatus[]> {
     return await until(

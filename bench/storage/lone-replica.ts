@@ -20,6 +20,8 @@ const BATCH_MS = 10;
 const TOPOLOGY = buildTopology({ cluster: "bench", replicas: 1, regions: ["weur"], weights: [1] });
 
 export function cpuMs(): number {
+  // Makes Linux update the thread's time, which otherwise advances in ticks of 4 ms.
+  process.cpuUsage();
   const { user, system } = process.threadCpuUsage();
   return (user + system) / 1_000;
 }

@@ -58,16 +58,16 @@ async function load(keys: number): Promise<Findings> {
     start: found(await startMs(lone), `later GETs of any key ${manyUs} µs, with 10,000 keys ${fewUs} µs`),
   };
   const { entriesAtRest = 0 } = DEFAULT_CHECKPOINT_LIMITS;
-  // Each start may add an entry.
-  const entries = entriesAtRest - 3 * STARTS;
-  for (let at = 0; at < entries; at++) {
-    await lone.put([(at * STRIDE) % keys]);
-    await lone.clock.pass(1_000);
-  }
-  return {
-    ...loaded,
-    start_full_log: found(await startMs(lone), `${lone.replica.status().dirtyKeys} writes to apply`),
-  };
+  // Leaves room for the entry of a new leader.
+  const writes = entriesAtRest - 3;
+  const fullMs = await startMs(lone, async () => {
+    lone.replica.storeAll();
+    for (let at = 0; at < writes; at++) {
+      await lone.put([(at * STRIDE) % keys]);
+      await lone.clock.pass(1_000);
+    }
+  });
+  return { ...loaded, start_full_log: found(fullMs, `${writes} writes to apply`) };
 }
 
 async function getUs(lone: LoneReplica, keys: number): Promise<number> {
@@ -78,9 +78,10 @@ async function getUs(lone: LoneReplica, keys: number): Promise<number> {
   return Math.round((1_000 * (cpuMs() - beginMs)) / FEW_KEYS);
 }
 
-async function startMs(lone: LoneReplica): Promise<number> {
+async function startMs(lone: LoneReplica, prepare?: () => Promise<void>): Promise<number> {
   const times: number[] = [];
   for (let at = 0; at < STARTS; at++) {
+    await prepare?.();
     await lone.rest();
     const beginMs = cpuMs();
     lone.start();
@@ -106,7 +107,7 @@ async function loneWrites(writes = 3_000): Promise<Findings> {
   const expiry = (expiring.rows - lasting.rows) / expiring.gone;
   return {
     lone_put: found(lasting.rows / writes),
-    expiry: found(expiry, `${expiry.toFixed(4)}, of ${expiring.gone} entries`),
+    expiry: found(Math.max(0, expiry), `${expiry.toFixed(4)}, of ${expiring.gone} entries`),
   };
 }
 

@@ -10,7 +10,7 @@ import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
 import { type Bar, bar, found, judge } from "../harness/bars.ts";
-import { command, JSON_FILE, writeJson } from "../harness/command.ts";
+import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { report, TABLE_FILE } from "../harness/report.ts";
 import { align, round } from "../harness/statistics.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
@@ -21,7 +21,6 @@ const SHARDS = 4;
 const DAY_SECONDS = 86_400;
 /** Time between the writes that fill the cluster and the begin of the bill. */
 const WARM_UP_SECONDS = 120;
-const MEASURED_SECONDS = 3_600;
 
 type Ask = (edge: Edge, user: User, key: string, at: number) => Promise<string>;
 
@@ -64,9 +63,11 @@ interface Figures extends Usage {
   readonly dollars_a_day: number;
 }
 
-export const trickle = command("trickle", { json: JSON_FILE, table: TABLE_FILE }, async ({ json, table }) => {
+const OPTIONS = { seconds: whole(3_600, "simulated seconds of each trickle"), json: JSON_FILE, table: TABLE_FILE };
+
+export const trickle = command("trickle", OPTIONS, async ({ seconds, json, table }) => {
   const measured: Record<string, Figures> = {};
-  for (const [name, { streams }] of Object.entries(TRICKLES)) measured[name] = await measure(streams);
+  for (const [name, { streams }] of Object.entries(TRICKLES)) measured[name] = await measure(streams, seconds);
   const { put, strong_get: gets } = measured;
   if (put === undefined || gets === undefined) throw new Error("the PUTs and the GETs beside them are measured");
   const figures = { ...measured, put: difference(put, gets) };
@@ -86,8 +87,8 @@ export const trickle = command("trickle", { json: JSON_FILE, table: TABLE_FILE }
   return report("trickle", judge(BARS, Object.fromEntries(findings)), table);
 });
 
-/** Figures for a day, measured for an hour. */
-async function measure(streams: readonly Stream[]): Promise<Figures> {
+/** Figures for a day, measured for `seconds`. */
+async function measure(streams: readonly Stream[], seconds: number): Promise<Figures> {
   const world = new World(
     { ...healthy(["weur"], JITTER_MS, SHARDS), storageLimits: DEFAULT_STORAGE_LIMITS },
     new Trace({ keepsText: false }),
@@ -116,12 +117,12 @@ async function measure(streams: readonly Stream[]): Promise<Figures> {
     for (const stream of streams) send(stream);
     await loop.run(loop.nowMs + WARM_UP_SECONDS * 1_000);
     const [before, requestsBefore] = [bill.usage, requests];
-    await loop.run(loop.nowMs + MEASURED_SECONDS * 1_000);
+    await loop.run(loop.nowMs + seconds * 1_000);
     const [violation] = checks.violations;
     if (violation !== undefined) throw new Error(`${violation.checker}: ${violation.message}`);
     if (failures.length > 0) throw new Error(`${failures.length} requests have failed: ${failures[0]}`);
     const usage = difference(bill.usage, before);
-    const scale = DAY_SECONDS / MEASURED_SECONDS;
+    const scale = DAY_SECONDS / seconds;
     return {
       dollars_a_day: dollars(usage, requests - requestsBefore) * scale,
       calls: usage.calls * scale,

@@ -42,7 +42,7 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
   sliceBytes: 512 * 1024,
   logBytes: 16 * 1024 * 1024,
   entriesKept: 512,
-  entriesAtRest: 256,
+  entriesAtRest: 128,
   snapshotHoldBytes: 10 * 1024 * 1024,
   snapshotHoldLogBytes: 32 * 1024 * 1024,
 };
@@ -55,6 +55,8 @@ export const CHECKPOINT_STAGGER = 0.25;
 
 /** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
 export const CHECKPOINT_PAUSE_MS = 20;
+/** The same for a merge, whose turns are shorter. */
+export const MERGE_PAUSE_MS = 5;
 
 /**
  * At this many times `dirtyBytes`, the rest of a checkpoint is written in one turn. New rows may get dirty faster than

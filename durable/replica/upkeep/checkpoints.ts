@@ -14,13 +14,14 @@ import {
   type CheckpointLimits,
   DEFAULT_CHECKPOINT_LIMITS,
   FAST_CHECKPOINT_FACTOR,
+  MERGE_PAUSE_MS,
 } from "./checkpoint-limits.ts";
 import { CheckpointWriter } from "./checkpoint-writer.ts";
 import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
 
 /**
  * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
- * `npm run bench -- storage` shows the estimate beside the counted rows.
+ * `npm run bench -- storage` counts the rows of such a load.
  */
 const WRITES_PER_CHANGE = 4;
 /** Estimated size of a stored change, without its key and value. */
@@ -29,6 +30,8 @@ const CHANGE_BYTES = 30;
 const ROWS_PER_BLOB = 2;
 /** Applying this many bytes takes about as long as applying one small entry. */
 const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
+/** Share of `entriesAtRest` for a replica that has just fallen asleep or started. Each start pays for the rows it reads. */
+const DROWSY_SHARE = 1 / 3;
 
 export class Checkpoints {
   readonly #context: ReplicaContext;
@@ -122,16 +125,18 @@ export class Checkpoints {
   }
 
   /**
-   * Whether the replica sleeps, and would take long to start again. The size of the entries counts only when it has just
-   * fallen asleep or started. Otherwise every few lone batches would pay for a checkpoint.
+   * Whether the replica sleeps, and would take long to start again. If it has just fallen asleep or started, more starts
+   * are likely: then the limit is lower, and the entries' size counts. Otherwise lone batches would pay for many checkpoints.
    */
   #isDueAtRest(): boolean {
     const { core, isReadReplica, ports, store } = this.#context;
     const wasAsleep = this.#wasAsleep;
     this.#wasAsleep = core.asleep;
     if (!core.asleep || isReadReplica) return false;
-    const changes = wasAsleep ? 0 : Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
-    return Math.max(changes, core.appliedIndex - ports.storage.checkpointIndex) >= this.#entriesAtRest;
+    const entries = core.appliedIndex - ports.storage.checkpointIndex;
+    if (wasAsleep) return entries >= this.#entriesAtRest;
+    const changes = Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
+    return changes >= this.#entriesAtRest || entries >= DROWSY_SHARE * this.#entriesAtRest;
   }
 
   get #entriesAtRest(): number {
@@ -202,7 +207,7 @@ export class Checkpoints {
   #tidyLater(): void {
     const { driver, ports } = this.#context;
     this.#isTidying = true;
-    ports.timers.after(CHECKPOINT_PAUSE_MS, () => {
+    ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
         if (ports.storage.tidy()) this.#tidyLater();
         else this.#isTidying = false;

@@ -295,5 +295,5 @@ test("a rate limit has an idempotency key only if the caller gives one, because 
   const limit = { limit: 2, windowMs: 60_000 } as const;
   await halo.rateLimit("ip", limit);
   await halo.rateLimit("ip", limit, { idempotencyKey: "once" });
-  expect(edge.requests.map(({ headers }) => headers["idempotency-key"])).toEqual([undefined, "once"]);
+  expect(edge.seen.map(({ headers }) => headers.get("Idempotency-Key"))).toEqual([null, "once"]);
 });
