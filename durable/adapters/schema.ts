@@ -2,7 +2,7 @@
 //
 //   meta         the replica's own values, by name (meta-table.ts)
 //   log_N        a part of the log, from index N on (log-table.ts)
-//   segment_N    blocks of the checkpoint (block-tables.ts)
+//   segment_N    pages of the checkpoint (block-tables.ts)
 //
 // The last two kinds are created as they are needed, and deleted as a whole. WITHOUT ROWID makes an upsert of a text key
 // cost one written row instead of two.

@@ -28,23 +28,15 @@ export class RangeHashes {
   }
 
   added(entry: Entry, checksum = rowChecksum(entry)): void {
-    this.#add(entry.slot, digestOf(checksum));
+    this.#add(entry.slot, checksum);
   }
 
   removed(entry: Entry, checksum = rowChecksum(entry)): void {
-    this.#add(entry.slot, -digestOf(checksum));
+    this.#add(entry.slot, -checksum);
   }
 
   #add(slot: number, digest: number): void {
     const range = slot % RANGES;
     this.#sums[range] = (this.#sums[range] ?? 0) + digest;
   }
-}
-
-/**
- * Mixes the 53 bits of a row's checksum into 32. Without mixing, the low bits of a sum would come from the rows' heads
- * alone, and would be the same for all values.
- */
-function digestOf(checksum: number): number {
-  return (Math.imul(checksum / 2 ** 21, 0x9e37_79b1) ^ Math.imul(checksum % 2 ** 21, 0x85eb_ca77)) >>> 0;
 }

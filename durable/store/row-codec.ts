@@ -1,4 +1,4 @@
-// Pure. Encodes entries and idempotency records for snapshots, for journals, and for the log of a shard that receives a
+// Pure. Encodes entries and idempotency records for snapshots, for checkpoints, and for the log of a shard that receives a
 // slot.
 
 import type { Entry, IdempotencyRecord } from "./entry.ts";

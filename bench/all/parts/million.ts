@@ -1,12 +1,15 @@
 // Compares the same path with many keys and with few, in two clusters of one shard each.
 
-import { bar } from "../../harness/bars.ts";
-import { interleave, rps } from "../../harness/contender.ts";
+import { bar, found } from "../../harness/bars.ts";
+import { interleave, p99, rps } from "../../harness/contender.ts";
 import { ZIPF_GET } from "../../mixes/catalogue.ts";
 import type { Part } from "../part.ts";
+import { FIRST_GET_MS_MAX, firstGetWithFullLogMs } from "./wake.ts";
 
 const FEW_KEYS = 10_000;
 const LOADED_PER_SECOND = 2_000;
+/** The p99 of a PUT to 100,000 keys if each value has a row of its own: 54 to 112 ms. */
+const PUT_P99_MS_MAX = 112;
 
 export const million: Part = {
   id: "million",
@@ -14,9 +17,11 @@ export const million: Part = {
   bars: [
     bar("many_keys_get", "strong GET, many keys ÷ 10,000", { least: 0.85 }),
     bar("many_keys_put", "PUT, many keys ÷ 10,000", { least: 0.85 }),
+    bar("many_keys_put_p99", "p99 of a PUT, many keys", { most: PUT_P99_MS_MAX }, "ms"),
+    bar("many_keys_wake", "first GET of a sleeping group, many keys and a full log", { most: FIRST_GET_MS_MAX }, "ms"),
   ],
   estimate: ({ manyKeys, rounds, seconds, warmupSeconds }) =>
-    30 + manyKeys / LOADED_PER_SECOND + 4 * rounds * (seconds + warmupSeconds),
+    90 + manyKeys / LOADED_PER_SECOND + 4 * rounds * (seconds + warmupSeconds),
   async run(stage, size) {
     const { manyKeys } = size;
     const few = await stage.ownHalo("few-keys");
@@ -44,6 +49,8 @@ export const million: Part = {
       findings: {
         many_keys_get: laps.finding("many_keys_get", "few_keys_get", rps, note),
         many_keys_put: laps.finding("many_keys_put", "few_keys_put", rps, note),
+        many_keys_put_p99: { value: laps.spread("many_keys_put", p99), note },
+        many_keys_wake: found(await firstGetWithFullLogMs(many), note),
       },
     };
   },

@@ -3,6 +3,7 @@
 // steps, so its duration is the unit of comparison.
 
 import { pause } from "../../../cluster/until.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
 import { bar } from "../../harness/bars.ts";
 import { median, round, spread, sum } from "../../harness/statistics.ts";
 import type { Halo } from "../../harness/system.ts";
@@ -17,11 +18,17 @@ const ASLEEP_AFTER_MS = 18_000;
 const WARM_REQUESTS = 50;
 const WARM_GETS_ALLOWED = 3;
 const PATH = "/v1/kv/wake";
+/** Time between writes that leave a group asleep. */
+const LONE_WRITE_MS = 150;
+export const FIRST_GET_MS_MAX = 25;
 
 export const wake: Part = {
   id: "wake",
   title: "the first request of a sleeping group",
-  bars: [bar("idle_wake", "first GET of a sleeping group ÷ (3 warm GETs + an election round)", { most: 1 })],
+  bars: [
+    bar("idle_wake", "first GET of a sleeping group ÷ (3 warm GETs + an election round)", { most: 1 }),
+    bar("idle_wake_ms", "first GET of a sleeping group", { most: FIRST_GET_MS_MAX }, "ms"),
+  ],
   estimate: ({ wakes }) => 10 + wakes * (ASLEEP_AFTER_MS / 1_000 + 1),
   async run(stage, size) {
     const system = await stage.ownHalo("wake");
@@ -49,9 +56,30 @@ export const wake: Part = {
       wakes.map(({ first_ms, warm_get_ms, lone_put_ms }) => first_ms / (WARM_GETS_ALLOWED * warm_get_ms + lone_put_ms)),
     );
     const note = `first ${median(wakes.map(({ first_ms }) => first_ms)).toFixed(1)} ms`;
-    return { figures: { wakes }, findings: { idle_wake: { value, note } } };
+    return {
+      figures: { wakes },
+      findings: { idle_wake: { value, note }, idle_wake_ms: { value: spread(wakes.map(({ first_ms }) => first_ms)) } },
+    };
   },
 };
+
+/** Milliseconds of the first GET, after nearly as many lone writes as a sleeping group takes without a checkpoint. */
+export async function firstGetWithFullLogMs(system: Halo): Promise<number> {
+  const { entriesAtRest = 0 } = DEFAULT_CHECKPOINT_LIMITS;
+  await pause(ASLEEP_AFTER_MS);
+  const client = new HttpConnection(system.target);
+  for (let at = 0; at < 0.95 * entriesAtRest; at += 1) {
+    await client.ask({ method: "PUT", path: `${PATH}${at}`, body: "value" }, [201]);
+    await pause(LONE_WRITE_MS);
+  }
+  await pause(ASLEEP_AFTER_MS);
+  const sentMs = performance.now();
+  await client.ask({ method: "GET", path: `${PATH}0` }, [200]);
+  const firstMs = performance.now() - sentMs;
+  client.close();
+  await assertWoken(system);
+  return firstMs;
+}
 
 /**
  * Throws if the group was awake. Counters restart when an object wakes, so the leader must have counted only this one

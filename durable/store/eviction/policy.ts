@@ -33,10 +33,6 @@ export class EvictionPolicy {
     this.#sketch = new FrequencySketch(seed);
   }
 
-  get sketchBytes(): number {
-    return this.#sketch.bytes;
-  }
-
   noteRead(key: string, isHit: boolean, keys: number): void {
     this.#sketch.note(key);
     this.#window.note(isHit, keys);
