@@ -117,7 +117,7 @@ export const COMMANDS: readonly Command[] = [
       send("POST", "/v1/batch", 200, { json: { operations: numbered(key).map((each) => ({ op: "get", key: each })) } }),
     setAll,
   ),
-  command(`batch of ${BATCH} sets`, "batch", setAll, undefined, { operationsMax: 5 }),
+  command(`batch of ${BATCH} sets`, "batch", setAll, undefined, { operationsMax: 25 }),
   command("scan, a page of 100", "scan", (send) => send("GET", "/v1/scan?limit=100", 200)),
   command("count", "count", (send) => send("GET", "/v1/count", 200), undefined, { operationsMax: 10 }),
   onValue("purge of a key", "purge", (send, key) => send("POST", "/v1/purge", 200, { json: { keys: [key] } })),

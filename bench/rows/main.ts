@@ -17,10 +17,10 @@ import { comparisonOf } from "./comparison.ts";
 
 /** Concurrent operations in the second run of each command. */
 const TOGETHER = 16;
-/** Operations in one batch of filler keys, which only serve to cause a checkpoint. */
-const FILLER_BATCH = 1_000;
-/** The most batches of filler keys. Every replica takes a checkpoint after far fewer. */
-const FILLER_BATCHES_MAX = 50;
+/** Size of a value that only serves to cause a checkpoint. Large ones cause it on all replicas at once. */
+const FILLER_BYTES = 1_000_000;
+/** Every replica takes a checkpoint after far fewer of them. */
+const FILLERS_MAX = 20;
 const SETTLED_TIMEOUT_MS = 30_000;
 /** A group that falls asleep takes a checkpoint, which would count for one command. */
 const AWAKE = { HALO_QUIESCE_MS: "3600000" };
@@ -127,15 +127,12 @@ class Run {
    */
   async #writeDown(): Promise<void> {
     const before = await this.#checkpoints();
-    for (let batch = 0; batch < FILLER_BATCHES_MAX; batch++) {
+    for (let filler = 0; filler < FILLERS_MAX; filler++) {
       if ((await this.#checkpoints()).every((count, at) => count > (before[at] ?? 0))) return;
-      const operations = Array.from({ length: FILLER_BATCH }, (_, at) => {
-        return { op: "set", key: `filler-${batch}-${at}`, value: { text: "" } };
-      });
-      await this.#send("POST", "/v1/batch", 200, { json: { operations } });
+      await this.#send("PUT", `/v1/kv/filler-${filler}`, "any", { body: new Uint8Array(FILLER_BYTES) });
       await this.#settled();
     }
-    throw new Error(`no checkpoint of every replica after ${FILLER_BATCHES_MAX * FILLER_BATCH} keys`);
+    throw new Error(`no checkpoint of every replica after ${FILLERS_MAX} keys`);
   }
 
   async #checkpoints(): Promise<readonly number[]> {
