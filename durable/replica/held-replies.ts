@@ -95,6 +95,7 @@ export class HeldReplies {
 
   /** Resolves when the applied changes of these slots are settled. Undefined: they are settled now. */
   settled(shown: Concerned): Promise<void> | undefined {
+    if (shown.length === 0) return undefined;
     const { driver, ports } = this.#context;
     this.#forgetSettled(ports.timers.now());
     const last = this.#unsettled.findLast(({ concerned }) => overlap(concerned, shown));

@@ -9,7 +9,7 @@ export const SMALL_STORAGE: StorageLimits = {
     blockBytes: 200,
     pageBytes: 400,
     bodyBytes: 5,
-    blobBytes: 6,
+    blobBytes: 5,
     segmentBytes: 700,
     cacheBytes: 500,
     indexCacheBytes: 500,

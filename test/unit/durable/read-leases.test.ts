@@ -123,3 +123,13 @@ test("keys of other namespaces are left to the leader", async () => {
   const key = "\u0001other\u0001key";
   expect(near.read(key, "strong")).toMatchObject({ status: "not_leader", leader: 0 });
 });
+
+test("a weaker read does not wait for holders, even at a replica that has just started from its checkpoint", async () => {
+  const { group } = await scene();
+  const follower = group.host(1);
+  follower.replica.storeAll();
+  follower.restart();
+  const reply = follower.read("key", "session");
+  expect(follower.replica.waitingWork["replies that wait for read replicas"]).toBe(0);
+  expect(reply).not.toBeInstanceOf(Promise);
+});
