@@ -51,9 +51,9 @@ export const DEFAULT_TREE_LIMITS: TreeLimits = {
   segmentBytes: 4 * 1024 * 1024,
   cacheBytes: 256 * 1024,
   indexCacheBytes: 2.75 * 1024 * 1024,
-  mergeRows: 512,
+  mergeRows: 384,
   mergeBytes: 256 * 1024,
-  runsMerged: 6,
+  runsMerged: 10,
 };
 
 /**
