@@ -18,7 +18,7 @@ import { comparisonOf } from "./comparison.ts";
 /** Concurrent operations in the second run of each command. */
 const TOGETHER = 16;
 /** Size of a value that only serves to cause a checkpoint. Large ones cause it on all replicas at once. */
-const FILLER_BYTES = 1_000_000;
+const FILLER_BYTES = 900_000;
 /** Every replica takes a checkpoint after far fewer of them. */
 const FILLERS_MAX = 20;
 const SETTLED_TIMEOUT_MS = 30_000;

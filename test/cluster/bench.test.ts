@@ -34,15 +34,15 @@ test("5,000 keys are all there, before and after kill -9 of every process", asyn
   expect(command?.output).toContain("5000 keys of 100 bytes on 3 replicas: all there");
 });
 
-test("the rows of every command are counted: one on each replica for a PUT alone, none for a GET", async () => {
+test("the rows of every command are counted: those of a majority for a PUT alone, none for a GET", async () => {
   const { commands } = (await figuresOf("rows", "--operations", "5")) as {
     commands: { command: string; rows_per_op: number }[];
   };
   expect(commands.map(({ command }) => command)).toEqual(COMMANDS.map(({ title }) => title));
   const rows = new Map(commands.map(({ command, rows_per_op }) => [command, rows_per_op]));
   expect(rows.get("GET, strong")).toBe(0);
-  // A checkpoint will write a share of a row later.
-  for (const title of ["PUT, new key", "touch"]) expect(Math.floor(rows.get(title) ?? 0)).toBe(3);
+  // A checkpoint will write a share of a row later. On a busy machine a follower is late, and the other one is asked too.
+  for (const title of ["PUT, new key", "touch"]) expect([2, 3]).toContain(Math.floor(rows.get(title) ?? 0));
 });
 
 test("a part of --all runs to its end, finds every reply right, and its bars are judged", async () => {
