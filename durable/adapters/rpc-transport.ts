@@ -24,10 +24,11 @@ type ReplicaStub = Pick<ReplicaRpc, "receive" | "receiveSnapshotPart" | "topolog
  */
 const NO_RETRIES = { maxRetries: 0 };
 
-/**
- * Returns a stub of a replica of another shard, which receives a slot. A move takes seconds, so the stub is not kept.
- */
-export function movePeer(namespace: ReplicaNamespace, { name, region }: ReplicaView): Pick<ReplicaRpc, "move"> {
+/** Returns a stub of a replica of another shard. Its calls need no order, so the stub is not kept. */
+export function shardPeer(
+  namespace: ReplicaNamespace,
+  { name, region }: ReplicaView,
+): Pick<ReplicaRpc, "move" | "transact"> {
   return namespace.get(namespace.idFromName(name), {
     locationHint: region,
     retry: NO_RETRIES,

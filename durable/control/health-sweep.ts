@@ -62,8 +62,8 @@ export interface SweepPorts {
    * sweep then asks the objects again.
    */
   settleWiped(wiped: readonly RetiredReplica[]): Promise<void>;
-  /** Wakes the shards that still have slots to give away. Never rejects. */
-  rouse(topology: Topology): Promise<void>;
+  /** Wakes the shards that still have slots to give away, and `others`. Never rejects. */
+  rouse(topology: Topology, others: readonly number[]): Promise<void>;
   /** Publishes a replacement. Returns its epoch, or undefined if the change was refused. */
   replace(replacement: Replacement, epoch: number, conditions: ChangeConditions): Promise<number | undefined>;
 }
@@ -117,10 +117,17 @@ export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<S
   };
   const repaired = await maybeRepair(ports, options, { ...found, separated: last?.separated?.filter(isListed) }, heard);
   const wiping = await wipeRetired(ports, view.topology, last?.nextWipe ?? 0);
-  if ((view.topology.moves ?? view.topology.cancelled) !== undefined) await ports.rouse(view.topology);
+  const unfinished = heard.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
+  const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
+  if (isMoving || unfinished.length > 0) await ports.rouse(view.topology, unfinished);
   const record = { ...found, ...repaired, ...wiping };
   await ports.record(record);
   return record;
+}
+
+function hasOpenTransactions({ answers }: Heard): boolean {
+  const { intents = 0, records = 0 } = newestStatus(answers)?.transactions ?? {};
+  return intents + records > 0;
 }
 
 function chooseShards({ shards }: TopologyView, from: number) {

@@ -25,7 +25,7 @@ export function sweepPorts(env: HaloEnv, cluster: string): SweepPorts {
     settleWiped: async (wiped) => {
       await directory.settleWiped(wiped);
     },
-    rouse: (topology) => rouseSources(env, topology),
+    rouse: (topology, others) => rouseSources(env, topology, others),
     replace: async (replacement, epoch, conditions) => {
       const change = { kind: "replace_replica", ...replacement } as const;
       const reply = await changeTopology(env, cluster, change, epoch, conditions);

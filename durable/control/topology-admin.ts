@@ -37,8 +37,8 @@ export function changeTopology(
   return publishChange({ read, publish, tell: tellOn(env), status: statusOn(env) }, change, expectedEpoch, conditions);
 }
 
-export function rouseSources(env: HaloEnv, topology: Topology): Promise<void> {
-  return tellSources(tellOn(env), topology);
+export function rouseSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {
+  return tellSources(tellOn(env), topology, others);
 }
 
 export function tellOn(env: HaloEnv): (replica: ReplicaView, epoch: number) => Promise<boolean> {

@@ -132,12 +132,16 @@ export function majorityProblem(
 
 /**
  * Wakes the source shards of unfinished moves. A source falls asleep if its target or the Directory does not answer.
- * Every request for the state of the moves calls this, so that they continue.
+ * Every request for the state of the moves calls this, so that they continue. `others`: further shards to wake.
  */
-export async function tellSources(tell: TellReplica, topology: Topology): Promise<void> {
+export async function tellSources(
+  tell: TellReplica,
+  topology: Topology,
+  others: readonly number[] = [],
+): Promise<void> {
   const view = new TopologyView(topology);
-  const sources = new Set([...(topology.moves ?? []), ...(topology.cancelled ?? [])].map(({ from }) => from));
-  const replicas = [...sources].flatMap((shard) => view.shard(shard)?.replicas ?? []);
+  const sources = [...(topology.moves ?? []), ...(topology.cancelled ?? [])].map(({ from }) => from);
+  const replicas = [...new Set([...sources, ...others])].flatMap((shard) => view.shard(shard)?.replicas ?? []);
   await tellAll(tell, replicas, topology.epoch);
 }
 

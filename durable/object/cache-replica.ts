@@ -37,6 +37,7 @@ import {
   type SuspectRequest,
 } from "../wire/protocol.ts";
 import type { CopyStatus } from "../wire/status.ts";
+import type { StepRequest } from "../wire/transaction-step.ts";
 import { CopyHolder } from "./copy-holder.ts";
 import { createDirectoryClient } from "./directory-client.ts";
 import { Disuse } from "./disuse.ts";
@@ -176,6 +177,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   async move(request: MoveRequest): Promise<MoveReply> {
     return (await this.#replica(request.to, request.epoch)).move(request);
+  }
+
+  async transact(packed: Packed): Promise<Packed> {
+    const request = unpack<StepRequest>(packed);
+    return pack(await (await this.#routed(request.to, request.epoch)).transact(request));
   }
 
   async suspect(request: SuspectRequest): Promise<void> {

@@ -9,6 +9,7 @@ export const LazyReplica = lazyObject<CacheReplica>(
     ask: true,
     reads: true,
     move: true,
+    transact: true,
     suspect: true,
     status: true,
     readReplica: true,

@@ -5,7 +5,7 @@ import { isReadReplica } from "../../routing/read-replicas.ts";
 import type { ReplicaIdentity } from "../../routing/replica-name.ts";
 import type { ReplicaView } from "../../routing/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
-import { movePeer, type Peer, RpcTransport } from "../adapters/rpc-transport.ts";
+import { type Peer, RpcTransport, shardPeer } from "../adapters/rpc-transport.ts";
 import { SqlReplicaStorage } from "../adapters/sql-storage.ts";
 import { platformTimers } from "../adapters/timers.ts";
 import { tellOn } from "../control/topology-admin.ts";
@@ -16,6 +16,7 @@ import { ShardReplica } from "../replica/shard-replica.ts";
 import { SpanExport } from "../telemetry/span-export.ts";
 import { type TelemetryConfig, telemetryOf } from "../telemetry/telemetry-config.ts";
 import type { Span } from "../telemetry/trace-context.ts";
+import { pack, unpack } from "../wire/codec.ts";
 import { createDirectoryClient } from "./directory-client.ts";
 import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import { replicaSettings } from "./replica-settings.ts";
@@ -69,6 +70,10 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       onSpan: spanPort(name, ownership.view.topology.cluster, telemetry),
       diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
       moves: movePort(host),
+      shards: {
+        send: async (to, request) => unpack(await shardPeer(replicaNamespace(env, to), to).transact(pack(request))),
+        learned: (newer) => topology.take(newer),
+      },
       remindOfStandby,
     },
   );
@@ -109,7 +114,7 @@ function movePort({ env, ownership, topology }: ReplicaHost): MovePort {
   return {
     completeMoves,
     settleCancelled,
-    send: (to, request) => movePeer(replicaNamespace(env, to), to).move(request),
+    send: (to, request) => shardPeer(replicaNamespace(env, to), to).move(request),
     learned: (newer) => topology.take(newer),
   };
 }

@@ -6,8 +6,8 @@
 import type { ShardReplica } from "../replica/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";
 
-/** The calls that edges make. */
-export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether">;
+/** The calls that edges and other shards make. */
+export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether" | "transact">;
 
 export function refusingReplica(refusal: Refusal): RoutedReplica {
   const refuse = () => refusal;
@@ -21,5 +21,6 @@ export function refusingReplica(refusal: Refusal): RoutedReplica {
     scan: refuse,
     purge: refuseLater,
     part: refuse,
+    transact: refuseLater,
   };
 }

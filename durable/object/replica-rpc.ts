@@ -37,6 +37,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   reads(packed: Packed): Promise<Packed>;
   /** Carries out steps of a slot's move to this shard. Called by the leader of the shard that gives the slot away. */
   move(request: MoveRequest): Promise<MoveReply>;
+  /** Carries out a step of a transaction (StepRequest). Called by the leader of another shard. */
+  transact(packed: Packed): Promise<Packed>;
   suspect(request: SuspectRequest): Promise<void>;
   status(request: StatusRequest): Promise<ReplicaStatus>;
   /** Null: this object is no read replica, or has no data yet. Starts no replica. */

@@ -34,10 +34,12 @@ export class GroupWaker {
 
   /**
    * Applies the newest topology: its members and slot moves. A leader begins the changes in this turn. A sleeping group
-   * is woken, because clients may call only new replicas, which do not vote yet and cannot wake it.
+   * is woken, because clients may call only new replicas, which do not vote yet and cannot wake it. A sweep
+   * also wakes a group in this way that has transactions to end.
    */
   topologyChanged(): void {
-    if (!this.#members.isSettled || !this.#mover.isSettled) this.#wake();
+    const { transactions } = this.#context.store.marks;
+    if (!this.#members.isSettled || !this.#mover.isSettled || !transactions.isEmpty) this.#wake();
   }
 
   #wake(): void {

@@ -8,6 +8,7 @@
 import type { LogEntry } from "../replication/entry.ts";
 import { SETTLED_AFTER_MS } from "../replication/read-leases.ts";
 import type { KeyMutation, Mutation } from "../store/command.ts";
+import { targetsOf } from "../store/commands/transaction.ts";
 import { ALL_NAMESPACES, isSystemKey, namespaceOf } from "../store/keyspace.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
@@ -140,18 +141,25 @@ export class HeldReplies {
         return mutation.evicts === true ? this.slotsServed(mutation.rows) : [];
       case "move":
         return [mutation.slot];
+      case "prepare":
+      case "decide":
+        return this.#changedBy(mutation.transaction);
+      // A holder that lacks the end of an intent has the intent, and leaves its keys to the leader.
+      case "finish":
+      case "abort":
+      case "forget":
       case "forget_purges":
       case "found_slots":
       case "import":
         return [];
       default:
-        return this.#mayShow(mutation) ? [mutation.slot] : [];
+        return this.#mayShow(mutation) ? targetsOf(mutation).map(({ slot }) => slot) : [];
     }
   }
 
   /** A transaction may change keys of several namespaces. */
   #mayShow(mutation: KeyMutation): boolean {
-    return mutation.kind === "transaction" || this.isServedEverywhere(mutation.key);
+    return targetsOf(mutation).some(({ key }) => this.isServedEverywhere(key));
   }
 }
 

@@ -28,3 +28,7 @@ export function inTime<T, Other = undefined>(
     );
   });
 }
+
+export function pause(ms: number, timers: Pick<ReplicaTimers, "after">): Promise<void> {
+  return new Promise((resolve) => timers.after(Math.max(0, ms), resolve));
+}

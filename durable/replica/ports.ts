@@ -11,7 +11,8 @@ import type { HardState, LogReader } from "../replication/log-reader.ts";
 import type { Recovery } from "../replication/log-row.ts";
 import type { Message, SnapshotMeta } from "../replication/message.ts";
 import type { CheckpointReader, CheckpointRows, StoreState } from "../store/entry.ts";
-import type { MoveReply, MoveRequest } from "../wire/protocol.ts";
+import type { MoveReply, MoveRequest, WriteReply } from "../wire/protocol.ts";
+import type { StepRequest } from "../wire/transaction-step.ts";
 
 /** Where a snapshot stream is in the checkpoint's rows. Only the storage reads it. */
 export type SnapshotCursor = unknown;
@@ -182,6 +183,14 @@ export interface MovePort extends MoveRecord {
   /** Calls one replica of another shard. Rejects if the connection breaks or is refused. May also never settle. */
   send(to: ReplicaView, request: MoveRequest): Promise<MoveReply>;
   /** Called with the topology in a reply of the Directory. */
+  learned(topology: Topology): void;
+}
+
+/** What the leader of a shard needs for transactions with other shards. */
+export interface ShardPort {
+  /** Calls one replica of another shard. Rejects if the connection breaks or is refused. May also never settle. */
+  send(to: ReplicaView, request: StepRequest): Promise<WriteReply>;
+  /** Called with a newer topology from a reply. */
   learned(topology: Topology): void;
 }
 

@@ -40,11 +40,13 @@ import {
   type ReplicaStorage,
   type ReplicaTimers,
   type ReplicaTransport,
+  type ShardPort,
   type StandbyDebt,
 } from "./ports.ts";
 import { Admission, type StorageOptions } from "./requests/admission.ts";
 import { FillRights } from "./requests/fill-rights.ts";
 import type { QueueLimits } from "./requests/write-queue.ts";
+import { LockQueue } from "./transactions/lock-queue.ts";
 import type { CheckpointLimits } from "./upkeep/checkpoint-limits.ts";
 import type { WaitingWork } from "./waiting-work.ts";
 
@@ -114,6 +116,8 @@ export interface ShardReplicaPorts {
   readonly diverged?: ((found: { member: string; index: number; isRepaired: boolean }) => void) | undefined;
   /** What this shard needs to give slots to other shards. Absent: it gives none away. */
   readonly moves?: MovePort | undefined;
+  /** Absent: the cluster has one shard. */
+  readonly shards?: ShardPort | undefined;
 }
 
 /**
@@ -144,6 +148,7 @@ export class ReplicaContext {
   readonly fills: FillRights;
   readonly hits = new HitCounter();
   readonly held: HeldReplies;
+  readonly locks: LockQueue = new LockQueue(this);
   readonly background: BackgroundPause;
   readonly telemetry: ReplicaTelemetry;
   /** Measures the billed time of this object. */

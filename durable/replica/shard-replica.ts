@@ -33,6 +33,7 @@ import {
   type WriteReply,
   type WriteRequest,
 } from "../wire/protocol.ts";
+import type { StepRequest } from "../wire/transaction-step.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
 import { GroupWaker } from "./group-waker.ts";
 import { MembershipKeeper } from "./membership-keeper.ts";
@@ -56,6 +57,7 @@ import { ScanPath } from "./requests/scan-path.ts";
 import { WritePath } from "./requests/write-path.ts";
 import { StandbyKeeper } from "./standby-keeper.ts";
 import { statusOf } from "./status.ts";
+import { Transactions } from "./transactions/transactions.ts";
 import { Checkpoints } from "./upkeep/checkpoints.ts";
 import { Housekeeper } from "./upkeep/housekeeper.ts";
 import { StateChecks } from "./upkeep/state-checks.ts";
@@ -88,6 +90,7 @@ export class ShardReplica {
   readonly #watch: RequestWatch;
   readonly #waker: GroupWaker;
   readonly #standby: StandbyKeeper;
+  readonly #transactions: Transactions;
   #lastExpiryMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ShardReplicaOptions, given: ShardReplicaPorts) {
@@ -152,6 +155,7 @@ export class ShardReplica {
     this.#target = new MoveTarget(this.#context, this.#writes);
     this.#waker = new GroupWaker(this.#context, this.#members, this.#mover);
     this.#standby = new StandbyKeeper(this.#context);
+    this.#transactions = new Transactions(this.#context, this.#writes, this.#waker);
     // Applies entries that the storage knows to be committed, and starts the timers unless the group sleeps.
     driver.turn((nowMs) => core.tick(nowMs));
   }
@@ -206,9 +210,14 @@ export class ShardReplica {
     const { kind: operation, key } = request.mutation;
     const trace = this.#watch.traceOf(request.trace);
     const traced = trace === undefined ? ranked : { ...ranked, trace: trace.traceparent };
+    const { mutation } = traced;
+    const reply =
+      mutation.kind === "transaction"
+        ? this.#transactions.coordinator.run(traced, mutation)
+        : this.#writes.write(traced);
     return this.#watch.timed(
       { operation, level: null, key, trace },
-      this.#context.held.hold(this.#writes.write(traced), () => [request.slot]),
+      this.#context.held.hold(reply, () => [request.slot]),
     );
   }
 
@@ -281,6 +290,7 @@ export class ShardReplica {
       ...this.#writes.waitingWork,
       ...this.#checkpoints.waitingWork,
       ...this.#mover.waitingWork,
+      ...this.#transactions.waitingWork,
       "waiting reads": this.#reads.waiting,
       "copies that were promised room": this.#target.promised,
     };
@@ -357,6 +367,11 @@ export class ShardReplica {
     return this.#target.take(request);
   }
 
+  /** Takes a step of a transaction from the leader of another shard. */
+  transact(request: StepRequest): Promise<WriteReply> {
+    return this.#transactions.take(request);
+  }
+
   /** Throws if a newer instance of this object has replaced the current one. */
   ping(): Pong {
     this.#context.ports.storage.assertNotFenced();
@@ -391,6 +406,7 @@ export class ShardReplica {
     this.#members.maybeStep(nowMs);
     this.#mover.turnEnded(nowMs);
     this.#writes.settleMoved();
+    this.#transactions.turnEnded(nowMs);
     this.#writes.proposeBatches(nowMs);
     this.#reads.turnEnded(nowMs);
     this.#context.held.turnEnded(nowMs);

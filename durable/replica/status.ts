@@ -29,6 +29,7 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     epoch: ports.ownership.epoch,
     keys: store.usage.keys,
     bytes: store.usage.bytes,
+    transactions: store.marks.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,
     rowsOwed: checkpoints.rowsOwed,

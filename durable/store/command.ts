@@ -8,6 +8,7 @@ import type { ReclaimMutation } from "./commands/reclaim.ts";
 import type { KeyMutation } from "./commands/table.ts";
 import type { PurgeScope } from "./mutation.ts";
 import type { SlotMutation } from "./slot-mutation.ts";
+import type { TransactionStep } from "./transactions/steps.ts";
 
 export type { AppendMutation } from "./commands/append.ts";
 export type { DeleteMutation } from "./commands/delete.ts";
@@ -41,7 +42,13 @@ export interface ForgetPurgesMutation {
   readonly idempotency?: undefined;
 }
 
-export type Mutation = KeyMutation | PurgeMutation | ReclaimMutation | ForgetPurgesMutation | SlotMutation;
+export type Mutation =
+  | KeyMutation
+  | PurgeMutation
+  | ReclaimMutation
+  | ForgetPurgesMutation
+  | SlotMutation
+  | TransactionStep;
 
 /** The content of one log entry: the mutations that reached the leader while the previous batch was being committed. */
 export interface Batch {

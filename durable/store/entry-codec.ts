@@ -21,6 +21,7 @@ import {
 import { PARTS, TAGS } from "./header.ts";
 import type { SlotState } from "./mutation.ts";
 import { isSlotBitmap } from "./slots.ts";
+import { MARK_FIELDS } from "./transactions/mark-fields.ts";
 
 /** First byte of encoded extras and marks. */
 const ENTRY_CODEC_VERSION = 1;
@@ -63,7 +64,17 @@ export function extrasFromWire(row: Wire): EntryExtras {
 }
 
 /** All kinds of marks. The index of a kind is its number in stored bytes, so only append to this list. */
-const MARK_KINDS: readonly Mark["kind"][] = ["tag", "prefix", "namespace", "founding", "slot", "past"];
+const MARK_KINDS: readonly Mark["kind"][] = [
+  "tag",
+  "prefix",
+  "namespace",
+  "founding",
+  "slot",
+  "past",
+  "intent",
+  "record",
+  "aborts",
+];
 
 export function markKindNumber(kind: Mark["kind"]): number {
   return MARK_KINDS.indexOf(kind);
@@ -81,6 +92,12 @@ export function decodeMark(bytes: Uint8Array): Mark {
 export function markToWire(mark: Mark): Wire {
   const start = [markKindNumber(mark.kind), keyToWire(mark.name)];
   switch (mark.kind) {
+    case "intent":
+      return [...start, MARK_FIELDS.intent.toWire(mark)];
+    case "record":
+      return [...start, MARK_FIELDS.record.toWire(mark)];
+    case "aborts":
+      return [...start, MARK_FIELDS.aborts.toWire(mark)];
     case "founding":
       return [...start, mark.slots];
     case "past":
@@ -101,6 +118,11 @@ export function markFromWire(wire: unknown): Mark {
   if (kind === undefined) throw unknownKind("mark", row[0]);
   const name = asKey("name", row[1]);
   switch (kind) {
+    case "intent":
+    case "record":
+    case "aborts":
+      refuseNewerFields("mark", row, 3);
+      return MARK_FIELDS[kind].fromWire(kind, row[2]);
     case "slot":
       return slotFromWire(name, row);
     case "founding":

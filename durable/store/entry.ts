@@ -2,6 +2,7 @@
 
 import type { KeyRange } from "./keyspace.ts";
 import type { Outcome, Parts, SlotState } from "./mutation.ts";
+import type { TransactionMark } from "./transactions/marks.ts";
 
 /** Optional attributes of an entry. An entry without any has no `extras` at all. */
 export interface EntryExtras {
@@ -107,6 +108,7 @@ export type PurgeKind = "tag" | "prefix" | "namespace";
 
 /** State that the shard keeps completely in memory, because every read may need it: see marks.ts. */
 export type Mark =
+  | TransactionMark
   | {
       readonly kind: PurgeKind;
       /** A tag or prefix in the form of `storedKey`, or the name of the namespace. */

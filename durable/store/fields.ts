@@ -3,6 +3,7 @@
 
 import {
   asArray,
+  asBoolean,
   asBytesCopy,
   asCount,
   asKey,
@@ -119,6 +120,13 @@ export function count(least = 0, most = Number.MAX_SAFE_INTEGER): Field<number> 
         : `${name}: expected a whole number from ${least} to ${most}, got ${shown(value)}`,
   };
 }
+
+export const boolean: Field<boolean> = {
+  toWire: (value) => value,
+  fromWire: asBoolean,
+  problemOf: (name, value) => (typeof value === "boolean" ? undefined : `${name}: expected a boolean`),
+  bytesOf: () => 0,
+};
 
 /** A boolean that is encoded as true or absent. So false and absent look the same to all replicas. */
 export const flag: Field<boolean | undefined> = {

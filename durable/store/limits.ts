@@ -59,9 +59,26 @@ export const LIMIT_WINDOW_MS_MAX = 24 * 60 * 60 * 1000;
 export const LIMIT_MAX = 1_000_000_000;
 
 /** Maximum number of comparisons in a transaction, and of operations in each of its two branches. */
-export const TRANSACTION_OPERATIONS_MAX = 64;
+export const TRANSACTION_OPERATIONS_MAX = 128;
+/** Maximum number of different keys in a transaction, and of their shards. Each shard costs two log entries. */
+export const TRANSACTION_KEYS_MAX = 128;
+export const TRANSACTION_SHARDS_MAX = 16;
+/** Longest time from the begin of a transaction to its decision. */
+export const TRANSACTION_MS_MAX = 10_000;
+/** Maximum number of bytes of all values that a transaction sends. */
+export const TRANSACTION_VALUE_BYTES_MAX = VALUE_BYTES_MAX;
 /** Maximum number of bytes of a transaction, which must fit into one log entry together with other mutations. */
 export const TRANSACTION_BYTES_MAX = 1_200_000;
+
+/** Maximum number of bytes of the keys and changed rows in one intent, which must fit into a chunk of a snapshot. */
+export const INTENT_BYTES_MAX = TRANSACTION_BYTES_MAX;
+/** Maximum number of intents in a shard, and of their bytes. They are all in memory. */
+export const INTENTS_MAX = 1_024;
+export const INTENTS_BYTES_MAX = 4 * 1024 * 1024;
+/** Age of an intent at which its coordinator counts as silent. */
+export const INTENT_PATIENCE_MS = 1_000;
+/** Number of commit records at which a shard begins no more transactions. They fit into one log entry of a move. */
+export const COMMIT_RECORDS_MAX = 2_048;
 
 /** Maximum length of a content type. Every registered media type with its parameters is shorter. */
 export const CONTENT_TYPE_BYTES_MAX = 255;

@@ -1,17 +1,18 @@
-// Pure. State that a shard keeps completely in memory: purges, last changes of keys (last-changes.ts), and slots
-// (slots.ts). Only mutations change it. The number of purges is limited, so it stays small.
+// Pure. State that a shard keeps completely in memory: purges, last changes of keys (last-changes.ts), slots
+// (slots.ts), and open transactions (transactions/table.ts). Only mutations change it. Limits keep it small.
 //
 // A purge is stored as a mark with its revision. It deletes all rows in its scope that have a lower version. So a purge
 // costs the same for any number of rows, and every later read sees it. Rows that came from another shard have versions
 // of that shard: for them, the revision at their arrival counts (`revisionOf`).
 
 import type { CheckpointDelta, Entry, Mark, PurgeKind, RowPosition, StoreState } from "./entry.ts";
-import { isSystemKey, namespaceOf, storedKey } from "./keyspace.ts";
+import { isSystemKey, namespaceOf, storedKey, userKey } from "./keyspace.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
 import { Shares } from "./shares.ts";
 import { isOfSlots, revisionOf, SlotTable } from "./slots.ts";
+import { isOfTransactions, TransactionTable } from "./transactions/table.ts";
 
 /**
  * Maximum number of purges remembered at once. PURGE_NAMES_CHARS_MAX limits the characters in their names. Together
@@ -32,6 +33,7 @@ interface Purges {
 
 export class Marks {
   readonly slots: SlotTable;
+  readonly transactions: TransactionTable;
   readonly #purges: Readonly<Record<PurgeKind, Map<string, PurgeMark>>> = {
     tag: new Map(),
     prefix: new Map(),
@@ -53,7 +55,8 @@ export class Marks {
     this.changes = new LastChanges(state?.changes);
     this.#forgottenPurge = state?.forgottenPurge ?? 0;
     this.slots = new SlotTable(marks);
-    for (const mark of marks) if (!isOfSlots(mark)) this.#set(mark);
+    this.transactions = new TransactionTable(marks);
+    for (const mark of marks) if (!isOfSlots(mark) && !isOfTransactions(mark)) this.#set(mark);
     this.#dirty.clear();
   }
 
@@ -181,12 +184,13 @@ export class Marks {
 
   all(): readonly Mark[] {
     const purges = Object.values(this.#purges).flatMap((marks) => [...marks.values()]);
-    return [...purges, ...this.slots.all()];
+    return [...purges, ...this.slots.all(), ...this.transactions.all()];
   }
 
   delta(): { readonly upserts: readonly Mark[]; readonly removals: readonly Pick<Mark, "kind" | "name">[] } {
-    const upserts: Mark[] = [...this.slots.delta()];
-    const removals: Pick<Mark, "kind" | "name">[] = [];
+    const open = this.transactions.delta();
+    const upserts: Mark[] = [...this.slots.delta(), ...open.upserts];
+    const removals: Pick<Mark, "kind" | "name">[] = [...open.removals];
     for (const { kind, name } of this.#dirty.values()) {
       const mark = this.#find({ kind, name });
       if (mark === undefined) removals.push({ kind, name });
@@ -204,6 +208,7 @@ export class Marks {
       if (mark === undefined ? removed.has(id) : written.has(mark)) this.#dirty.delete(id);
     }
     this.slots.markClean(written);
+    this.transactions.markWritten(markUpserts, markRemovals);
   }
 
   #set(mark: PurgeMark): void {
@@ -238,6 +243,12 @@ export class Marks {
   #find({ kind, name }: Pick<PurgeMark, "kind" | "name">): PurgeMark | undefined {
     return this.#purges[kind].get(name);
   }
+}
+
+/** Whether the key may be in the scope. Any key of a namespace may have a tag, or get it. */
+export function mayConcern(scope: PurgeScope, stored: string): boolean {
+  const { namespace, key } = userKey(stored);
+  return namespace === scope.namespace && (scope.kind === "tag" || key.startsWith(scope.prefix));
 }
 
 function merge(into: Purges, mark: PurgeMark | undefined): void {

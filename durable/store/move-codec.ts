@@ -2,16 +2,19 @@
 // (mutations.ts).
 //
 //   found_slots  [14, bitmap]
-//   move         [15, step, slot, move, …fields of the step]          of own: attempt, revision, [shard, index, …]
+//   move         [15, step, slot, move, …fields of the step]    of own: attempt, revision, [shard, index, …], records
 //   import       [16, slot, move, attempt, chunk, rows, removals, records]
 
 import { asSlotBitmap } from "./entry-codec.ts";
-import { asArray, asCount, asKey, keyToWire, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";
+import { listOf, optional } from "./fields.ts";
+import { asArray, asCount, asKey, keyToWire, refuseNewerFields, trimmed, unknownKind, type Wire } from "./framing.ts";
+import { COMMIT_RECORDS_MAX } from "./limits.ts";
 import type { LogPlace } from "./mutation.ts";
 import { entryFromWire, entryToWire, recordFromWire, recordToWire } from "./row-codec.ts";
 import type { ImportMutation, MoveMutation, SlotMutation } from "./slot-mutation.ts";
+import { MARK_FIELDS, PAIR_BYTES } from "./transactions/mark-fields.ts";
 
-/** Numbers of the kinds in the log, never reused. Other mutations have 0 to 13. */
+/** Numbers of the kinds in the log, never reused. Other mutations have 0 to 13, and 17 to 21. */
 const KIND = { found_slots: 14, move: 15, import: 16 } as const satisfies Record<SlotMutation["kind"], number>;
 
 /** All steps of a move. The index of a step is its number in the log, so only append to this list. */
@@ -26,6 +29,8 @@ const STEPS: readonly MoveMutation["step"][] = [
   "own",
   "drop",
 ];
+
+export const RECORDS = optional(listOf(MARK_FIELDS.record, COMMIT_RECORDS_MAX, PAIR_BYTES));
 
 export function isSlotKind(kind: unknown): boolean {
   return kind === KIND.found_slots || kind === KIND.move || kind === KIND.import;
@@ -61,7 +66,12 @@ function fieldsOf(mutation: MoveMutation): Wire {
     case "seal":
       return [mutation.attempt, mutation.chunks, mutation.rows, mutation.digest];
     case "own":
-      return [mutation.attempt, mutation.revision, mutation.past.flatMap(({ shard, index }) => [shard, index])];
+      return trimmed([
+        mutation.attempt,
+        mutation.revision,
+        mutation.past.flatMap(({ shard, index }) => [shard, index]),
+        RECORDS.toWire(mutation.records),
+      ]);
   }
 }
 
@@ -108,9 +118,10 @@ function moveFromWire(row: Wire): MoveMutation {
       return { kind: "move", step, slot, move, attempt, chunks, rows, digest };
     }
     case "own": {
-      refuseNewerFields(step, fields, 3);
+      refuseNewerFields(step, fields, 4);
+      const records = RECORDS.fromWire("records", fields[3]);
       const [attempt, revision] = [at(0, "attempt"), at(1, "revision")];
-      return { kind: "move", step, slot, move, attempt, revision, past: pastFromWire(fields[2]) };
+      return { kind: "move", step, slot, move, attempt, revision, past: pastFromWire(fields[2]), records };
     }
   }
 }

@@ -2,6 +2,8 @@
 //
 // All keys are stored keys (keyspace.ts), which contain the namespace.
 
+import type { CommitRecord } from "./transactions/marks.ts";
+
 /**
  * The versions that a condition accepts. `any` is `*` in an HTTP header (RFC 9110 section 13.1). Weak validators never
  * match, so versions are plain numbers.
@@ -99,11 +101,32 @@ export interface ReturnedValue {
   readonly contentType: string;
 }
 
+/** Outcomes that only replicas see. They are never remembered. */
+export type StepOutcome =
+  /**
+   * A participant's part of a transaction. `holds`: whether its comparisons hold. The results of a branch end with the
+   * first failure. `stamp`: that of the intent; absent: none was needed.
+   */
+  | {
+      readonly kind: "vote";
+      readonly holds: boolean;
+      readonly onSuccess: readonly Outcome[];
+      readonly onFailure: readonly Outcome[];
+      readonly stamp?: number | undefined;
+    }
+  /** `record` absent: the attempt is aborted, or all its participants have logged the end. */
+  | { readonly kind: "decision"; readonly record?: CommitRecord | undefined }
+  /** `keys`: those that were locked until now, and may have changed. */
+  | { readonly kind: "finished"; readonly keys: readonly string[] }
+  /** Nothing was changed: a key is locked, there is no room for an intent, or the attempt was aborted. Try again. */
+  | { readonly kind: "conflict" };
+
 /**
  * The result of applying a mutation, the same on every replica. The outcomes from `value` on in this list mean that the
  * mutation has changed nothing.
  */
 export type Outcome =
+  | StepOutcome
   | {
       readonly kind: "stored";
       readonly version: number;
@@ -133,7 +156,13 @@ export type Outcome =
        */
       readonly resetMs: number;
     }
-  | { readonly kind: "transaction"; readonly succeeded: boolean; readonly results: readonly Outcome[] }
+  /** `places`: positions in the logs of other shards that a session must remember. Absent: no other took part. */
+  | {
+      readonly kind: "transaction";
+      readonly succeeded: boolean;
+      readonly results: readonly Outcome[];
+      readonly places?: readonly LogPlace[] | undefined;
+    }
   /** The purge deleted the scope's entries with a version below `revision`. A soft purge made them stale. */
   | { readonly kind: "purged"; readonly revision: number }
   | { readonly kind: "slots_founded" }

@@ -8,21 +8,14 @@ import type { ForgetPurgesMutation, Mutation, PurgeMutation, PurgeScope } from "
 import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire, unknownKindProblem } from "./commands/command.ts";
 import type { ReclaimMutation } from "./commands/reclaim.ts";
 import { COMMANDS, commandOf, type KeyMutation } from "./commands/table.ts";
-import { count, type Field, flag, isObject, isText, keyText, listOf, Row } from "./fields.ts";
-import {
-  asArray,
-  asBoolean,
-  asCount,
-  asString,
-  MalformedBytesError,
-  UnknownCodecVersionError,
-  type Wire,
-} from "./framing.ts";
+import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, Row } from "./fields.ts";
+import { asArray, asCount, asString, MalformedBytesError, UnknownCodecVersionError, type Wire } from "./framing.ts";
 import { keyLengthProblem, owner, tagField } from "./header.ts";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "./keyspace.ts";
 import { RECLAIM_ROWS_MAX } from "./limits.ts";
-import { isSlotKind, slotMutationFromWire, slotMutationToWire } from "./move-codec.ts";
+import { isSlotKind, RECORDS, slotMutationFromWire, slotMutationToWire } from "./move-codec.ts";
 import { entryBytes, idempotencyRecordBytes, MUTATION_OVERHEAD_BYTES, removalBytes } from "./sizes.ts";
+import { STEPS } from "./transactions/steps.ts";
 
 const SCOPES = ["tag", "prefix"] as const;
 const anyText = keyText((name, value) => (isText(value) ? undefined : `${name}: expected well-formed Unicode text`));
@@ -57,12 +50,6 @@ export function scopeProblem(given: unknown): string | undefined {
   return anyText.problemOf("prefix", prefix) ?? keyLengthProblem("prefix", String(prefix), 0);
 }
 
-const boolean: Field<boolean> = {
-  toWire: (value) => value,
-  fromWire: asBoolean,
-  problemOf: (name, value) => (typeof value === "boolean" ? undefined : `${name}: expected a boolean`),
-  bytesOf: () => 0,
-};
 /** Number of bytes for a row's slot and version, and for length fields. */
 const ROW_OVERHEAD_BYTES = 24;
 const reclaimed = new Row<ReclaimMutation["rows"][number]>({ slot: count(), key: anyText, version: count() });
@@ -70,6 +57,7 @@ const reclaimed = new Row<ReclaimMutation["rows"][number]>({ slot: count(), key:
 type OwnFields<M> = Row<Omit<M, "kind" | "idempotency">>;
 /** Kinds of mutations that only a leader creates. Clients cannot send them. Their numbers are never reused. */
 const OWN = {
+  ...STEPS,
   purge: { number: 9, fields: new Row({ scope, isSoft: boolean, owner }) as OwnFields<PurgeMutation> },
   reclaim: {
     number: 10,
@@ -164,7 +152,7 @@ function variableBytes(mutation: Mutation): number {
     case "found_slots":
       return mutation.slots.byteLength;
     case "move":
-      return 0;
+      return mutation.step === "own" ? RECORDS.bytesOf(mutation.records) : 0;
     default:
       return ownOf(mutation.kind)?.fields.bytesOf(mutation) ?? 0;
   }

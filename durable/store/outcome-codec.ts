@@ -1,6 +1,7 @@
 // Pure. Encodes outcomes as `[number of the kind, …fields]`. Idempotency records store them.
 
 import { slotStateFromWire, slotStateToWire } from "./entry-codec.ts";
+import { count, listOf, optional, Row } from "./fields.ts";
 import {
   asArray,
   asBoolean,
@@ -12,9 +13,15 @@ import {
   refuseNewerFields,
   trimmed,
   unknownKind,
+  WIRE_ARRAY_LENGTH_MAX,
   type Wire,
 } from "./framing.ts";
-import type { Outcome, ReturnedValue } from "./mutation.ts";
+import type { LogPlace, Outcome, ReturnedValue, StepOutcome } from "./mutation.ts";
+import { PAIR_BYTES } from "./transactions/mark-fields.ts";
+
+type Stored = Exclude<Outcome, StepOutcome>;
+
+export const PLACES = listOf(new Row<LogPlace>({ shard: count(), index: count() }), WIRE_ARRAY_LENGTH_MAX, PAIR_BYTES);
 
 /** Numbers of the kinds in stored bytes, never reused. */
 const KIND = {
@@ -43,16 +50,21 @@ const KIND = {
   moved: 25,
   slots_founded: 26,
   move: 27,
-} as const satisfies Record<Outcome["kind"], number>;
+} as const satisfies Record<Stored["kind"], number>;
 
-const KINDS = Object.entries(KIND) as readonly (readonly [Outcome["kind"], number])[];
+const KINDS = Object.entries(KIND) as readonly (readonly [Stored["kind"], number])[];
 const NAMES = new Map(KINDS.map(([name, number]) => [number, name]));
 
 export function outcomeToWire(outcome: Outcome): Wire {
+  if (!isStored(outcome)) throw new Error(`halo: an outcome of kind ${outcome.kind} is never stored`);
   return trimmed([KIND[outcome.kind], ...fieldsToWire(outcome)]);
 }
 
-function fieldsToWire(outcome: Outcome): Wire {
+function isStored(outcome: Outcome): outcome is Stored {
+  return Object.hasOwn(KIND, outcome.kind);
+}
+
+function fieldsToWire(outcome: Stored): Wire {
   switch (outcome.kind) {
     case "stored":
       return [outcome.version, outcome.created, outcome.expiresMs, valueToWire(outcome.previous)];
@@ -67,7 +79,7 @@ function fieldsToWire(outcome: Outcome): Wire {
     case "limited":
       return [outcome.isAllowed, outcome.remaining, outcome.resetMs];
     case "transaction":
-      return [outcome.succeeded, outcome.results.map(outcomeToWire)];
+      return [outcome.succeeded, outcome.results.map(outcomeToWire), optional(PLACES).toWire(outcome.places)];
     case "transaction_failed":
       return [outcome.at, outcomeToWire(outcome.outcome)];
     case "purged":
@@ -102,14 +114,14 @@ function fieldsToWire(outcome: Outcome): Wire {
 }
 
 /** Number of fields of each kind. The kind's own number does not count. */
-const FIELDS: Readonly<Record<Outcome["kind"], number>> = {
+const FIELDS: Readonly<Record<Stored["kind"], number>> = {
   stored: 4,
   deleted: 2,
   touched: 2,
   number: 4,
   fill_released: 1,
   limited: 3,
-  transaction: 2,
+  transaction: 3,
   transaction_failed: 2,
   purged: 1,
   reclaimed: 1,
@@ -167,6 +179,7 @@ export function outcomeFromWire(row: Wire): Outcome {
         kind,
         succeeded: asBoolean("succeeded", row[1]),
         results: asArray("results", row[2]).map(innerFromWire),
+        places: optional(PLACES).fromWire("places", row[3] ?? undefined),
       };
     case "transaction_failed":
       return { kind, at: asCount("at", row[1]), outcome: innerFromWire(row[2]) };
@@ -198,7 +211,7 @@ function innerFromWire(wire: unknown): Outcome {
 /** Decodes kinds with few fields. */
 function plainOutcomeFromWire(
   kind: Exclude<
-    Outcome["kind"],
+    Stored["kind"],
     "stored" | "deleted" | "touched" | "number" | "limited" | "transaction" | "transaction_failed" | "value" | "move"
   >,
   row: Wire,

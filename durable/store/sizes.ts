@@ -3,6 +3,7 @@
 // not affect the state.
 
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, Mark } from "./entry.ts";
+import { utf8Length } from "./fields.ts";
 import type { Outcome, ReturnedValue } from "./mutation.ts";
 
 /**
@@ -58,7 +59,7 @@ const OUTCOME_OVERHEAD_BYTES = 64;
  * Estimated size of an outcome, in memory and encoded. Each operation of a transaction counts, because 64 content types
  * alone make 30 kB.
  */
-function outcomeBytes(outcome: Outcome): number {
+export function outcomeBytes(outcome: Outcome): number {
   switch (outcome.kind) {
     case "stored":
     case "deleted":
@@ -81,7 +82,14 @@ function returnedBytes(returned: ReturnedValue | undefined): number {
   return returned === undefined ? 0 : returned.value.byteLength + BYTES_PER_UNIT * returned.contentType.length;
 }
 
+/** Size of an intent. Like `accountedBytes`, it affects outcomes. */
+export function intentBytes({ keys, onSuccess, onFailure }: Extract<Mark, { kind: "intent" }>): number {
+  const changes = (onSuccess?.byteLength ?? 0) + (onFailure?.byteLength ?? 0);
+  return keys.reduce((sum, key) => sum + utf8Length(key), RECORD_OVERHEAD_BYTES + changes);
+}
+
 export function markBytes(mark: Mark): number {
+  if (mark.kind === "intent") return intentBytes(mark);
   const owner = "owner" in mark ? (mark.owner?.length ?? 0) : 0;
   return RECORD_OVERHEAD_BYTES + BYTES_PER_UNIT * (mark.name.length + owner);
 }

@@ -2,6 +2,7 @@
 
 import type { Entry, IdempotencyRecord } from "./entry.ts";
 import type { LogPlace } from "./mutation.ts";
+import type { CommitRecord } from "./transactions/marks.ts";
 
 /** Records the slots that the shard owns before its first move. Only the first such mutation has an effect. */
 export interface FoundSlotsMutation {
@@ -45,9 +46,14 @@ export type MoveStep =
   /**
    * Target: takes the slot over. New versions continue after the source's `revision`. The target's clock does not
    * advance to the source's clock, because entries of the target would then expire early. `past`: positions in the logs
-   * of all earlier owners.
+   * of all earlier owners. `records`: the commit records of the slot; absent: it has none.
    */
-  | ({ readonly step: "own"; readonly revision: number; readonly past: readonly LogPlace[] } & MoveId)
+  | ({
+      readonly step: "own";
+      readonly revision: number;
+      readonly past: readonly LogPlace[];
+      readonly records?: readonly CommitRecord[] | undefined;
+    } & MoveId)
   /** Target: rejects this move, and deletes what has arrived. */
   | { readonly step: "drop"; readonly slot: number; readonly move: number };
 

@@ -10,6 +10,7 @@
 import { LRUCache } from "lru-cache";
 import { hash32, hashBytes } from "../../routing/hash.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome } from "./command.ts";
+import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
 import { reclaim } from "./commands/reclaim.ts";
 import { commandOf } from "./commands/table.ts";
@@ -17,13 +18,14 @@ import { aliveAt } from "./commands/target.ts";
 import type { CheckpointDelta, CheckpointReader, Entry, IdempotencyRecord, RowPosition, StoreState } from "./entry.ts";
 import { encodeMark } from "./entry-codec.ts";
 import { IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS, VALUE_BYTES_MAX } from "./limits.ts";
-import { Marks } from "./marks.ts";
+import { Marks, mayConcern } from "./marks.ts";
 import { groupOf, groupOfOwner, NO_OUTCOMES, OutcomeNumbers } from "./outcome-numbers.ts";
 import { RangeHashes } from "./range-hashes.ts";
 import { RememberedOutcomes } from "./remembered-outcomes.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { bytesReturned, entryBytes, removalBytes } from "./sizes.ts";
 import type { ImportMutation } from "./slot-mutation.ts";
+import { abort, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
 
 /** Default size of the cache. All objects of an isolate share its 128 MB: see memory-budget.ts. */
@@ -151,7 +153,7 @@ export class Store implements MoveWorkspace {
     if (batch.stampMs > this.#clockMs) this.#clockMs = batch.stampMs;
     const outcomes: Outcome[] = [];
     for (const mutation of batch.mutations) {
-      this.#owner = "owner" in mutation ? mutation.owner : undefined;
+      this.#owner = callerOf(this.marks, mutation);
       outcomes.push(this.#applyMutation(mutation));
     }
     return outcomes;
@@ -201,6 +203,7 @@ export class Store implements MoveWorkspace {
    * a thousand small mutations that each return a large value would fill the memory of every replica.
    */
   returnableBytes(mutation: Mutation): number {
+    if ("transaction" in mutation) return this.returnableBytes(mutation.transaction);
     if (!("key" in mutation)) return 0;
     const { idempotency } = mutation;
     const read = commandOf(mutation.kind)?.reads(mutation as KeyMutation) ?? [];
@@ -318,29 +321,33 @@ export class Store implements MoveWorkspace {
         return move(this, mutation);
       case "import":
         return this.#import(mutation);
+      case "prepare":
+      case "decide":
+        return this.#applyOnce(mutation.transaction, mutation);
+      case "finish":
+        return finish(this, mutation);
+      case "abort":
+        return abort(this, mutation);
+      case "forget":
+        return forget(this, mutation);
       default:
         return this.#applyOnce(mutation);
     }
   }
 
-  #applyOnce(mutation: KeyMutation): Outcome {
+  /** `step`: the step whose part `mutation` is. Absent: the mutation stands alone. */
+  #applyOnce(mutation: KeyMutation, step?: PartStep): Outcome {
     // Checks the slot first. If another shard owns it, that shard decides the outcome, and nothing must be remembered
     // here.
-    const refusal = this.marks.slots.refusal(mutation.slot);
+    const refusal = slotsRefusal(this.marks, mutation);
     if (refusal !== undefined) return { kind: refusal };
     const { idempotency } = mutation;
-    if (idempotency === undefined) return this.#change(mutation);
+    if (idempotency === undefined) return change(this, mutation, step);
     const before = this.answerBefore(mutation);
     if (before !== undefined) return before;
-    const outcome = this.#change(mutation);
+    const outcome = change(this, mutation, step);
     if (!isPassing(outcome)) this.#remember(mutation, idempotency, outcome);
     return outcome;
-  }
-
-  #change(mutation: KeyMutation): Outcome {
-    const command = commandOf(mutation.kind);
-    if (command === undefined) throw new Error(`halo: cannot apply a mutation of unknown kind ${mutation.kind}`);
-    return command.apply(this, mutation);
   }
 
   /**
@@ -350,6 +357,7 @@ export class Store implements MoveWorkspace {
    */
   #purge({ scope, isSoft, owner }: Extract<Mutation, { kind: "purge" }>): Outcome {
     if (this.marks.slots.hasFrozen) return { kind: "moving" };
+    if (this.marks.transactions.locksAny((key) => mayConcern(scope, key))) return { kind: "conflict" };
     const revision = this.#revision + 1;
     if (!this.marks.purge(scope, isSoft, revision, this.#clockMs, owner)) return { kind: "table_full" };
     this.#revision = revision;
@@ -400,13 +408,4 @@ export class Store implements MoveWorkspace {
   *#removalPositions(): Iterable<RowPosition> {
     for (const [key, slot] of this.#removals) yield { slot, key };
   }
-}
-
-/**
- * Whether the outcome asks the caller to try again. Such an outcome is not remembered. Otherwise every retry would get
- * it again.
- */
-function isPassing(outcome: Outcome): boolean {
-  if (outcome.kind === "transaction_failed") return isPassing(outcome.outcome);
-  return outcome.kind === "table_full" || outcome.kind === "incomplete_upload";
 }

@@ -23,14 +23,32 @@ export interface Workspace {
   noteChange(key: string, version: number): void;
 }
 
+/** What a draft has changed in the end: written rows, keys of removed rows, and the keys given to `noteChange`. */
+export interface Changes {
+  readonly rows: readonly Entry[];
+  readonly removed: readonly string[];
+  readonly noted: readonly string[];
+}
+
 /** Collects changes, and applies them to `base` with `commit()`. */
 export class Draft implements Workspace {
   readonly #base: Workspace;
   readonly #rows = new Map<string, Entry | undefined>();
   readonly #steps: ((base: Workspace) => void)[] = [];
+  readonly #noted = new Set<string>();
+  /** Number of bytes of the values that were written. */
+  valueBytes = 0;
 
   constructor(base: Workspace) {
     this.#base = base;
+  }
+
+  get changes(): Changes {
+    return {
+      rows: [...this.#rows.values()].filter((row) => row !== undefined),
+      removed: [...this.#rows.keys()].filter((key) => this.#rows.get(key) === undefined),
+      noted: [...this.#noted],
+    };
   }
 
   get clockMs(): number {
@@ -63,6 +81,7 @@ export class Draft implements Workspace {
   }
 
   put(entry: Entry, present: Entry | undefined): void {
+    this.valueBytes += entry.value.byteLength;
     this.#rows.set(entry.key, entry);
     this.#steps.push((base) => base.put(entry, present));
   }
@@ -73,6 +92,7 @@ export class Draft implements Workspace {
   }
 
   noteChange(key: string, version: number): void {
+    this.#noted.add(key);
     this.#steps.push((base) => base.noteChange(key, version));
   }
 

@@ -117,7 +117,7 @@ export interface Provenance {
   /**
    * Positions in the logs of shards from which slots came here. A session must remember them. Otherwise a follower of
    * such a shard, if it lags behind, could still answer for a slot that its shard has given away. Absent: the topology
-   * of the request's epoch already lists these moves.
+   * of the request's epoch already lists these moves. After a transaction, also the positions of its intents.
    */
   readonly past?: readonly LogPlace[] | undefined;
 }
@@ -199,9 +199,9 @@ export type Refusal =
 /**
  * Why a request is `invalid`. `misfounded`: the deployment's settings are wrong, not the request. `value_too_large`:
  * the value is larger than its namespace allows. `foreign_bookmark`: `after` is a position that this cluster's log
- * never reached. Absent: another reason.
+ * never reached. `too_many_shards`: of a transaction. Absent: another reason.
  */
-export type InvalidCode = "misfounded" | "value_too_large" | "foreign_bookmark";
+export type InvalidCode = "misfounded" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
 
 export interface ReadOk {
   readonly status: "ok";

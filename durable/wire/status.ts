@@ -122,6 +122,8 @@ export interface ReplicaStatus {
   readonly hotKeys: readonly HotKey[];
   /** Reads of the last minutes by namespace, the most read first. */
   readonly hits: readonly HitCounts[];
+  /** Numbers of intents and commit records of transactions that have not ended. */
+  readonly transactions?: { readonly intents: number; readonly records: number } | undefined;
   /** Moves of slots from this shard to others. Absent on followers. */
   readonly moves?: MoveStatus | undefined;
   /** The shard's standby. Absent: it has none, or this replica is one. */

@@ -5,7 +5,7 @@ import { SqlReplicaStorage } from "../../durable/adapters/sql-storage.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
 import { DamagedStorageError } from "../../durable/replica/damage.ts";
 import { memberId, Ownership } from "../../durable/replica/ownership.ts";
-import type { MovePort, MovesReply, ReplicaTransport } from "../../durable/replica/ports.ts";
+import type { MovePort, MovesReply, ReplicaTransport, ShardPort } from "../../durable/replica/ports.ts";
 import { ShardReplica } from "../../durable/replica/shard-replica.ts";
 import type { LogEntry } from "../../durable/replication/entry.ts";
 import type { Message } from "../../durable/replication/message.ts";
@@ -157,6 +157,7 @@ export class Instance implements Caller {
           rouse: (shard) => this.#rouse(shard),
           tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
           moves: this.#movePort(),
+          shards: this.#shardPort(),
           remindOfStandby: standby === undefined ? undefined : (...reminder) => host.remind(...reminder),
           diverged: ({ member, index }) =>
             world.checks.report("state machine equality", `${this.label} finds that ${member} differs at ${index}`),
@@ -425,6 +426,26 @@ export class Instance implements Caller {
           isRepeatable: false,
           run: (instance) => instance.replica.ping(),
         }),
+    };
+  }
+
+  #shardPort(): ShardPort {
+    const { world } = this.host;
+    return {
+      send: async (to, request) => {
+        const host = world.hosts.find(({ options }) => options.name === to.name);
+        if (host === undefined) throw new Error(`no replica ${to.name}`);
+        const { step } = request;
+        return world.rpc.call(this, host, {
+          label: `${step.kind} ${step.kind === "finish" ? step.id : step.attempt.id}`,
+          kind: "other",
+          isRepeatable: true,
+          onLeave: () => world.checks.told(this),
+          run: (instance) => instance.atEpoch(request.epoch, () => instance.replica.transact(request)),
+          onReplyLeaves: (_, by) => world.checks.told(by),
+        });
+      },
+      learned: (topology) => this.#soon(() => this.watch.take(topology)),
     };
   }
 

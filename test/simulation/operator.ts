@@ -74,7 +74,7 @@ export class Operator {
 
   /** Looks how far the moves are, and lets those go on that have fallen asleep over them. */
   async watchMoves(topology = this.#world.directory): Promise<void> {
-    await tellSources(this.#tell, topology);
+    await tellSources(this.#tell, topology, others);
   }
 
   /** As directory.ts does it. */

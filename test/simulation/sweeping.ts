@@ -127,7 +127,8 @@ export class Sweeping {
         }),
       reaches: async (witness, member) =>
         (await this.#call(witness, `reaches ${member}`, (instance) => instance.reaches(member))) === true,
-      rouse: (topology) => new Operator(this.#world, { tellDeadlineMs: ANSWER_DEADLINE_MS }).watchMoves(topology),
+      rouse: (topology, others) =>
+        new Operator(this.#world, { tellDeadlineMs: ANSWER_DEADLINE_MS }).watchMoves(topology, others),
       replace: (lost, epoch) => this.#replace(lost, epoch),
     };
   }

@@ -40,6 +40,10 @@ export const replicaViewSchema = named(
       checkpointIndex: known(z.int()),
       lag: known(z.int()).meta({ description: "Entries that the leader has committed and this one has not applied" }),
       keys: known(z.int()),
+      transactions: z
+        .object({ intents: z.int(), records: z.int() })
+        .optional()
+        .meta({ description: "Of transactions over several shards that have not ended" }),
       logBytes: known(z.int()),
       bytes: known(z.int()).meta({ description: "Of all values, keys and what is kept with them" }),
       quiesced: known(z.boolean()).meta({ description: "Asleep: runs nothing until the next request" }),

@@ -31,17 +31,17 @@ export const batchSchema = named(
 
 export const comparisonSchema = named("Comparison", z.strictObject({ key: keySchema, ...conditions }));
 
-const branch = z.array(transactionOperationSchema).max(TRANSACTION_OPERATIONS_MAX).optional();
+/** The route checks this limit, because its error names the first item beyond it. */
+const listLimit = { maxItems: TRANSACTION_OPERATIONS_MAX };
+const branch = z.array(transactionOperationSchema).meta(listLimit).optional();
 export const transactionSchema = named(
   "TransactionRequest",
-  z
-    .strictObject({
-      compare: z.array(comparisonSchema).max(TRANSACTION_OPERATIONS_MAX).optional(),
-      // biome-ignore lint/suspicious/noThenProperty: a list, which no `await` takes for a promise
-      then: branch,
-      else: branch,
-    })
-    .refine((body) => (body.then?.length ?? 0) + (body.else?.length ?? 0) > 0, "expected an operation in then or else"),
+  z.strictObject({
+    compare: z.array(comparisonSchema).meta(listLimit).optional(),
+    // biome-ignore lint/suspicious/noThenProperty: a list, which no `await` takes for a promise
+    then: branch,
+    else: branch,
+  }),
 );
 
 export const counterSchema = named("CounterRequest", z.strictObject(counterFields));

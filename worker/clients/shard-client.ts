@@ -5,6 +5,7 @@
 
 import { READ_LEASE_MS } from "../../durable/replication/read-leases.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
+import { targetsOf } from "../../durable/store/commands/transaction.ts";
 import { PROTOCOL_VERSION, type ReadRequest, type WriteReply } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balance-policy.ts";
 import type { LoadBalancer } from "../../routing/load-balancer.ts";
@@ -106,6 +107,9 @@ export interface ShardClientDeps {
  */
 const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
 
+/** How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election. */
+const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
+
 export function createShardClient(deps: ShardClientDeps): AskingClient {
   const { port, topology, loads } = deps;
   const options = { ...SHARD_CLIENT_DEFAULTS, ...deps.options };
@@ -162,7 +166,9 @@ export function createShardClient(deps: ShardClientDeps): AskingClient {
     write(mutation, wanted = {}) {
       const balance = order.policyForKey(wanted.balance, mutation.key);
       const plan = writePlan(port, mutation, { ...wanted, balance }, options.replyMarginMs);
-      return ShardCall.run(context, order.isReadEverywhere([mutation]) ? { ...plan, ...SETTLING } : plan);
+      const settling = order.isReadEverywhere([mutation]) ? { ...plan, ...SETTLING } : plan;
+      const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some(({ slot }) => slot !== mutation.slot);
+      return ShardCall.run(context, maySpan ? { ...settling, ...COORDINATING } : settling);
     },
   };
   return withSessionEpochs(client, { ...deps, maybeInstall: context.maybeInstall });

@@ -23,6 +23,7 @@ export const TABLE_RETRY_AFTER_SECONDS = 5;
 const INVALID_PROBLEMS = {
   misfounded: "misconfigured",
   value_too_large: "value-too-large",
+  too_many_shards: "too-many-shards",
   foreign_bookmark: "foreign-bookmark",
 } as const satisfies Record<InvalidCode, ProblemSlug>;
 

@@ -1,8 +1,14 @@
-// POST /v1/transactions: compares entries, then applies one of two lists of operations. All keys are in one slot. The
-// transaction is atomic and isolated, because it is one log entry.
+// POST /v1/transactions: compares entries, then applies one of two lists of operations. The whole transaction goes to the
+// shard of its first key, which involves the other shards (docs/understand/transactions.md).
 
 import type { TransactionMutation, TransactionOperation } from "../../durable/store/command.ts";
-import { TRANSACTION_BYTES_MAX } from "../../durable/store/limits.ts";
+import { keysOf, operationsOf, placeOf } from "../../durable/store/commands/transaction.ts";
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_KEYS_MAX,
+  TRANSACTION_OPERATIONS_MAX,
+  TRANSACTION_VALUE_BYTES_MAX,
+} from "../../durable/store/limits.ts";
 import { mutationBytes } from "../../durable/store/mutations.ts";
 import { comparisonOf, mutationProblem, operationOf } from "../api/mutations.ts";
 import { readJson, readQuery } from "../api/request-body.ts";
@@ -10,7 +16,7 @@ import { resultOfOutcome } from "../api/results.ts";
 import { noQuerySchema } from "../api/schema-parts.ts";
 import { transactionSchema } from "../api/schemas.ts";
 import { parseNamespace } from "../http/namespace.ts";
-import { type Parsed, parsed, refused } from "../http/problem.ts";
+import { type Parsed, type Problem, parsed, problem, refused } from "../http/problem.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 import { jsonReply, problemReply } from "./replies.ts";
@@ -54,11 +60,8 @@ function transactionOf(
   if (!onFailure.ok) return onFailure;
   const targets = [...compare.value, ...onSuccess.value, ...onFailure.value];
   const [first] = targets;
-  if (first === undefined) return refused("malformed-body", "expected an operation in then or else");
+  if (first === undefined) return refused("malformed-body", "expected a comparison, or an operation in then or else");
   const { slot, key } = first;
-  if (targets.some((target) => target.slot !== slot)) {
-    return refused("cross-slot", "expected all keys in one slot: give them the same hash tag, as in {order-7}/items");
-  }
   const mutation: TransactionMutation = {
     kind: "transaction",
     slot,
@@ -67,21 +70,51 @@ function transactionOf(
     onSuccess: onSuccess.value,
     onFailure: onFailure.value,
   };
-  const bytes = mutationBytes(mutation);
-  if (bytes > TRANSACTION_BYTES_MAX) {
-    return refused(
+  const found = keysProblem(mutation) ?? sizeProblem(mutation) ?? mutationProblem(mutation);
+  return found === undefined ? parsed(mutation) : { ok: false, problem: found };
+}
+
+function keysProblem(mutation: TransactionMutation): Problem | undefined {
+  const isGet = (target: object) => "kind" in target && target.kind === "get";
+  const twice = placeOf(
+    mutation,
+    (target, at, list) => !isGet(target) && list.findIndex((one) => one.key === target.key && !isGet(one)) < at,
+  );
+  if (twice !== undefined) {
+    return problem("duplicate-key", `${twice}: expected one comparison of a key, and one change of it in each branch`);
+  }
+  const surplus = keysOf(mutation)[TRANSACTION_KEYS_MAX];
+  if (surplus === undefined) return undefined;
+  const place = placeOf(mutation, ({ key }) => key === surplus);
+  return problem("too-many-operations", `${place}: expected at most ${TRANSACTION_KEYS_MAX} different keys`);
+}
+
+function sizeProblem(mutation: TransactionMutation): Problem | undefined {
+  const valueBytes = operationsOf(mutation).reduce((sum, one) => sum + ("value" in one ? one.value.byteLength : 0), 0);
+  if (valueBytes > TRANSACTION_VALUE_BYTES_MAX) {
+    return problem(
       "body-too-large",
-      `the transaction has about ${bytes} bytes; expected at most ${TRANSACTION_BYTES_MAX}`,
+      `the values have ${valueBytes} bytes; expected at most ${TRANSACTION_VALUE_BYTES_MAX}`,
     );
   }
-  const found = mutationProblem(mutation);
-  return found === undefined ? parsed(mutation) : { ok: false, problem: found };
+  const bytes = mutationBytes(mutation);
+  if (bytes <= TRANSACTION_BYTES_MAX) return undefined;
+  return problem(
+    "body-too-large",
+    `the transaction has about ${bytes} bytes; expected at most ${TRANSACTION_BYTES_MAX}`,
+  );
 }
 
 /** Reads each element of a list. At the first invalid element, returns its position and its problem. */
 function all<From, To>(name: string, list: readonly From[], read: (one: From) => Parsed<To>): Parsed<readonly To[]> {
   const found: To[] = [];
   for (const [at, one] of list.entries()) {
+    if (at >= TRANSACTION_OPERATIONS_MAX) {
+      return refused(
+        "too-many-operations",
+        `${name}[${at}]: expected at most ${TRANSACTION_OPERATIONS_MAX} in one list`,
+      );
+    }
     const result = read(one);
     if (!result.ok) return refused(result.problem.slug, `${name}[${at}]: ${result.problem.detail}`);
     found.push(result.value);

@@ -62,6 +62,8 @@ export const METRICS = {
   halo_replica_stored_bytes: gauge(REPLICA, "Bytes of the object's database, which are billed"),
   halo_replica_log_bytes: gauge(REPLICA, "Bytes of the entries in the log"),
   halo_replica_dirty_keys: gauge(REPLICA, "Rows that wait for the next checkpoint"),
+  halo_replica_intents: gauge(REPLICA, "Transactions that lock keys here"),
+  halo_replica_commit_records: gauge(REPLICA, "Committed transactions that other shards may not have applied"),
   halo_replica_hot_keys: gauge(REPLICA, "Keys that are hot"),
   halo_replica_hottest_key_per_second: gauge(REPLICA, "Reads and writes a second of the hottest key"),
   halo_replica_moves_pending: gauge(REPLICA, "Moves of slots that this leader must carry out or cancel"),

@@ -77,6 +77,8 @@ function addReplica(
   set.add("halo_replica_stored_bytes", labels, status.storedBytes);
   set.add("halo_replica_log_bytes", labels, status.logBytes);
   set.add("halo_replica_dirty_keys", labels, status.dirtyKeys);
+  set.add("halo_replica_intents", labels, status.transactions?.intents ?? 0);
+  set.add("halo_replica_commit_records", labels, status.transactions?.records ?? 0);
   set.add("halo_replica_hot_keys", labels, hotKeys.length);
   const hottest = hotKeys[0] ?? { readsPerSecond: 0, writesPerSecond: 0 };
   set.add("halo_replica_hottest_key_per_second", labels, hottest.readsPerSecond + hottest.writesPerSecond);

@@ -7,7 +7,8 @@
 // Rows are sent as clients see them: a purged row is not sent, and a row that a purge has made stale is sent as stale.
 // So the target needs none of the source's purges. After a purge during the copy, all rows are checked again.
 
-import type { Mutation, TransactionOperation } from "../../store/command.ts";
+import { slotOf } from "../../../routing/slots.ts";
+import type { Mutation, Outcome, TransactionOperation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord } from "../../store/entry.ts";
 import { partKey } from "../../store/keyspace.ts";
@@ -20,6 +21,7 @@ import {
 } from "../../store/sizes.ts";
 import type { ImportMutation } from "../../store/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
+import { unlockedBy } from "../../store/transactions/steps.ts";
 import type { ArrivalSize } from "../../wire/protocol.ts";
 import { CHANGED_MAX, type CopyLimits, DEFAULT_COPY_LIMITS, LAST_ITEMS_MAX } from "./copy-limits.ts";
 
@@ -88,7 +90,8 @@ export class SlotCopy {
     return this.changed > CHANGED_MAX;
   }
 
-  applied(mutations: readonly Mutation[]): void {
+  applied(mutations: readonly Mutation[], outcomes: readonly Outcome[] = []): void {
+    for (const key of unlockedBy(outcomes)) if (slotOf(key) === this.slot) this.#changed.add(key);
     for (const mutation of mutations) this.#noteChange(mutation);
   }
 
@@ -101,6 +104,16 @@ export class SlotCopy {
       case "reclaim":
         for (const { slot, key } of mutation.rows) if (slot === this.slot) this.#changed.add(key);
         return;
+      case "decide":
+        this.#noteChange(mutation.transaction);
+        return;
+      case "transaction":
+        for (const operation of [...mutation.onSuccess, ...mutation.onFailure]) this.#noteChange(operation);
+        break;
+      case "prepare":
+      case "finish":
+      case "abort":
+      case "forget":
       case "forget_purges":
       case "found_slots":
       case "move":
@@ -111,10 +124,8 @@ export class SlotCopy {
     if (mutation.slot !== this.slot) return;
     const { key, idempotency } = mutation;
     if (idempotency !== undefined) this.#changeRecord({ key, id: idempotency.id });
-    if (mutation.kind === "transaction") {
-      for (const operation of [...mutation.onSuccess, ...mutation.onFailure]) this.#noteChange(operation);
-    } else if (mutation.kind === "stage") this.#changed.add(partKey(key, mutation.upload, mutation.part));
-    else this.#changed.add(key);
+    if (mutation.kind === "stage") this.#changed.add(partKey(key, mutation.upload, mutation.part));
+    else if (mutation.kind !== "transaction") this.#changed.add(key);
   }
 
   #changeRecord({ key, id }: Pick<IdempotencyRecord, "key" | "id">): void {

@@ -20,7 +20,6 @@
 // not answer.
 
 import type { SlotMove } from "../../../routing/topology.ts";
-import type { Mutation } from "../../store/command.ts";
 import type { MoveId } from "../../store/slot-mutation.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
 import { inTime } from "../in-time.ts";
@@ -108,7 +107,9 @@ export class SlotMover {
   constructor(context: ReplicaContext, writes: WritePath) {
     this.#context = context;
     this.#writes = writes;
-    writes.onApplied = (mutations) => this.#applied(mutations);
+    writes.onApplied = (mutations, outcomes) => {
+      for (const copy of this.#copies.values()) copy.applied(mutations, outcomes);
+    };
   }
 
   get status(): MoveStatus {
@@ -331,16 +332,13 @@ export class SlotMover {
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
     await this.#context.held.settled([slot]);
     const past = [...before, { shard: options.shard, index: core.appliedIndex }];
+    const records = [...store.marks.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
     // Until the target owns the slot, no shard serves it.
     await steps.targetDone({
-      mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, past },
+      mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, past, records },
     });
     this.#report("completeMoves", move);
-  }
-
-  #applied(mutations: readonly Mutation[]): void {
-    for (const copy of this.#copies.values()) copy.applied(mutations);
   }
 
   // --- reports ---

@@ -44,7 +44,7 @@ export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   namespaces: NO_NAMESPACES,
 };
 
-export type Admitted = { readonly status: "admitted"; readonly mutation: KeyMutation } | Refusal;
+export type Admitted<M = KeyMutation> = { readonly status: "admitted"; readonly mutation: M } | Refusal;
 
 /** A namespace above its quota, and the bytes to evict from it. */
 export interface Excess {
@@ -82,7 +82,7 @@ export class Admission {
   }
 
   /** Decides about one mutation. Returns the mutation to propose, with the defaults of its namespace, or a refusal. */
-  admit(mutation: KeyMutation): Admitted {
+  admit<M extends KeyMutation>(mutation: M): Admitted<M> {
     const { eviction, store } = this.#context;
     eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
@@ -228,7 +228,7 @@ export class Admission {
     return present === undefined ? 0 : accountedBytes(present);
   }
 
-  #withDefaults(mutation: KeyMutation): KeyMutation {
+  #withDefaults<M extends KeyMutation>(mutation: M): M {
     if (mutation.kind !== "transaction") return this.#lasting(mutation);
     const { onSuccess, onFailure } = mutation;
     const lasting = (operation: TransactionOperation) => this.#lasting(operation);

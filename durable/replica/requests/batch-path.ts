@@ -77,28 +77,30 @@ export class BatchPath {
     const { operations } = request;
     const items = new Array<BatchItem | undefined>(operations.length).fill(undefined);
     const mutations = this.#valid(operations, items);
+    const read = operations.filter(({ kind }) => kind === "get").map(({ key }) => key);
     if (mutations.length === 0) {
       const { held, store } = this.#context;
       return this.#reads.serve(
         request,
-        (level, nowMs) => {
+        this.#reads.unlocked(read, (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
           const refusal = this.#ownerRefusal(operations);
           if (refusal !== undefined) return refusal;
           const isForLeader = ({ slot, key }: Operation) => this.#context.mayHaveChanged(store.find(slot, key), nowMs);
           if (level === "strong" && operations.some(isForLeader)) return this.#context.notLeader();
           return this.#finish(request, items, level, nowMs);
-        },
+        }),
         () => operations.every(({ key }) => held.isServedEverywhere(key)),
       );
     }
     const elsewhere = await this.#write(request, mutations, items);
     if (elsewhere !== undefined) return elsewhere;
     const { timers } = this.#context.ports;
-    if (operations.every(({ kind }) => kind !== "get")) return this.#finish(request, items, "strong", timers.now());
+    if (read.length === 0) return this.#finish(request, items, "strong", timers.now());
     // This replica leads, so its reads see what it has just applied.
-    const reply = await this.#reads.serve({ level: "strong" }, (_, nowMs) =>
-      this.#finish(request, items, "strong", nowMs),
+    const reply = await this.#reads.serve(
+      { level: "strong" },
+      this.#reads.unlocked(read, (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
     );
     if (reply.status === "ok") return reply;
     // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,

@@ -55,10 +55,13 @@ export class FillPath {
     const { timers } = this.#context.ports;
     const deadlineMs = timers.now() + waitMs;
     for (let isCounted = isEarly; ; isCounted = true) {
-      const seen = await this.#reads.serve({ level: "strong" }, (_level, nowMs) => {
-        // Race: the slot may have moved while the caller waited.
-        return this.#context.ownerRefusal(slot) ?? this.#look(request, nowMs);
-      });
+      const seen = await this.#reads.serve(
+        { level: "strong" },
+        this.#reads.unlocked([key], (_level, nowMs) => {
+          // Race: the slot may have moved while the caller waited.
+          return this.#context.ownerRefusal(slot) ?? this.#look(request, nowMs);
+        }),
+      );
       if (seen.status !== "ok") return seen;
       const { reply, mustWait, watched } = seen;
       // Waiting for another caller's value counts as a miss, even if the value comes.

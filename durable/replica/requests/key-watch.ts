@@ -1,9 +1,10 @@
 // Lets callers wait until a key changes. These callers have missed a value, and another caller has the right to load
 // it. Platform-free.
 
-import type { KeyMutation, Mutation } from "../../store/command.ts";
+import type { KeyMutation, Mutation, Outcome } from "../../store/command.ts";
 import { commandOf } from "../../store/commands/table.ts";
 import { Shares } from "../../store/shares.ts";
+import { unlockedBy } from "../../store/transactions/steps.ts";
 import type { ReplicaTimers } from "../ports.ts";
 
 /** Maximum number of callers that wait at the same time. */
@@ -45,10 +46,12 @@ export class KeyWatch {
   /**
    * Wakes the callers that wait for keys which `mutations` have changed. Called when these mutations were just applied.
    */
-  applied(mutations: readonly Mutation[]): void {
+  applied(mutations: readonly Mutation[], outcomes: readonly Outcome[] = []): void {
     this.seen++;
     if (this.size === 0) return;
-    for (const mutation of mutations) {
+    for (const key of unlockedBy(outcomes)) this.#wakeKey(key);
+    for (const logged of mutations) {
+      const mutation = logged.kind === "decide" ? logged.transaction : logged;
       if (mutation.kind === "purge") this.wakeAll();
       const woken = commandOf(mutation.kind)?.wakes(mutation as KeyMutation) ?? [];
       for (const key of woken) this.#wakeKey(key);

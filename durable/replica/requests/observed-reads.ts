@@ -81,7 +81,7 @@ export class ObservedReads {
     const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;
     if (this.#isQuestionDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
     // The replica knows the shard's term only while it is fresh. The leader has to judge a bookmark of an unlikely term.
-    const fresh = (): T | Refusal =>
+    const fresh = (): T | Refusal | Promise<T> =>
       isOfNoTerm(after, core) ? this.#context.notLeader() : answer(level, ports.timers.now());
     if (ageMs <= ageMsMax && core.appliedIndex >= index) return fresh();
     // News never arrive fresh enough for a bound below the round trip.

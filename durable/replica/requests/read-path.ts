@@ -5,6 +5,7 @@ import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
 import { partKey } from "../../store/keyspace.ts";
 import { isAccessDue } from "../../store/lifetime.ts";
+import { INTENT_PATIENCE_MS } from "../../store/limits.ts";
 import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
 import type {
   Freshness,
@@ -21,6 +22,7 @@ import type {
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { RegionReads } from "../region-reads.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { type Keys, LOCKED_REASON } from "../transactions/lock-queue.ts";
 import { Contact } from "./contact.ts";
 import { ObservedReads } from "./observed-reads.ts";
 import { ReadQueue } from "./read-queue.ts";
@@ -39,6 +41,8 @@ const SESSION_ENTRIES_MAX = 1_000;
 const TERMS_AHEAD_MAX = 1_000;
 /** How long a linearizable read without a lease waits for a majority. */
 const READ_INDEX_WAIT_MS = 1_000;
+/** How long a read waits for an intent. This is less than an edge waits, which then asks again. */
+const LOCK_WAIT_MS = 800;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class ReadPath {
@@ -64,10 +68,46 @@ export class ReadPath {
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
     const refusal = this.#context.headerRefusal(request, request.key);
     if (refusal !== undefined) return refusal;
-    const { held, store } = this.#context;
-    const answer = (level: ConsistencyLevel, nowMs: number) => this.#answer(request, level, nowMs);
+    const { held, locks, store } = this.#context;
+    const answer = (level: ConsistencyLevel, nowMs: number) =>
+      locks.isIdle ? this.#answer(request, level, nowMs) : this.#amongLocks(request, level, nowMs);
     const isEverywhere = () => held.isServedEverywhere(request.key);
-    return this.serve(request, answer, isEverywhere, () => isWithoutLifetime(store.find(request.slot, request.key)));
+    return this.serve<ReadReply>(request, answer, isEverywhere, () =>
+      isWithoutLifetime(store.find(request.slot, request.key)),
+    );
+  }
+
+  /**
+   * An `eventual` read passes an intent that is young, or cannot be resolved. Its reply may lack a committed write, so edges
+   * must not keep a copy.
+   */
+  #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
+    const { ports, store } = this.#context;
+    const intent = store.marks.transactions.locks.get(request.key);
+    const wait = this.unlocked([request.key], (met, atMs) => this.#answer(request, met, atMs));
+    if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
+    const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
+    if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();
+    return Promise.resolve(wait(level, nowMs)).then((reply) => (reply.status === "unavailable" ? pass() : reply));
+  }
+
+  /**
+   * Delays `answer` until no intent locks the keys: its transaction may be committed, and visible in other shards. Only the
+   * leader waits. The level still holds then, because the state only gets newer.
+   */
+  unlocked<T>(keys: Keys, answer: (level: ConsistencyLevel, nowMs: number) => T): Answer<T | Refusal> {
+    const { core, driver, locks, ports } = this.#context;
+    const claim = { keys, mode: "read" } as const;
+    return (level, nowMs) => {
+      if (locks.isIdle || locks.isFree(claim)) return answer(level, nowMs);
+      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, this.unlocked(keys, answer));
+      return new Promise((resolve) => {
+        const settle = (isFree: boolean) =>
+          resolve(isFree ? answer(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
+        locks.wait({ ...claim, deadlineMs: nowMs + LOCK_WAIT_MS, settle });
+        driver.backgroundTurn();
+      });
+    };
   }
 
   /** Returns one part of a large value. */
@@ -245,7 +285,7 @@ export class ReadPath {
  */
 export type RoutedFreshness = Freshness & { readonly epoch?: number };
 
-export type Answer<T> = (level: ConsistencyLevel, nowMs: number) => T;
+export type Answer<T> = (level: ConsistencyLevel, nowMs: number) => T | Promise<T>;
 
 type LogState = Pick<ReplicaContext["core"], "appliedIndex" | "term">;
 

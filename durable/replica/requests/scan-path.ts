@@ -5,6 +5,7 @@ import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import type { EntryHead, RowPosition } from "../../store/entry.ts";
 import { ALL_NAMESPACES } from "../../store/keyspace.ts";
+import { mayConcern } from "../../store/marks.ts";
 import { scopeProblem } from "../../store/mutations.ts";
 import { scanRows } from "../../store/rows.ts";
 import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
@@ -35,12 +36,18 @@ export class ScanPath {
     if (refusal !== undefined) return refusal;
     const problem = problemOf(request);
     if (problem !== undefined) return { status: "invalid", reason: problem };
-    return this.#reads.serve(request, (level, nowMs) => {
-      // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
-      // pages would miss or repeat rows.
-      const slots = this.#slotsOf(request);
-      return "status" in slots ? slots : this.#page(request, slots, level, nowMs);
-    });
+    const { namespace, prefix } = request;
+    const isListed = (key: string) =>
+      namespace === ALL_NAMESPACES || mayConcern({ kind: "prefix", namespace, prefix }, key);
+    return this.#reads.serve(
+      request,
+      this.#reads.unlocked(isListed, (level, nowMs) => {
+        // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
+        // pages would miss or repeat rows.
+        const slots = this.#slotsOf(request);
+        return "status" in slots ? slots : this.#page(request, slots, level, nowMs);
+      }),
+    );
   }
 
   /** The slots to list, in order. A refusal if this shard does not own what the caller expects. */

@@ -3,13 +3,19 @@
 
 import type { LogEntry } from "../../replication/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec.ts";
-import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
+import type { Batch, KeyMutation, Mutation, Outcome } from "../../store/command.ts";
+import { slotsRefusal } from "../../store/commands/change.ts";
 import { commandOf } from "../../store/commands/table.ts";
+import { targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
 import { MoveWaiters } from "../moves/move-waiters.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { type ReplicaContext, replicaOf } from "../replica-context.ts";
+import { claimOf } from "../transactions/claims.ts";
+import { LOCKED_REASON } from "../transactions/lock-queue.ts";
+import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import { CommitPace } from "./commit-pace.ts";
 import { KeyWatch } from "./key-watch.ts";
@@ -27,6 +33,8 @@ const BATCHES_IN_FLIGHT_MAX = 8;
  */
 export const OWNER_WAIT_MS = 150;
 
+const LOCKED: WriteResult = { status: "not_applied", reason: LOCKED_REASON };
+
 interface Proposed {
   readonly term: number;
   readonly batch: Batch;
@@ -39,7 +47,7 @@ interface Proposed {
 
 export interface SubmitOptions {
   /**
-   * Marks the mutations as steps of slot moves. The turn that proposes them runs a moment later, so that steps
+   * Marks the mutations as steps of moves or transactions. Their turn runs a moment later, so that steps
    * submitted together share a log entry. `urgent`: writers wait for the step, so it does not wait for more writes or
    * for the batch before it.
    */
@@ -60,7 +68,7 @@ export class WritePath {
   /** Wakes callers that wait for a key to change. */
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
-  onApplied: (mutations: readonly Mutation[]) => void = () => undefined;
+  onApplied: (mutations: readonly Mutation[], outcomes: readonly Outcome[]) => void = () => undefined;
   /** `traceparent` of a traced write in the queue. The next batch carries it. */
   #waitingTrace: string | undefined;
   #lastProposedMs = Number.NEGATIVE_INFINITY;
@@ -78,7 +86,7 @@ export class WritePath {
   }
 
   get isBusy(): boolean {
-    return this.#queue.waiting > 0 || this.#queue.inFlight > 0 || this.#moving.size > 0;
+    return this.#queue.waiting > 0 || this.#queue.inFlight > 0 || this.#moving.size + this.#context.locks.waiting > 0;
   }
 
   get waitingWork(): WaitingWork {
@@ -134,6 +142,14 @@ export class WritePath {
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
   }
 
+  /** Writes a step of a transaction into the log. Other requests wait for its keys, so it is urgent. */
+  async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
+    const [result] = this.submit([step], deadlineMs, { step: "urgent" });
+    if (result === undefined) throw new Error("halo: a mutation got no result");
+    // A repetition may come through an edge with any topology, so the reply names all former owners.
+    return this.#replyOf(await result, 0);
+  }
+
   /**
    * The outcome of a write that was done before and cannot be repeated now. A refusal would wrongly say that nothing
    * was changed. Applied entries are committed, so the outcome is true whichever replica leads. Undefined: no outcome
@@ -146,7 +162,12 @@ export class WritePath {
     const { store } = this.#context;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    return { status: "ok", outcome, from: this.#context.provenance(epoch), clockMs: store.clockMs };
+    return {
+      status: "ok",
+      outcome,
+      from: withPlaces(this.#context.provenance(epoch), outcome),
+      clockMs: store.clockMs,
+    };
   }
 
   /**
@@ -154,7 +175,7 @@ export class WritePath {
    * leads.
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
-    const fill = this.#queue.fillFor(bytes, this.#parkedBytes + this.#moving.bytes);
+    const fill = this.#queue.fillFor(bytes, this.#parkedBytes + this.#moving.bytes + this.#context.locks.bytes);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before
@@ -179,7 +200,7 @@ export class WritePath {
       case "applied": {
         const { outcome, term, index } = result;
         const from = { ...this.#context.provenance(epoch), term, index };
-        return { status: "ok", outcome, from, clockMs: store.clockMs };
+        return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
         return { status: "unknown", reason: result.reason, term: core.term, leader: replicaOf(core.leader) };
@@ -192,7 +213,7 @@ export class WritePath {
 
   /** The reply for a write whose slot has moved. The slot may have come back since. */
   movedReply(slot: number): Refusal {
-    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("the slot has moved to this shard just now");
+    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("a slot has moved just now");
   }
 
   /** Applies one committed entry to the store, and answers the writes that were proposed here. */
@@ -221,8 +242,8 @@ export class WritePath {
     counters.mutations += outcomes.length;
     this.#context.held.applied(entry, batch.mutations);
     this.#queue.settleApplied(entry.index, entry.term, outcomes);
-    this.watch.applied(batch.mutations);
-    this.onApplied(batch.mutations);
+    this.watch.applied(batch.mutations, outcomes);
+    this.onApplied(batch.mutations, outcomes);
   }
 
   /**
@@ -267,7 +288,7 @@ export class WritePath {
     const { slots } = this.#context.store.marks;
     if (mutation.kind === "purge") return slots.hasFrozen;
     if (!isClients(mutation)) return false;
-    const refusal = slots.refusal(mutation.slot);
+    const refusal = slotsRefusal(this.#context.store.marks, mutation);
     return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
   }
 
@@ -278,7 +299,8 @@ export class WritePath {
 
   /** Whether a mutation that is queued, proposed or committed, but not applied yet, may change rows of the slot. */
   mayChange(slot: number): boolean {
-    const { core } = this.#context;
+    const { core, locks } = this.#context;
+    if (!locks.isIdle || locks.waiting > 0) return true;
     for (let index = core.appliedIndex + 1; index <= core.log.lastIndex; index++) {
       const own = this.#proposed.get(index);
       // Another leader proposed this entry, or it is not a batch. Its mutations are not known here, so it may change
@@ -360,13 +382,34 @@ export class WritePath {
     // While a slot is about to move, the store would refuse the write, so it waits. Writes that are already in the log
     // come back here through `#settle`.
     if (this.#mustWait(write.mutation)) this.#waitForMove(write);
-    else this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
+    else if (!this.#maybeWaitForLocks(write))
+      this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
+  }
+
+  #maybeWaitForLocks(write: PendingWrite): boolean {
+    const { locks } = this.#context;
+    const claim = locks.isIdle ? undefined : claimOf(write.mutation);
+    if (claim === undefined || locks.isFree(claim)) return false;
+    const { bytes, deadlineMs } = write;
+    locks.wait({
+      ...claim,
+      bytes,
+      deadlineMs,
+      settle: (isFree) => (isFree ? this.#enqueue(write) : write.settle(LOCKED)),
+    });
+    this.#turnSoon();
+    return true;
   }
 
   #settle(write: PendingWrite, result: WriteResult): void {
-    const kind = result.status === "applied" ? result.outcome.kind : undefined;
+    const { core, ports } = this.#context;
+    const kind = result.status === "applied" && !isTransactionStep(write.mutation) ? result.outcome.kind : undefined;
     if (kind === "moving") this.#waitForMove(write);
-    else if (kind === "moved" && isClients(write.mutation))
+    else if (kind === "conflict") {
+      // Race: an intent was in the log, but not applied yet, when this write was queued.
+      if (core.role === "leader" && ports.timers.now() < write.deadlineMs) this.#enqueue(write);
+      else write.settle(LOCKED);
+    } else if (kind === "moved" && isClients(write.mutation))
       write.settle({ status: "moved", slot: write.mutation.slot });
     else write.settle(result);
   }
@@ -414,6 +457,7 @@ function isClients(mutation: Mutation): mutation is KeyMutation {
 
 function concerns(mutation: Mutation, slot: number): boolean {
   if (mutation.kind === "reclaim") return mutation.rows.some((row) => row.slot === slot);
-  const isOfSlots = isClients(mutation) || mutation.kind === "move" || mutation.kind === "import";
+  if (isClients(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
+  const isOfSlots = mutation.kind === "move" || mutation.kind === "import";
   return isOfSlots ? mutation.slot === slot : true;
 }

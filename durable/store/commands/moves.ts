@@ -2,6 +2,7 @@
 // from a former leader. A step that does not fit the slot's state changes nothing, and its outcome says so.
 
 import { hash32 } from "../../../routing/hash.ts";
+import { slotOf } from "../../../routing/slots.ts";
 import type { Entry, IdempotencyRecord } from "../entry.ts";
 import type { Outcome } from "../mutation.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slot-mutation.ts";
@@ -30,6 +31,8 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotMark | "refu
     case "begin":
       return begin(work, mutation.slot, mutation.move, mutation.to);
     case "freeze":
+      // Intents do not move. The leader lets the freeze wait until the slot has none.
+      if (work.marks.transactions.locksAny((key) => slotOf(key) === mutation.slot)) return "refused";
       return advance(work, mutation, ["copying"], "frozen");
     case "thaw":
       return thaw(work, mutation);
@@ -165,13 +168,14 @@ export function importRows(
 function own(
   work: MoveWorkspace,
   id: MoveId,
-  { revision, past }: Pick<OwnStep, "revision" | "past">,
+  { revision, past, records = [] }: OwnStep,
 ): SlotMark | "refused" | "done" {
   const known = work.marks.slots.record(id.slot);
   // The step was applied before. The slot may have been given to another shard since.
   if (known !== undefined && (known.since >= id.move || known.move > id.move)) return "done";
   const owned = advance(work, id, ["sealed"], "owned");
   if (typeof owned === "string") return owned;
+  for (const record of records) work.marks.transactions.set(record);
   work.raiseTo(revision);
   work.marks.slots.notePast(past, id.move);
   // Values that are being loaded under rights of the source are refused, because its purges are not known here. This

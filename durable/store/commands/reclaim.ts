@@ -58,6 +58,8 @@ function mayReclaim(work: Workspace, row: Entry, evicts: boolean): boolean {
   // So these rows must stay here, too.
   if (slots.stateOf(row.slot) === "frozen") return work.marks.survivor(row) === undefined;
   const part = parsePartKey(row.key);
+  // A transaction has read this value. It may extend its lifetime, and then needs the parts.
+  if (work.marks.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
   if (part === undefined) return evicts || aliveAt(work, row, work.clockMs) === undefined;
   const owner = work.find(row.slot, part.key);
   const living = owner === undefined ? undefined : aliveAt(work, owner, work.clockMs);

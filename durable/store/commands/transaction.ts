@@ -1,21 +1,22 @@
-// Pure. Compares entries, then applies one of two lists of operations. All keys are in one slot, and either all
-// operations of the list are applied or none.
+// Pure. Compares entries, then applies one of two lists of operations. Either all operations of the list are applied
+// or none. In the log, all keys belong to this shard: ../transactions/ has the steps for keys of several shards.
 
 import { conditionsHold } from "../conditions.ts";
+import type { RowPosition } from "../entry.ts";
 import { count, type Field, isObject, listOf, Row, shown } from "../fields.ts";
 import { asArray, MalformedBytesError, UnknownCodecVersionError, type Wire } from "../framing.ts";
 import { CONDITIONS, storedKeyField } from "../header.ts";
-import { TRANSACTION_BYTES_MAX, TRANSACTION_OPERATIONS_MAX, VALUE_BYTES_MAX } from "../limits.ts";
+import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPERATIONS_MAX, VALUE_BYTES_MAX } from "../limits.ts";
 import type { Comparison, GetOperation, MutationHeader, Outcome } from "../mutation.ts";
 import { bytesReturned, MUTATION_OVERHEAD_BYTES } from "../sizes.ts";
 import { Draft, type Workspace } from "../workspace.ts";
-import { type Command, keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "./command.ts";
+import { type Command, type KeyedMutation, keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "./command.ts";
 import { OPERATIONS, type OperationMutation } from "./operations.ts";
 import { returnedValue, targetOf } from "./target.ts";
 
 export type TransactionOperation = GetOperation | OperationMutation;
 
-/** Applies `onSuccess` if all comparisons hold, and `onFailure` otherwise. All keys must be in one slot. */
+/** Applies `onSuccess` if all comparisons hold, and `onFailure` otherwise. `key` is its first key. */
 export interface TransactionMutation extends MutationHeader {
   readonly kind: "transaction";
   readonly compare: readonly Comparison[];
@@ -68,6 +69,36 @@ export function operationsOf({ onSuccess, onFailure }: TransactionMutation): rea
   return [...onSuccess, ...onFailure];
 }
 
+/** Everything that a mutation compares, reads or changes, beginning with its own key. A key may appear twice. */
+export function targetsOf(mutation: KeyedMutation): readonly RowPosition[] {
+  return isTransaction(mutation) ? [mutation, ...mutation.compare, ...operationsOf(mutation)] : [mutation];
+}
+
+/** The keys of `targetsOf`, each once. */
+export function keysOf(mutation: KeyedMutation): readonly string[] {
+  return [...new Set(targetsOf(mutation).map(({ key }) => key))];
+}
+
+function isTransaction(mutation: KeyedMutation): mutation is TransactionMutation {
+  return mutation.kind === "transaction";
+}
+
+/** Names the first wanted comparison or operation as the client wrote it, such as `then[3]`. Undefined: there is none. */
+export function placeOf(
+  { compare, onSuccess, onFailure }: TransactionMutation,
+  isWanted: (target: RowPosition, at: number, list: readonly RowPosition[]) => boolean,
+): string | undefined {
+  for (const [name, list] of [
+    ["compare", compare],
+    ["then", onSuccess],
+    ["else", onFailure],
+  ] as const) {
+    const at = list.findIndex(isWanted);
+    if (at >= 0) return `${name}[${at}]`;
+  }
+  return undefined;
+}
+
 /** Rows that the operation may add or enlarge: see `Command.growthsOf`. */
 export function operationGrowths(one: TransactionOperation): ReturnType<Command<never>["growthsOf"]> {
   return one.kind === "get" ? [] : commandOf(one).growthsOf(one);
@@ -83,8 +114,8 @@ export const transaction: Command<TransactionMutation> = {
   keys: ["value", "lock", "limit", "audit", "quota"],
   heedsConditions: false,
   problemOf(mutation) {
-    const all = [...mutation.compare, ...operationsOf(mutation)];
-    if (all.some(({ slot }) => slot !== mutation.slot)) return "transaction: expected all keys in one slot";
+    if (keysOf(mutation).length > TRANSACTION_KEYS_MAX)
+      return `transaction: expected at most ${TRANSACTION_KEYS_MAX} keys`;
     const bytes = MUTATION_OVERHEAD_BYTES + keyedBytes(transaction, mutation);
     return bytes <= TRANSACTION_BYTES_MAX
       ? undefined
@@ -95,7 +126,7 @@ export const transaction: Command<TransactionMutation> = {
   wakes: (mutation) => operationsOf(mutation).flatMap((one) => (one.kind === "get" ? [] : commandOf(one).wakes(one))),
   reads: (mutation) =>
     operationsOf(mutation).flatMap((one) => (one.kind === "get" ? [one] : commandOf(one).reads(one))),
-  apply,
+  apply: (work, mutation) => commitBranch(work, mutation, comparisonsHold(work, mutation)),
 };
 
 /**
@@ -113,22 +144,59 @@ const FAILURES: ReadonlySet<Outcome["kind"]> = new Set([
   "table_full",
 ]);
 
-function apply(work: Workspace, mutation: TransactionMutation): Outcome {
-  const succeeded = mutation.compare.every((one) => conditionsHold(one, targetOf(work, one).current));
+export function isFailure({ kind }: Outcome): boolean {
+  return FAILURES.has(kind);
+}
+
+/** The result of an operation in another shard, with its position in the whole branch. */
+export interface PlacedOutcome {
+  readonly at: number;
+  readonly outcome: Outcome;
+}
+
+export function comparisonsHold(work: Workspace, { compare }: TransactionMutation): boolean {
+  return compare.every((one) => conditionsHold(one, targetOf(work, one).current));
+}
+
+/** Applies all operations of a branch, or none if one of them, or of `others`, has failed. */
+export function commitBranch(
+  work: Workspace,
+  { onSuccess, onFailure }: TransactionMutation,
+  succeeded: boolean,
+  others: readonly PlacedOutcome[] = [],
+): Outcome {
   const draft = new Draft(work);
-  const results: Outcome[] = [];
-  let returnedBytes = 0;
-  for (const operation of succeeded ? mutation.onSuccess : mutation.onFailure) {
-    const outcome = perform(draft, operation);
-    if (FAILURES.has(outcome.kind)) return { kind: "transaction_failed", at: results.length, outcome };
-    returnedBytes += bytesReturned(outcome);
-    if (returnedBytes > VALUE_BYTES_MAX) {
-      return { kind: "transaction_failed", at: results.length, outcome: { kind: "too_large", bytes: returnedBytes } };
-    }
-    results.push(outcome);
-  }
+  const results = runBranch(draft, succeeded ? onSuccess : onFailure, others);
+  const outcome = results.find(isFailure);
+  if (outcome !== undefined) return { kind: "transaction_failed", at: results.length - 1, outcome };
   draft.commit();
   return { kind: "transaction", succeeded, results };
+}
+
+/** Returns the results of a branch up to its first failure. `operations` take the positions that `others` leave free. */
+export function runBranch(
+  draft: Draft,
+  operations: readonly TransactionOperation[],
+  others: readonly PlacedOutcome[],
+  writtenBytesMax = Number.POSITIVE_INFINITY,
+): readonly Outcome[] {
+  const own = operations.values();
+  const results: Outcome[] = [];
+  const next = (): Outcome | undefined => {
+    const other = others.find(({ at }) => at === results.length);
+    if (other !== undefined) return other.outcome;
+    const operation = own.next().value;
+    return operation && perform(draft, operation);
+  };
+  let returnedBytes = 0;
+  for (let outcome = next(); outcome !== undefined; outcome = next()) {
+    returnedBytes += bytesReturned(outcome);
+    if (returnedBytes > VALUE_BYTES_MAX) return [...results, { kind: "too_large", bytes: returnedBytes }];
+    if (draft.valueBytes > writtenBytesMax) return [...results, { kind: "too_large", bytes: draft.valueBytes }];
+    results.push(outcome);
+    if (isFailure(outcome)) break;
+  }
+  return results;
 }
 
 function perform(work: Workspace, one: TransactionOperation): Outcome {

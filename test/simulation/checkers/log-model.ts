@@ -129,6 +129,9 @@ function marksOf(mutation: Mutation): readonly string[] {
       return [`${mutation.key} ${textOf(mutation.value)}`];
     case "increment":
       return [`${mutation.key} ${mutation.by}`];
+    case "prepare":
+    case "decide":
+      return marksOf(mutation.transaction);
     case "transaction":
       return [...mutation.onSuccess, ...mutation.onFailure].flatMap((one) => (one.kind === "get" ? [] : marksOf(one)));
     default:

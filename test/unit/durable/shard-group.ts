@@ -1,7 +1,7 @@
 // The replicas of one shard as in production, on memory disks, a memory network and a manual clock.
 
 import { Ownership } from "../../../durable/replica/ownership.ts";
-import type { MovePort, ReplicaTransport, SnapshotPart } from "../../../durable/replica/ports.ts";
+import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/replica/ports.ts";
 import { memberId, type ShardReplicaOptions } from "../../../durable/replica/replica-context.ts";
 import { ShardReplica } from "../../../durable/replica/shard-replica.ts";
 import { DEFAULT_TIMING } from "../../../durable/replication/config.ts";
@@ -56,10 +56,10 @@ export class Host {
     this.number = number;
     const { generation } = this;
     this.member = memberId({ replica: number, generation });
-    this.name = replicaName({ cluster: CLUSTER, shard: 0, replica: number, generation });
+    this.name = replicaName({ cluster: CLUSTER, shard: group.shard, replica: number, generation });
     this.draw = (number / group.members.length) % 1;
     this.ownership = new Ownership(group.topology);
-    this.disk = new MemoryDisk(this.ownership.foundingMembership(0));
+    this.disk = new MemoryDisk(this.ownership.foundingMembership(group.shard));
     this.storage = this.disk.open();
     this.replica = this.#start();
   }
@@ -139,7 +139,7 @@ export class Host {
     const { clock } = this.group;
     const options: ShardReplicaOptions = {
       name: this.name,
-      shard: 0,
+      shard: this.group.shard,
       replica: this.number,
       generation: this.generation,
       region: "weur",
@@ -166,6 +166,7 @@ export class Host {
       restart: (error) => this.failures.push(error),
       onSpan: (span) => this.group.spans.push(span),
       moves: this.group.moves,
+      shards: this.group.shards,
       diverged: (found) => this.group.diverged.push(found),
       rouse: (shard) => this.group.roused.push(shard),
       remindOfStandby: (debt, afterMs) => {
@@ -207,8 +208,10 @@ export function restarted(host: Host): Host {
 }
 
 export class ShardGroup {
-  readonly clock = new ManualClock();
-  readonly network = new MemoryNetwork(this.clock);
+  readonly clock: ManualClock;
+  readonly network: MemoryNetwork;
+  readonly shard: number;
+  readonly shards: ShardPort | undefined;
   readonly topology;
   readonly members: readonly string[];
   readonly checkpoints: ShardReplicaOptions["checkpoints"];
@@ -232,7 +235,7 @@ export class ShardGroup {
   /** For leaders that are to give slots away. */
   moves: MovePort | undefined;
 
-  /** `shards`: number of shards in the topology. This group is shard 0. */
+  /** `shards`: number of shards in the topology. `among`: its place in a cluster; absent: this group is shard 0. */
   constructor(
     replicas = 3,
     checkpoints?: ShardReplicaOptions["checkpoints"],
@@ -241,7 +244,12 @@ export class ShardGroup {
     moves?: MovePort,
     regions: readonly Region[] = REGIONS.slice(0, replicas),
     era?: number,
+    among?: { readonly shard: number; readonly clock: ManualClock; readonly port: ShardPort },
   ) {
+    this.clock = among?.clock ?? new ManualClock();
+    this.network = new MemoryNetwork(this.clock);
+    this.shard = among?.shard ?? 0;
+    this.shards = among?.port;
     this.moves = moves;
     this.checkpoints = checkpoints;
     this.storage = storage;
@@ -264,7 +272,7 @@ export class ShardGroup {
 
   /** Starts the shard's read replica in this region. */
   startReadReplica(region: Region): Host {
-    const host = new Host(this, readReplicaIn(region, { cluster: CLUSTER, shard: 0 }).replica);
+    const host = new Host(this, readReplicaIn(region, { cluster: CLUSTER, shard: this.shard }).replica);
     this.#readReplicas.push(host);
     return host;
   }

@@ -21,6 +21,7 @@ import { isSystemKey, parsePartKey, partKey, userKey } from "../../../durable/st
 import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { groupOfOwner, NO_OUTCOMES, OUTCOME_GROUPS } from "../../../durable/store/outcome-numbers.ts";
 import { accountedBytes } from "../../../durable/store/sizes.ts";
+import { TransactionModel } from "./transaction-model.ts";
 
 /** A day, as documented. Not imported from the store: the model would then repeat a mistake there. */
 const REMEMBERED_MS = 24 * 60 * 60 * 1_000;
@@ -50,6 +51,11 @@ export class StoreModel {
   purges: Purge[] = [];
   forgottenPurge = 0;
   readonly remembered: Remembered[] = [];
+  readonly #transactions: TransactionModel = new TransactionModel(
+    this,
+    (operation) => this.#change(operation),
+    (one) => holds(one, this.read(one.key, 0)),
+  );
   /** Maximum number of records. Beyond it, the largest group of callers forgets its oldest record. */
   readonly #rememberedMax: number;
 
@@ -100,9 +106,11 @@ export class StoreModel {
     };
   }
 
-  #applyOnce(mutation: Mutation): Outcome {
+  #applyOnce(logged: Mutation): Outcome {
+    const mutation = logged.kind === "decide" ? logged.transaction : logged;
+    const change = (): Outcome => (this.#transactions.blocks(logged) ? { kind: "conflict" } : this.#change(logged));
     const { idempotency } = mutation;
-    if (idempotency === undefined) return this.#change(mutation);
+    if (idempotency === undefined) return change();
     const { key } = mutation;
     const { id, fingerprint } = idempotency;
     const counting = this.remembered.filter(
@@ -112,9 +120,9 @@ export class StoreModel {
     if (known !== undefined) {
       return known.fingerprint === fingerprint ? known.outcome : { kind: "idempotency_conflict" };
     }
-    const outcome = this.#change(mutation);
+    const outcome = change();
     const failure = outcome.kind === "transaction_failed" ? outcome.outcome : outcome;
-    if (failure.kind === "incomplete_upload") return outcome;
+    if (failure.kind === "incomplete_upload" || failure.kind === "conflict") return outcome;
     const group = groupOfOwner(mutation.owner);
     this.remembered.push({ key, id, fingerprint, outcome, untilMs: this.clockMs + REMEMBERED_MS, group });
     this.#forgetOutcome();
@@ -152,6 +160,8 @@ export class StoreModel {
           }
           const part = parsePartKey(key);
           if (part !== undefined && this.read(part.key, 0)?.extras?.parts?.upload === part.upload) return false;
+          if ((part !== undefined || mutation.evicts === true) && this.#transactions.locked.includes(part?.key ?? key))
+            return false;
           const mayGo = part !== undefined || mutation.evicts === true || this.read(key, 0) === undefined;
           return mayGo && this.rows.delete(key);
         });
@@ -172,7 +182,12 @@ export class StoreModel {
       case "limit":
         return this.#limit(mutation);
       case "transaction":
-        return this.#transaction(mutation);
+      case "prepare":
+      case "decide":
+      case "finish":
+      case "abort":
+      case "forget":
+        return this.#transactions.apply(mutation);
       case "found_slots":
       case "move":
       case "import":
@@ -360,24 +375,6 @@ export class StoreModel {
     }
     // What was taken from an allowance counts twice if a request that can be repeated was logged at the same moment.
     return { kind: "limited", isAllowed, remaining: Math.max(0, limit - usedAt(this.clockMs)), resetMs };
-  }
-
-  #transaction(mutation: Extract<KeyMutation, { kind: "transaction" }>): Outcome {
-    const { compare, onSuccess, onFailure } = mutation;
-    const succeeded = compare.every((one) => holds(one, this.read(one.key, 0)));
-    const [rows, changes] = [new Map(this.rows), new Map(this.changes)];
-    const results: Outcome[] = [];
-    for (const operation of succeeded ? onSuccess : onFailure) {
-      const outcome = this.#change(operation);
-      const isDone = ["stored", "deleted", "touched", "number", "value"].includes(outcome.kind);
-      if (!isDone) {
-        this.rows = rows;
-        this.changes = changes;
-        return { kind: "transaction_failed", at: results.length, outcome };
-      }
-      results.push(outcome);
-    }
-    return { kind: "transaction", succeeded, results };
   }
 
   /** Purges of a scope go together, once the newest of them may go. */

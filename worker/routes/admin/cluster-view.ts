@@ -173,6 +173,7 @@ function replicaViewOf(
     // The two replicas answered at different moments, so the difference can be negative.
     lag: leader === undefined ? null : Math.max(0, leader.commitIndex - appliedIndex),
     keys: report.keys,
+    transactions: report.transactions,
     logBytes: report.logBytes,
     bytes: report.bytes,
     quiesced: report.quiesced,

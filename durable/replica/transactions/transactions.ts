@@ -1,0 +1,56 @@
+// The parts of a replica that run transactions over several shards. Platform-free.
+
+import { PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
+import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
+import type { GroupWaker } from "../group-waker.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WritePath } from "../requests/write-path.ts";
+import type { WaitingWork } from "../waiting-work.ts";
+import { Coordinator } from "./coordinator.ts";
+import { Participant } from "./participant.ts";
+import { Resolver } from "./resolver.ts";
+import { ShardCalls } from "./shard-calls.ts";
+
+export class Transactions {
+  readonly coordinator: Coordinator;
+  readonly #context: ReplicaContext;
+  readonly #waker: GroupWaker;
+  readonly #participant: Participant;
+  readonly #resolver: Resolver;
+
+  constructor(context: ReplicaContext, writes: WritePath, waker: GroupWaker) {
+    const calls = new ShardCalls(context);
+    this.#context = context;
+    this.#waker = waker;
+    this.#resolver = new Resolver(context, writes, calls);
+    this.#participant = new Participant(context, writes, this.#resolver);
+    this.coordinator = new Coordinator(context, writes, calls);
+  }
+
+  get waitingWork(): WaitingWork {
+    const { locks } = this.#context;
+    return {
+      "coordinated transactions": this.coordinator.running,
+      "intents and records that are being resolved": this.#resolver.running + locks.ending.size,
+      "latched keys": locks.latched,
+      "requests that wait for a lock": locks.waiting,
+      "bytes of requests that wait for a lock": locks.bytes,
+    };
+  }
+
+  /** Takes a step from another shard. A vote or a decision leaves only when all read replicas with a lease have it. */
+  async take(request: StepRequest): Promise<WriteReply> {
+    const { step, suspect, to } = request;
+    const slot = slotOfStep(step);
+    this.#waker.checkLeader(slot);
+    if (suspect === undefined) this.#waker.askForLeader();
+    else await this.#waker.suspect({ v: PROTOCOL_VERSION, to, ...suspect });
+    return this.#context.held.hold(this.#participant.take(request), () => [slot]);
+  }
+
+  turnEnded(nowMs: number): void {
+    const { core, locks } = this.#context;
+    locks.turnEnded(nowMs, core.role === "leader");
+    this.#resolver.turnEnded(nowMs);
+  }
+}

@@ -1,0 +1,46 @@
+// Pure. What the store checks around every command: that its slots are here, and that its keys are not locked.
+
+import type { Mutation, Outcome } from "../command.ts";
+import type { Marks } from "../marks.ts";
+import { decide, prepare } from "../transactions/apply.ts";
+import type { DecideMutation, PrepareMutation } from "../transactions/steps.ts";
+import type { Workspace } from "../workspace.ts";
+import { commandOf, type KeyMutation } from "./table.ts";
+import { targetsOf } from "./transaction.ts";
+
+/** A step that contains this shard's part of a transaction. */
+export type PartStep = PrepareMutation | DecideMutation;
+
+/** Why one of the mutation's slots cannot be changed. Undefined: all can. */
+export function slotsRefusal({ slots }: Marks, mutation: KeyMutation): "moving" | "moved" | undefined {
+  if (!slots.isFounded) return undefined;
+  return targetsOf(mutation)
+    .map(({ slot }) => slots.refusal(slot))
+    .find((refusal) => refusal !== undefined);
+}
+
+/** Applies the mutation, or the step that contains it, unless an intent locks one of its keys. */
+export function change(work: Workspace, mutation: KeyMutation, step: PartStep | undefined): Outcome {
+  const { locks } = work.marks.transactions;
+  if (locks.size > 0 && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
+  if (step !== undefined) return step.kind === "prepare" ? prepare(work, step) : decide(work, step);
+  const command = commandOf(mutation.kind);
+  if (command === undefined) throw new Error(`halo: cannot apply a mutation of unknown kind ${mutation.kind}`);
+  return command.apply(work, mutation);
+}
+
+/** Id of the caller for whom the mutation is applied: see shares.ts. Undefined: an administrator. */
+export function callerOf({ transactions }: Marks, mutation: Mutation): string | undefined {
+  if (mutation.kind === "finish") return transactions.intents.get(mutation.id)?.owner;
+  if ("transaction" in mutation) return mutation.transaction.owner;
+  return "owner" in mutation ? mutation.owner : undefined;
+}
+
+/**
+ * Whether the outcome asks the caller to try again. Such an outcome is not remembered. Otherwise every retry would get
+ * it again.
+ */
+export function isPassing(outcome: Outcome): boolean {
+  if (outcome.kind === "transaction_failed") return isPassing(outcome.outcome);
+  return outcome.kind === "table_full" || outcome.kind === "incomplete_upload" || outcome.kind === "conflict";
+}

@@ -1,0 +1,142 @@
+// Pure. Applies the steps of transactions over several shards. A step may be late, repeated, or from a former leader.
+//
+// Invariants: a key has at most one intent. While it has one, no other mutation changes its value, no purge concerns
+// it, and its slot stays here. An attempt is committed exactly if `decide` has written its record.
+
+import { slotOf } from "../../../routing/slots.ts";
+import {
+  commitBranch,
+  comparisonsHold,
+  isFailure,
+  keysOf,
+  runBranch,
+  type TransactionOperation,
+} from "../commands/transaction.ts";
+import { utf8Length } from "../fields.ts";
+import { asArray, asKey, decodeFrame, encodeFrame, keyToWire } from "../framing.ts";
+import { INTENT_BYTES_MAX } from "../limits.ts";
+import type { Outcome } from "../mutation.ts";
+import { entryFromWire, entryToWire } from "../row-codec.ts";
+import { type Changes, Draft, type Workspace } from "../workspace.ts";
+import type { Intent } from "./marks.ts";
+import type { AbortMutation, DecideMutation, FinishMutation, ForgetMutation, PrepareMutation } from "./steps.ts";
+
+/** First byte of encoded changes. */
+const CHANGES_CODEC_VERSION = 1;
+
+const NO_CHANGES: Changes = { rows: [], removed: [], noted: [] };
+const CONFLICT: Outcome = { kind: "conflict" };
+
+/** The caller has checked that the keys are here, and not locked. */
+export function prepare(work: Workspace, { attempt, transaction, hasElse }: PrepareMutation): Outcome {
+  const { transactions } = work.marks;
+  // Race: a slot of another part may have moved here, so that two parts of one attempt reach this shard.
+  if (transactions.intents.has(attempt.id)) return CONFLICT;
+  const holds = comparisonsHold(work, transaction);
+  if (!holds && !hasElse) return { kind: "vote", holds, onSuccess: [], onFailure: [] };
+  const keys = keysOf(transaction);
+  const roomBytes = keys.reduce((left, key) => left - utf8Length(key), INTENT_BYTES_MAX);
+  const success = tryBranch(work, holds ? transaction.onSuccess : [], roomBytes);
+  const failure = tryBranch(work, transaction.onFailure, roomBytes - (success.changes?.byteLength ?? 0));
+  const intent: Intent = {
+    kind: "intent",
+    name: attempt.id,
+    attempt,
+    slot: transaction.slot,
+    stamp: work.nextVersion(),
+    preparedMs: work.clockMs,
+    keys,
+    onSuccess: success.changes,
+    onFailure: failure.changes,
+    owner: transaction.owner,
+  };
+  if (!transactions.hasRoomFor(intent)) return CONFLICT;
+  transactions.set(intent);
+  return { kind: "vote", holds, onSuccess: success.results, onFailure: failure.results, stamp: intent.stamp };
+}
+
+/** Runs a branch without applying it. Its last result is a failure if it cannot be committed. */
+function tryBranch(
+  work: Workspace,
+  operations: readonly TransactionOperation[],
+  roomBytes: number,
+): { readonly results: readonly Outcome[]; readonly changes?: Uint8Array } {
+  const draft = new Draft(work);
+  const results = runBranch(draft, operations, [], roomBytes);
+  if (results.length === 0 || results.some(isFailure)) return { results };
+  const changes = encodeChanges(draft.changes);
+  if (changes.byteLength <= roomBytes) return { results, changes };
+  return { results: results.with(-1, { kind: "too_large", bytes: changes.byteLength }) };
+}
+
+/** The caller has checked the keys as for `prepare`, and that no outcome is remembered for the idempotency key. */
+export function decide(work: Workspace, { attempt, transaction, votes }: DecideMutation): Outcome {
+  const { slots, transactions } = work.marks;
+  // Race: the slot may have left and come back, and its other owner may have aborted the attempt.
+  if (attempt.since < Math.max(transactions.abortedBefore, slots.arrivedAt(attempt.slot))) return CONFLICT;
+  const holds = comparisonsHold(work, transaction);
+  if (votes === undefined) return holds ? CONFLICT : commitBranch(work, transaction, false);
+  const { participants, places } = votes;
+  const succeeded = holds && votes.holds;
+  const outcome = commitBranch(work, transaction, succeeded, succeeded ? votes.onSuccess : votes.onFailure);
+  if (outcome.kind !== "transaction") return outcome;
+  if (participants.length > 0) {
+    transactions.set({ kind: "record", name: attempt.id, slot: attempt.slot, succeeded, participants });
+  }
+  return { ...outcome, places };
+}
+
+export function finish(work: Workspace, { id, slot, commit }: FinishMutation): Outcome {
+  const { slots, transactions } = work.marks;
+  // A former owner of the slot must not confirm the end of an intent that the present owner has.
+  if (!slots.owns(slot)) return { kind: "moved" };
+  const intent = transactions.intents.get(id);
+  // Race: the slot of a part that has ended may have moved here, where another part still has its intent.
+  if (intent?.slot !== slot) return { kind: "finished", keys: [] };
+  const { rows, removed, noted } = changesOf(intent, commit);
+  for (const row of rows) work.put(row, work.find(row.slot, row.key));
+  for (const key of removed) {
+    const present = work.find(slotOf(key), key);
+    if (present !== undefined) work.remove(present);
+  }
+  for (const key of noted) work.noteChange(key, work.nextVersion());
+  transactions.deleteIntent(intent);
+  return { kind: "finished", keys: intent.keys };
+}
+
+/**
+ * What the end of an intent changes. Race: a late copy of `prepare` makes a second intent after the first has ended.
+ * It has another stamp, and changes nothing.
+ */
+export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Changes {
+  if (commit === undefined || commit.stamp !== intent.stamp) return NO_CHANGES;
+  const bytes = commit.succeeded ? intent.onSuccess : intent.onFailure;
+  return bytes === undefined ? NO_CHANGES : decodeChanges(bytes);
+}
+
+/** One number stands for all aborts, so none has to be deleted. Older attempts are aborted too, and begin again. */
+export function abort(work: Workspace, { attempt }: AbortMutation): Outcome {
+  const { slots, transactions } = work.marks;
+  if (!slots.owns(attempt.slot)) return { kind: "moved" };
+  const record = transactions.records.get(attempt.id);
+  if (record === undefined && attempt.since >= transactions.abortedBefore) {
+    // The new version lets the next attempt begin above the mark.
+    transactions.set({ kind: "aborts", name: "", revision: Math.min(attempt.since + 1, work.nextVersion()) });
+  }
+  return { kind: "decision", record };
+}
+
+export function forget({ marks }: Workspace, { ids }: ForgetMutation): Outcome {
+  for (const id of ids) marks.transactions.deleteRecord(id);
+  return { kind: "finished", keys: [] };
+}
+
+function encodeChanges({ rows, removed, noted }: Changes): Uint8Array {
+  return encodeFrame(CHANGES_CODEC_VERSION, [rows.map(entryToWire), removed.map(keyToWire), noted.map(keyToWire)]);
+}
+
+function decodeChanges(bytes: Uint8Array): Changes {
+  const [rows, removed, noted] = decodeFrame("changes", CHANGES_CODEC_VERSION, bytes);
+  const keys = (wire: unknown) => asArray("keys", wire).map((key) => asKey("key", key));
+  return { rows: asArray("rows", rows).map(entryFromWire), removed: keys(removed), noted: keys(noted) };
+}

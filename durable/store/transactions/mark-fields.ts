@@ -1,0 +1,39 @@
+// Pure. Encodes the marks of transactions.
+
+import { boolean, bytes, count, listOf, oneOf, optional, Row } from "../fields.ts";
+import { owner, requestId, storedKeyField } from "../header.ts";
+import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../limits.ts";
+import type { AbortMark, Attempt, CommitRecord, Intent, Participant } from "./marks.ts";
+
+/** Maximum number of bytes of a row of two numbers. */
+export const PAIR_BYTES = 20;
+/** Number of bytes for the length in front of a key. */
+const KEY_LENGTH_BYTES = 3;
+
+export const ATTEMPT = new Row<Attempt>({ id: requestId, slot: count(), since: count() });
+
+const participant = new Row<Participant>({ slot: count(), stamp: count() });
+export const PARTICIPANTS = listOf(participant, TRANSACTION_SHARDS_MAX, PAIR_BYTES);
+
+export const MARK_FIELDS = {
+  intent: new Row<Intent>({
+    kind: oneOf("intent"),
+    name: requestId,
+    attempt: ATTEMPT,
+    slot: count(),
+    stamp: count(),
+    preparedMs: count(),
+    keys: listOf(storedKeyField, TRANSACTION_KEYS_MAX, KEY_LENGTH_BYTES),
+    onSuccess: optional(bytes(INTENT_BYTES_MAX)),
+    onFailure: optional(bytes(INTENT_BYTES_MAX)),
+    owner,
+  }),
+  record: new Row<CommitRecord>({
+    kind: oneOf("record"),
+    name: requestId,
+    slot: count(),
+    succeeded: boolean,
+    participants: PARTICIPANTS,
+  }),
+  aborts: new Row<AbortMark>({ kind: oneOf("aborts"), name: requestId, revision: count() }),
+};
