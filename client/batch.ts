@@ -4,7 +4,7 @@
 
 import { utf8 } from "./codec.ts";
 import type { CallOptions, Core } from "./core.ts";
-import { HaloError, HaloUnknownOutcomeError, settled } from "./errors.ts";
+import { HaloBatchError, HaloError, HaloUnknownOutcomeError, settled } from "./errors.ts";
 import { pathOf } from "./headers.ts";
 import { parseBody } from "./json.ts";
 import { type ItemResult, itemOf, type Operation, type WireResult } from "./operation.ts";
@@ -74,7 +74,23 @@ export async function sendBatch(
   return results;
 }
 
-export function errorsOf(results: readonly ItemResult<unknown>[]): HaloError[] {
+/** Returns the result of each operation. Rejects with `HaloBatchError` if some have failed. */
+export async function sendAll<R>(core: Core, operations: readonly Operation<R>[], options: CallOptions): Promise<R[]> {
+  const results = await sendBatch(core, operations, options);
+  const errors = errorsOf(results);
+  const [cause] = errors;
+  if (cause === undefined) return results.map((result) => (result as { readonly value: R }).value);
+  const { slug, status, message } = cause;
+  throw new HaloBatchError({
+    slug,
+    status,
+    detail: `${errors.length} of ${results.length} operations failed, first: ${message}`,
+    cause,
+    results,
+  });
+}
+
+function errorsOf(results: readonly ItemResult<unknown>[]): HaloError[] {
   return results.flatMap((result) => (result.ok ? [] : [result.error]));
 }
 

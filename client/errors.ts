@@ -77,7 +77,7 @@ export class HaloTransactionFailedError extends HaloError {
   declare readonly problem: string | undefined;
 }
 
-/** The idempotency key was used for another request, or there is another conflict. */
+/** The idempotency key was used for another request, or a transaction has lost too many conflicts. */
 export class HaloConflictError extends HaloError {
   override readonly name = "HaloConflictError";
 }

@@ -50,6 +50,7 @@ export type {
   TransportOptions,
 } from "./options.ts";
 export type { RetryOptions } from "./retry.ts";
+export type { TransactionContext, TransactionEntry, TransactionOptions, TransactionWork } from "./transaction.ts";
 export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./transport.ts";
 export type {
   ByteRange,

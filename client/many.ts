@@ -1,14 +1,15 @@
 // The client's methods for many keys: batches, scans, purges and transactions.
 
-import { errorsOf, sendBatch } from "./batch.ts";
+import { sendAll, sendBatch } from "./batch.ts";
 import { type Codec, type CodecAndOptions, fromWire, type Json, tryDecode, type WireValue } from "./codec.ts";
-import type { Call, CallOptions, ReadOptions, WriteOptions } from "./core.ts";
+import type { CallOptions, ReadOptions, WriteOptions } from "./core.ts";
 import type { FoundEntry } from "./entry.ts";
-import { HaloBatchError, type HaloDecodeError } from "./errors.ts";
+import type { HaloDecodeError } from "./errors.ts";
 import { given } from "./given.ts";
 import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaults } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { type ItemResults, type Operation, op, type Results, type Stored, type WireResult } from "./operation.ts";
+import { commit, type TransactionOptions, type TransactionWork, transact } from "./transaction.ts";
 import { ValueClient } from "./values.ts";
 
 export interface ScanOptions extends ReadOptions {
@@ -76,11 +77,6 @@ interface WirePage {
   readonly cursor: string | undefined;
 }
 
-interface WireTransaction {
-  readonly succeeded: boolean;
-  readonly results: readonly WireResult[];
-}
-
 type Operations = readonly Operation<unknown>[];
 
 export type TransactionResult<Success extends Operations, Failure extends Operations> =
@@ -115,7 +111,8 @@ export class ManyClient extends ValueClient {
     ...rest: CodecAndOptions<T, CallOptions>
   ): Promise<(FoundEntry<T> | undefined)[]> {
     const [codec, options] = this.chosen(rest);
-    return await this.#all(
+    return await sendAll(
+      this.core,
       keys.map((key) => op.get(key, codec)),
       options,
     );
@@ -133,7 +130,8 @@ export class ManyClient extends ValueClient {
   ): Promise<Stored[]> {
     const [codec, options] = this.chosen(rest);
     const complete = withDefaults(this.core.options, options);
-    return await this.#all(
+    return await sendAll(
+      this.core,
       Array.from(entries, ([key, value]) => op.set(key, value, codec, complete)),
       options,
     );
@@ -199,8 +197,25 @@ export class ManyClient extends ValueClient {
   }
 
   /**
+   * Runs `work` as one strictly serializable transaction over any keys, and returns its result. **`work` may run more
+   * than once**: if a key that it has read changes before the commit, it runs again. So it should have no other effects.
+   * A run that is repeated may have seen values that never existed together.
+   *
+   * Reads are validated even if `work` aborts, throws or writes nothing. Rejects with `HaloConflictError` if conflicts
+   * last until `runsMax` or the deadline, and with `HaloTimeoutError` if a run takes ten seconds. Both change nothing.
+   *
+   * @example
+   * await halo.transaction(async (tx) => {
+   *   const [from, to] = await tx.getMany(["account:1", "account:2"], json);
+   *   if (from.value < 10) return tx.abort();
+   *   tx.set("account:1", from.value - 10, json);
+   *   tx.set("account:2", to.value + 10, json);
+   * });
+   */
+  transaction<R>(work: TransactionWork<R>, options?: TransactionOptions): Promise<R>;
+  /**
    * Compares entries. Then applies the operations of `onSuccess`, or those of `onFailure` if a comparison fails. If one
-   * of these operations fails, none is applied. All keys must be in one slot: give them the same `{tag}`.
+   * of these operations fails, none is applied. The keys may be on any shards.
    *
    * @example
    * const { succeeded } = await halo.transaction({
@@ -208,37 +223,21 @@ export class ManyClient extends ValueClient {
    *   onSuccess: [op.set("{order:7}state", "paid"), op.increment("{order:7}payments")],
    * });
    */
-  async transaction<const Success extends Operations, const Failure extends Operations = readonly []>(
+  transaction<const Success extends Operations, const Failure extends Operations = readonly []>(
     transaction: Transaction<Success, Failure>,
-    options: WriteOptions = {},
-  ): Promise<TransactionResult<Success, Failure>> {
-    const { compare = [], onSuccess, onFailure = [] } = transaction;
-    const request = {
-      compare: compare.map(({ key, ...conditions }) => ({ key, ...wireWrite(conditions) })),
-      // biome-ignore lint/suspicious/noThenProperty: the contract's name, of an array that no `await` ever sees
-      then: onSuccess.map(({ wire }) => wire),
-      else: onFailure.map(({ wire }) => wire),
-    };
-    const call: Call = { method: "POST", path: "/v1/transactions", ...jsonBody(request), kind: "keyed" };
-    const { succeeded, results } = await this.core.json<WireTransaction>(call, options);
-    const operations: Operations = succeeded ? onSuccess : onFailure;
-    const read = operations.map((operation, at) => operation.read(results[at] as WireResult));
-    return { succeeded, results: read } as unknown as TransactionResult<Success, Failure>;
-  }
-
-  async #all<R>(operations: readonly Operation<R>[], options: CallOptions): Promise<R[]> {
-    const results = await sendBatch(this.core, operations, options);
-    const errors = errorsOf(results);
-    const [cause] = errors;
-    if (cause === undefined) return results.map((result) => (result as { readonly value: R }).value);
-    const { slug, status, message } = cause;
-    throw new HaloBatchError({
-      slug,
-      status,
-      detail: `${errors.length} of ${results.length} operations failed, first: ${message}`,
-      cause,
-      results,
-    });
+    options?: WriteOptions,
+  ): Promise<TransactionResult<Success, Failure>>;
+  async transaction(
+    given: TransactionWork<unknown> | Transaction<Operations, Operations>,
+    options = {},
+  ): Promise<unknown> {
+    if (typeof given === "function") return await transact(this.core, given, options);
+    const { compare = [], onSuccess, onFailure = [] } = given;
+    const comparisons = compare.map(({ key, ...conditions }) => ({ key, ...wireWrite(conditions) }));
+    const lists = [comparisons, onSuccess.map(({ wire }) => wire), onFailure.map(({ wire }) => wire)] as const;
+    const { succeeded, results } = await commit(this.core, lists, options);
+    const operations = succeeded ? onSuccess : onFailure;
+    return { succeeded, results: operations.map((operation, at) => operation.read(results[at] as WireResult)) };
   }
 }
 

@@ -14,6 +14,7 @@ import {
   op,
   text,
 } from "../../client/index.ts";
+import { describeTransactions } from "./transaction-contract.ts";
 
 export interface ContractWorld {
   readonly halo: Halo;
@@ -44,6 +45,7 @@ export function contractSuite(open: () => ContractWorld): void {
     describeLifetimes(connect);
     describeChanges(connect);
     describeMany(connect);
+    describeTransactions(connect);
     describeCoordination(connect);
   });
 }
@@ -266,8 +268,6 @@ function describeMany(connect: Connect): void {
     expect(error).toBeInstanceOf(HaloTransactionFailedError);
     expect(error).toMatchObject({ at: 1, problem: "not-a-number" });
     expect((await halo.get("{o}payments", text))?.value).toBe("1");
-    const apart = halo.transaction({ onSuccess: [op.delete("{o}state"), op.delete("{p}state")] });
-    await expect(apart).rejects.toMatchObject({ slug: "cross-slot" });
   });
 }
 

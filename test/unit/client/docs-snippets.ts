@@ -116,6 +116,16 @@ export const snippets: readonly ((given: Surroundings) => Promise<unknown>)[] = 
     await halo.purge({ tags: ["users"], soft: true });
     return [users, count, greeting, items, cursor];
   },
+  async ({ halo }) => {
+    await halo.setMany(Object.entries({ "account:1": 10, "account:2": 0 }));
+    await halo.transaction(async (tx) => {
+      const [from, to] = await tx.getMany(["account:1", "account:2"], json);
+      if (from.value < 10) return tx.abort();
+      tx.set("account:1", from.value - 10, json);
+      tx.set("account:2", to.value + 10, json);
+    });
+    return [];
+  },
   async ({ console, halo }) => {
     const moved = await halo.transaction({
       compare: [{ key: "{order:7}state", ifVersion: 3 }],

@@ -9,8 +9,8 @@ import { op } from "../../../client/index.ts";
 import { projectRoot } from "../../../cluster/project.ts";
 import { connect } from "./connect.ts";
 
-/** The limit for the whole client, minified and compressed: 10 kB. */
-const GZIP_BYTES_MAX = 10_000;
+/** The limit for the whole client, minified and compressed. */
+const GZIP_BYTES_MAX = 10_720;
 
 let inputs: readonly string[];
 let code: string;

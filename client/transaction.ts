@@ -1,0 +1,163 @@
+// Runs a function as an optimistic transaction (Kung and Robinson 1981). Reads go to the cluster at once, and writes
+// stay in the client. One request then compares the versions that were read, and applies the writes.
+
+import { sendAll } from "./batch.ts";
+import { type Codec, type CodecAndOptions, codecAndOptions, type Json } from "./codec.ts";
+import type { CallOptions, Core } from "./core.ts";
+import { decoded } from "./entry.ts";
+import { HaloConflictError, HaloTimeoutError, invalid } from "./errors.ts";
+import type { Lifetime, SetOptions } from "./headers.ts";
+import { jsonBody } from "./json.ts";
+import { type Operation, op, type WireResult } from "./operation.ts";
+import { nowMs, sleep, withDeadline } from "./retry.ts";
+
+export interface TransactionOptions extends CallOptions {
+  /** The most runs of the function, including the first. Default: 100. */
+  readonly runsMax?: number | undefined;
+}
+
+/** A key as a transaction sees it. */
+export interface TransactionEntry<T> {
+  /** Undefined: the key has no value. A stale value counts until it is removed. */
+  readonly value: T | undefined;
+}
+
+/** The reads and writes of one run. Reads are strong and repeatable, and show the run's own writes. */
+export interface TransactionContext {
+  /** Reads a key. Rejects with `HaloDecodeError` if its value does not fit the codec. */
+  get<T = Json>(key: string, codec?: Codec<T>): Promise<TransactionEntry<T>>;
+  /** Reads several keys in one request. Returns an entry for each, in order. */
+  getMany<T = Json, const Keys extends readonly string[] = readonly string[]>(
+    keys: Keys,
+    codec?: Codec<T>,
+  ): Promise<{ [At in keyof Keys]: TransactionEntry<T> }>;
+  /** Stores a value at the commit. The client's default lifetime does not apply. */
+  set<T>(key: string, value: T, ...rest: CodecAndOptions<T, Lifetime & Pick<SetOptions, "tags" | "metadata">>): void;
+  /** Deletes a value at the commit. */
+  delete(key: string): void;
+  /** Discards all writes of this run, also later ones. Returns its argument: `return tx.abort("too poor")`. */
+  abort<R = void>(result?: R): R;
+}
+
+export type TransactionWork<R> = (tx: TransactionContext) => R | Promise<R>;
+
+export interface WireTransaction {
+  readonly succeeded: boolean;
+  readonly results: readonly WireResult[];
+}
+
+/** The comparisons, and the operations of both branches, as JSON. */
+type Lists = readonly [compare: readonly object[], onSuccess: readonly object[], onFailure: readonly object[]];
+
+/** Sends one transaction. */
+export function commit(
+  core: Core,
+  [compare, then, otherwise]: Lists,
+  options: CallOptions,
+  kind: "keyed" | "read" = "keyed",
+): Promise<WireTransaction> {
+  const request = jsonBody({ compare, then, else: otherwise });
+  return core.json({ method: "POST", path: "/v1/transactions", ...request, kind }, options);
+}
+
+const RUNS_MAX = 100;
+/** The longest run of the function, as long as the cluster allows a transaction. */
+const RUN_MS_MAX = 10_000;
+/** The longest pause, in durations of a run. If pauses grew further, clients that have lost often would starve. */
+const PAUSE_RUNS_MAX = 4;
+
+/**
+ * Returns the longest pause after so many conflicts. It counts in durations of the last run, because the winner needs
+ * about as long, whether the cluster is near or far.
+ */
+export function conflictPauseMsMax(conflicts: number, runMs: number): number {
+  return Math.min(conflicts - 1, PAUSE_RUNS_MAX) * runMs;
+}
+
+export async function transact<R>(client: Core, work: TransactionWork<R>, options: TransactionOptions): Promise<R> {
+  const { signal, runsMax = RUNS_MAX } = options;
+  const core = client.with({ consistency: "strong" });
+  const endMs = core.endMsOf(options);
+  const timeLeft = () => ({ signal, deadlineMs: endMs - nowMs() });
+  const hidden = new Map<string, WireResult | undefined>();
+  for (let runs = 1; ; runs++) {
+    signal?.throwIfAborted();
+    const startMs = nowMs();
+    const [tx, end] = begin(core, timeLeft, hidden);
+    const result = (async () => await work(tx))();
+    // Race: another transaction commits between two reads. The function may throw only because of that mixture, so its
+    // error counts only after the validation.
+    const ended = result.catch(tx.abort);
+    await withDeadline(Math.min(RUN_MS_MAX, endMs - startMs), signal, tooLong, () => ended);
+    if (await end()) return await result;
+    const runMs = nowMs() - startMs;
+    const pauseMs = Math.random() * conflictPauseMsMax(runs, runMs);
+    // A run that the deadline cuts short would have an unknown outcome, so the next one needs time to spare.
+    if (!(runs < runsMax) || nowMs() + pauseMs + 2 * runMs >= endMs) {
+      throw new HaloConflictError({ slug: "transaction-conflict", detail: `its keys changed in each of ${runs} runs` });
+    }
+    if (pauseMs > 0) await sleep(pauseMs, signal);
+  }
+}
+
+function tooLong(): HaloTimeoutError {
+  return new HaloTimeoutError({ slug: "transaction-too-long", detail: "the function did not return in time" });
+}
+
+/**
+ * Begins a run. Returns its context, and a function that ends it and returns whether its reads were valid.
+ *
+ * `hidden`: reads miss some stale values that comparisons still find. Such a key would fail every validation. So a
+ * failed validation fetches the keys that were missed, and later runs use these results in place of a miss.
+ */
+function begin(
+  core: Core,
+  timeLeft: () => CallOptions,
+  hidden: Map<string, WireResult | undefined>,
+): readonly [TransactionContext, () => Promise<boolean>] {
+  const reads = new Map<string, WireResult>();
+  const writes = new Map<string, Operation<unknown>["wire"]>();
+  const missed: string[] = [];
+  let isAborted = false;
+  let isOver = false;
+  const write = ({ wire }: Operation<unknown>): void => {
+    if (isOver) throw invalid("transaction-over", "expected all writes before the function returns");
+    writes.set(wire.key, wire);
+  };
+  const note = (key: string, found: WireResult): void => {
+    // Race: two reads of one key overlap. The function must only see the version that will be compared.
+    if (reads.has(key)) return;
+    if (!found.version) missed.push(key);
+    reads.set(key, (!found.version && hidden.get(key)) || found);
+  };
+  const tx: TransactionContext = {
+    get: async (key, codec) => (await tx.getMany([key], codec))[0],
+    async getMany(keys, codec = core.options.codec) {
+      const unknown = keys.filter((key) => !reads.has(key) && !writes.has(key));
+      const gets = unknown.map((key) => ({ ...op.get(key), read: (found: WireResult) => note(key, found) }));
+      await sendAll(core, gets, timeLeft());
+      // An operation has its value and content type in the same fields as a result.
+      const entryOf = (key: string) => op.get(key, codec).read((writes.get(key) ?? reads.get(key)) as WireResult);
+      return keys.map((key) => ({ value: decoded(entryOf(key))?.value })) as never;
+    },
+    set: (key, value, ...rest) => write(op.set(key, value, ...codecAndOptions(rest, core.options.codec))),
+    delete: (key) => write(op.delete(key)),
+    abort(result) {
+      isAborted = true;
+      return result as never;
+    },
+  };
+  const end = async (): Promise<boolean> => {
+    isOver = true;
+    if (isAborted) writes.clear();
+    if (reads.size + writes.size === 0) return true;
+    const compare = [...reads].map(([key, { version }]) =>
+      version ? { key, ifVersion: version } : { key, ifAbsent: true },
+    );
+    const lists = [compare, [...writes.values()], missed.map((key) => op.get(key).wire)] as const;
+    const { succeeded, results } = await commit(core, lists, timeLeft(), writes.size > 0 ? "keyed" : "read");
+    if (!succeeded) for (const [at, key] of missed.entries()) hidden.set(key, results[at]);
+    return succeeded;
+  };
+  return [tx, end];
+}

@@ -1,0 +1,116 @@
+// The part of the client's contract (client-contract.ts) about transactions over any keys.
+
+import { expect, test } from "vitest";
+import {
+  type Halo,
+  HaloConflictError,
+  HaloDecodeError,
+  json,
+  op,
+  type TransactionContext,
+  text,
+} from "../../client/index.ts";
+
+type Connect = () => { readonly halo: Halo; pass(ms: number): Promise<void> };
+
+async function valuesOf(halo: Halo, ...keys: string[]): Promise<unknown[]> {
+  return (await halo.getMany(keys)).map((entry) => entry?.value);
+}
+
+export function describeTransactions(connect: Connect): void {
+  describeCommits(connect);
+  describeConflicts(connect);
+}
+
+function describeCommits(connect: Connect): void {
+  test("a transaction changes keys of many slots, all or none", async () => {
+    const { halo } = connect();
+    const keys = [..."abcdefgh"];
+    const increments = keys.map((key) => op.increment(key));
+    await halo.transaction({ onSuccess: increments });
+    const failing = halo.transaction({ onSuccess: [...increments, op.increment("i", -1, { min: 0 })] });
+    await expect(failing).rejects.toMatchObject({ at: 8, problem: "out-of-range" });
+    expect(await valuesOf(halo, ...keys)).toEqual(keys.map(() => 1));
+  });
+
+  test("concurrent transfers move only the money that is there", async () => {
+    const { halo } = connect();
+    await halo.setMany(Object.entries({ "account:1": 25, "account:2": 0 }));
+    const transfer = async () => {
+      await halo.transaction(async (tx) => {
+        const [from, to] = await tx.getMany(["account:1", "account:2"], json);
+        if (from.value < 10) return tx.abort();
+        tx.set("account:1", from.value - 10, json);
+        tx.set("account:2", to.value + 10, json);
+      });
+    };
+    await Promise.all([transfer(), transfer(), transfer()]);
+    expect(await valuesOf(halo, "account:1", "account:2")).toEqual([5, 20]);
+  });
+
+  test("a transaction reads its own writes, which others see only after the commit", async () => {
+    const { halo } = connect();
+    await halo.set("a", 1);
+    const seen = await halo.transaction(async (tx) => {
+      tx.delete("a");
+      tx.set("b", 1);
+      tx.set("b", 2, { tags: ["new"] });
+      return [await tx.getMany(["a", "b", "c"]), await valuesOf(halo, "a", "b")];
+    });
+    expect(seen).toEqual([
+      [{}, { value: 2 }, {}],
+      [1, undefined],
+    ]);
+    expect(await halo.getMany(["a", "b"])).toMatchObject([undefined, { value: 2, tags: ["new"] }]);
+  });
+
+  test("a transaction that aborts or throws writes nothing", async () => {
+    const { halo } = connect();
+    await halo.set("page", "<h1>", text);
+    const ending = (end: (tx: TransactionContext) => unknown) =>
+      halo.transaction((tx) => {
+        tx.set("a", 1);
+        return end(tx);
+      });
+    expect(await ending((tx) => tx.abort("no"))).toBe("no");
+    await expect(ending((tx) => tx.get("page"))).rejects.toThrow(HaloDecodeError);
+    expect(await halo.get("a")).toBeUndefined();
+  });
+}
+
+function describeConflicts(connect: Connect): void {
+  test.each<[string, (tx: TransactionContext) => unknown]>([
+    ["writes", (tx) => tx.set("c", "mixed")],
+    ["writes nothing", () => "mixed"],
+    ["aborts", (tx) => tx.abort("mixed")],
+    ["throws", () => Promise.reject(new Error("mixed"))],
+  ])("a run that has read a mixture and %s is repeated", async (_, end) => {
+    const { halo } = connect();
+    await halo.setMany(Object.entries({ a: 1, b: 1 }));
+    const result = await halo.transaction(async (tx) => {
+      const { value } = await tx.get("a");
+      if (value === 1) await halo.transaction({ onSuccess: [op.set("a", 2), op.set("b", 2)] });
+      return (await tx.get("b")).value === (await tx.get("a")).value ? value : end(tx);
+    });
+    expect([result, await halo.get("c")]).toEqual([2, undefined]);
+  });
+
+  test("a transaction gives up after runsMax conflicts, of which the first is about a missing key", async () => {
+    const { halo } = connect();
+    const losing = async (tx: TransactionContext) => {
+      await tx.get("runs");
+      await halo.increment("runs");
+      tx.set("a", 1);
+    };
+    await expect(halo.transaction(losing, { runsMax: 3, deadlineMs: 600_000 })).rejects.toThrow(HaloConflictError);
+    expect(await valuesOf(halo, "runs", "a")).toEqual([3, undefined]);
+  });
+
+  test("a transaction sees a stale value that plain reads hide", async () => {
+    const { halo, pass } = connect();
+    await halo.set("a", 1, { ttlSeconds: 1, staleIfErrorSeconds: 600 });
+    await pass(1_000);
+    await halo.transaction(async (tx) => tx.set("b", (await tx.get("a")).value ?? "missing"));
+    expect(await valuesOf(halo, "a", "b")).toEqual([undefined, 1]);
+  });
+}
