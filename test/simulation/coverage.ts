@@ -121,6 +121,13 @@ export const COUNTED = [
   "dead rows reclaimed",
   "living rows evicted",
   "purges forgotten",
+  // Transactions over shards.
+  "replica struck in a transaction",
+  "edge killed in a transaction",
+  "shard cut off from the others",
+  "transaction sent again through another edge",
+  "transaction with an unknown fate",
+  "weak read of several keys of transactions",
   // Routing.
   "request for a key of another shard refused",
   "request shed by a replica",

@@ -41,6 +41,8 @@ export class Rpc {
   readonly loop: EventLoop;
   readonly network: Network;
   readonly note: (who: string, what: "<-" | "->", whom: string, label: string) => void;
+  /** Called when a call or its reply leaves or arrives. */
+  onStep: ((caller: Caller, to: ReplicaHost, label: string) => void) | undefined;
   readonly #random: SeededRandom;
   readonly #hung = new Set<() => void>();
 
@@ -100,6 +102,7 @@ class Call<T> {
 
   depart(): void {
     this.#options.onLeave?.();
+    this.#step();
     const { loop, network } = this.#rpc;
     const fate = network.fate(this.#caller.name, this.#to.name, this.#options.kind);
     if (fate.kind === "lost") this.#rpc.hang(() => this.#fail(connectionLost()));
@@ -132,6 +135,7 @@ class Call<T> {
       return;
     }
     this.#rpc.note(instance.label, "<-", this.#caller.name, this.#options.label);
+    this.#step();
     this.#handle(instance);
   }
 
@@ -155,6 +159,7 @@ class Call<T> {
       instance.whenGateOpens(() => {
         if (!instance.openCalls.delete(open)) return;
         this.#options.onReplyLeaves?.(value, instance);
+        this.#step();
         this.#sendBack(() => this.#settle(() => this.#resolve(value)), instance.name);
       });
     };
@@ -191,7 +196,12 @@ class Call<T> {
       return;
     }
     this.#rpc.note(this.#caller.name, "->", this.#to.name, this.#options.label);
+    this.#step();
     this.#caller.enter(run);
+  }
+
+  #step(): void {
+    this.#rpc.onStep?.(this.#caller, this.#to, this.#options.label);
   }
 }
 

@@ -94,7 +94,9 @@ describe("simulation", () => {
     const leases = await reportsOf(ASKED, availableParallelism(), "leases");
     const ages = await reportsOf(ASKED, availableParallelism(), "ages");
     const lost = await reportsOf(ASKED, availableParallelism(), "lost_home");
-    const seen = [...reports, ...leases, ...ages, ...lost].map(({ counts }) => counts);
+    const transactions = await reportsOf(BATCH.slice(0, 20), availableParallelism(), "transactions");
+    expect(transactions.flatMap(({ violations }) => violations)).toEqual([]);
+    const seen = [...reports, ...leases, ...ages, ...lost, ...transactions].map(({ counts }) => counts);
     const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
     for (let seed = 1; missing().length > 0 && seed < FURTHER.most; seed += FURTHER.atOnce) {
       const further = Array.from({ length: FURTHER.atOnce }, (_, at) => seed + at);

@@ -21,6 +21,8 @@ import { Resharding } from "./resharding.ts";
 import { drawSwarm, type SwarmConfig, type WorkloadName } from "./swarm.ts";
 import { Sweeping } from "./sweeping.ts";
 import { Trace } from "./trace.ts";
+import { Strikes } from "./transactions/strikes.ts";
+import { demandNoIntents } from "./transactions/workload.ts";
 import { Workload } from "./workload/workload.ts";
 import { World } from "./world.ts";
 
@@ -144,7 +146,8 @@ class SimulationRun {
     this.#storm.begin();
     if (this.#config.reshards) this.#resharding.begin();
     this.#sweeping?.begin();
-    const { ages } = this.#config;
+    const { ages, transactionStrikeProbability: strikes } = this.#config;
+    if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
     if (ages !== undefined) leapAgain(this.#world, ages, this.#world.random.fork("ages"));
     this.#comeInBursts();
     await loop.run(this.#config.stormMs);
@@ -164,6 +167,8 @@ class SimulationRun {
       await demandTidiness(this.#world, probe, checks.reportOf("nothing dead is kept"));
       if (this.#hasFailed) return;
     }
+    if (strikes !== undefined) await demandNoIntents(this.#world, this.#workload, this.#edges);
+    if (this.#hasFailed) return;
     checks.finished(this.#history);
     this.#workload.finished((checker) => checks.reportOf(checker));
     if (!this.#hasFailed) await this.#demandRest();

@@ -20,6 +20,7 @@ import { SeededRandom } from "./random.ts";
 import { observed } from "./reader-worlds.ts";
 import { maybeStoring, storing } from "./sqlite-worlds.ts";
 import { tightening } from "./tight-worlds.ts";
+import { transacting } from "./transactions/worlds.ts";
 
 export const FAULT_KINDS = [
   "crash",
@@ -130,6 +131,8 @@ export interface SwarmConfig {
   readonly usesLaggards?: boolean | undefined;
   /** Beside the registers there are cells, and nothing else. */
   readonly usesCells?: boolean | undefined;
+  /** Probability of a fault at each step of a transaction. Absent: the clients send no transactions over shards. */
+  readonly transactionStrikeProbability?: number | undefined;
   /** Rows in a part of a snapshot; absent: a few. */
   readonly snapshotPartRows?: number | undefined;
   /** Replicas run the production adapter, on SQLite; absent: the stand-in alone. */
@@ -217,6 +220,7 @@ export const WORKLOADS = [
   "readers",
   "quiet",
   "lost_home",
+  "transactions",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 /** Those that are made from a world without a theme; most are never drawn otherwise. */
@@ -236,6 +240,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
   readers: observed,
   quiet: quieting,
   lost_home: losingHome,
+  transactions: transacting,
 };
 /** Of the worlds without a theme. */
 const FAR_SHARE = 0.1;

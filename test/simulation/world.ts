@@ -34,6 +34,7 @@ import { ReplicaHost } from "./replica-host.ts";
 import { type Caller, HANG_MS_MAX, Rpc } from "./rpc.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { Trace, TracePart } from "./trace.ts";
+import { drawTransactions } from "./transactions/workload.ts";
 import { STORAGE } from "./workload/evictable.ts";
 import {
   drawBulkyWorkload,
@@ -141,6 +142,8 @@ export class World {
         : this.view;
     this.keys = keysOf(this.view, config);
     if (config.purgesOften === true) this.workload = drawPurgingWorkload(config.seed);
+    else if (config.transactionStrikeProbability !== undefined)
+      this.workload = drawTransactions(config.seed, this.view);
     else if (config.purgesSlowly === true) this.workload = drawSlowPurges(config.seed);
     else if (config.usesLaggards === true) this.workload = drawLaggingWorkload(config.seed);
     else if (config.usesCells === true) this.workload = drawCellsWorkload(config.seed);

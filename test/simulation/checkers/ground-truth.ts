@@ -106,6 +106,11 @@ export class GroundTruth {
     return this.#store.marks.slots;
   }
 
+  /** What the log holds of transactions that have not ended. */
+  get transactions(): { readonly intents: number; readonly records: number } {
+    return this.#store.marks.transactions.counts;
+  }
+
   get lastIndex(): number {
     return this.entries.length;
   }

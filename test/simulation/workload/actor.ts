@@ -5,6 +5,7 @@ import type { GetOperation, KeyMutation, PurgeScope } from "../../../durable/sto
 import type { ConsistencyLevel } from "../../../durable/wire/consistency-level.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { BatchOperation, WriteResult } from "../../../worker/clients/operations.ts";
+import type { Report } from "../checkers/report.ts";
 import type { Edge } from "../edge.ts";
 import { type Answer, isSafeToRepeat, orGone } from "../patience.ts";
 import type { SeededRandom } from "../random.ts";
@@ -25,6 +26,8 @@ export interface WorkloadObject {
   act(actor: Actor): Promise<void>;
   /** At the end, with all replicas together again. */
   readAll?(actor: Actor): Promise<void>;
+  /** Judges the history of an object that keeps its own. */
+  check?(reportOf: (checker: string) => Report): void;
 }
 
 export class Actor {
@@ -68,6 +71,16 @@ export class Actor {
 
   get client(): Edge["client"] {
     return this.#edge.client;
+  }
+
+  /** The epoch by which its edge routes. */
+  get epoch(): number {
+    return this.#edge.topology.view.epoch;
+  }
+
+  /** Continues at another edge. The world must have at least two. */
+  changeEdge(): void {
+    this.#edge = this.random.pick(this.#edges.filter((edge) => edge !== this.#edge));
   }
 
   sleep(ms: number): Promise<void> {

@@ -56,6 +56,7 @@ function judgeObject(
   world: World,
   reportOf: (checker: string) => Report,
 ): void {
+  object.check?.(reportOf);
   const { keys } = object;
   const shardOf = (key: string): number => world.view.ownerOf(slotOf(key)).shard;
   const linearizability = { report: reportOf("linearizability of commands"), gaveUp: reportOf(GAVE_UP) };

@@ -1,0 +1,82 @@
+// Faults between two steps of a transaction. A transaction takes milliseconds, so faults at random times would seldom
+// meet one. These follow a message instead: a client's transaction, a call between two shards, or the reply to either.
+
+import type { Edge } from "../edge.ts";
+import type { CutMode } from "../network.ts";
+import type { SeededRandom } from "../random.ts";
+import type { ReplicaHost } from "../replica-host.ts";
+import type { World } from "../world.ts";
+
+const STRIKES = ["kill", "kill", "kill_shard", "zombie", "freeze", "cut_shards", "clog"] as const;
+/** Mean delay of the strikes that do not follow their message at once: about one round of replication. */
+const DELAY_MS = 5;
+
+export class Strikes {
+  readonly #world: World;
+  readonly #edges: readonly Edge[];
+  readonly #random: SeededRandom;
+
+  constructor(world: World, edges: readonly Edge[]) {
+    this.#world = world;
+    this.#edges = edges;
+    this.#random = world.random.fork("strikes");
+  }
+
+  /** `probability`: of a strike at each departure and arrival of a message. */
+  begin(probability: number): void {
+    const { hosts, loop, rpc } = this.#world;
+    const random = this.#random;
+    rpc.onStep = (caller, to, label) => {
+      const from = label.startsWith("transaction ")
+        ? this.#edges.find(({ name }) => name === caller.name)
+        : hosts.find(({ name, options }) => name === caller.name && options.shard !== to.options.shard);
+      if (from === undefined || !random.chance(probability)) return;
+      loop.after(random.chance(0.5) ? 0 : random.exponential(DELAY_MS), () => {
+        if (!this.#world.isStormy) return;
+        if (random.chance(0.5)) this.#strike(to, from.name);
+        else if ("options" in from) this.#strike(from, to.name);
+        else {
+          this.#world.coverage.count("edge killed in a transaction");
+          from.restart();
+        }
+      });
+    };
+  }
+
+  /** `partner`: the machine at the message's other end. */
+  #strike(victim: ReplicaHost, partner: string): void {
+    const { config, coverage, hosts, loop, network } = this.#world;
+    const random = this.#random;
+    const lastsMs = random.between(0, config.faultMsMax);
+    const group = this.#world.hostsOf(victim.options.shard);
+    const kind = random.pick(STRIKES);
+    coverage.count("replica struck in a transaction");
+    this.#world.note(victim.name, "is struck", kind, Math.round(lastsMs));
+    if (kind === "freeze") victim.freeze(lastsMs);
+    else if (kind === "clog") network.clog(victim.name, partner, loop.nowMs + 2 * lastsMs);
+    else if (kind === "cut_shards") this.#cutFromOtherShards(group, lastsMs);
+    else if (kind === "zombie") {
+      victim.supersede(
+        lastsMs,
+        new Map([...hosts, ...this.#edges].map(({ name }) => [name, random.pick([0, 0.5, 1])])),
+      );
+    } else {
+      const downMs = random.chance(0.5) ? lastsMs : 0;
+      for (const host of kind === "kill" ? [victim] : group) host.crash("killed", host.current, downMs);
+    }
+  }
+
+  /** The shard keeps its majority and its clients. */
+  #cutFromOtherShards(group: readonly ReplicaHost[], lastsMs: number): void {
+    const { coverage, hosts, loop, network } = this.#world;
+    const mode = this.#random.pick<CutMode>(["silent", "refusing"]);
+    const isBothWays = this.#random.chance(0.6);
+    coverage.count("shard cut off from the others");
+    for (const outside of hosts.filter((host) => !group.includes(host))) {
+      for (const inside of group) {
+        loop.after(lastsMs, network.cut(inside.name, outside.name, mode));
+        if (isBothWays) loop.after(lastsMs, network.cut(outside.name, inside.name, mode));
+      }
+    }
+  }
+}

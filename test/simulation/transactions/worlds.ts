@@ -1,0 +1,59 @@
+// Worlds of transactions over several shards (`--workload transactions`): few keys, short storms, and faults that are
+// aimed at the steps of the protocol (strikes.ts).
+
+import { DEFAULT_TIMING } from "../../../durable/replication/config.ts";
+import { smallWorld } from "../dense-worlds.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SwarmConfig } from "../swarm.ts";
+
+export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
+  const small = smallWorld(world, 3);
+  const maybe = (share: number, from: number, to: number) =>
+    random.chance(share) ? random.logarithmic(from, to) : undefined;
+  const moveEveryMs = maybe(0.4, 200, 1_500);
+  const sleeps = random.chance(0.25);
+  const needsSnapshots = random.chance(0.5);
+  return {
+    ...small,
+    cluster: { ...small.cluster, regions: ["weur"], weights: new Array(random.pick([2, 2, 3, 3, 4])).fill(1) },
+    transactionStrikeProbability: random.logarithmic(0.005, 0.08),
+    edges: 2 + random.below(2),
+    keysPerShard: 1,
+    thinkMs: 2_000,
+    stormMs: 5_000,
+    reshards: moveEveryMs !== undefined,
+    reshapes: moveEveryMs !== undefined && random.chance(0.15),
+    moveEveryMs,
+    copy: random.chance(0.5) ? { chunkBytesTarget: 300, chunkItemsMax: 4, lookRows: 3 } : undefined,
+    timing: { ...DEFAULT_TIMING, quiesceAfterMs: 700 },
+    burstMs: sleeps ? random.logarithmic(300, 1_500) : undefined,
+    hibernatesAfterMs: sleeps ? random.logarithmic(100, 1_000) : undefined,
+    hotKeyPerSecond: world.hotKeyPerSecond,
+    storesInSqlite: random.chance(0.04),
+    checkpoints: needsSnapshots ? { ...world.checkpoints, dirtyKeys: 2, entriesKept: 0 } : world.checkpoints,
+    snapshotPartRows: 50,
+    ...(random.chance(0.15) ? withReadReplicas(random) : {}),
+    network: {
+      ...small.network,
+      delayMs: [0.2, random.logarithmic(1, 20)],
+      lossProbability: maybe(0.3, 0.001, 0.02) ?? 0,
+      repeatProbability: maybe(0.5, 0.02, 0.3) ?? 0,
+      slowKind: { kind: random.pick(["other", "other", "write", "append"]), probability: maybe(0.5, 0.01, 0.2) ?? 0 },
+      // Some messages arrive after the intents of their transaction have been recovered.
+      stragglerMsMax: random.logarithmic(100, 4_000),
+    },
+    disk: { ...small.disk, flushMs: random.logarithmic(0.2, 5), crashProbability: maybe(0.3, 0.001, 0.01) ?? 0 },
+    faults: {
+      crash: maybe(0.3, 500, 3_000),
+      partition: maybe(0.2, 1_000, 4_000),
+      estrange: maybe(needsSnapshots ? 0.8 : 0.2, 300, 1_500),
+      transfer: maybe(0.3, 300, 2_000),
+      deploy: maybe(0.15, 1_500, 5_000),
+    },
+    faultMsMax: random.logarithmic(200, 2_500),
+  };
+}
+
+function withReadReplicas(random: SeededRandom): Partial<SwarmConfig> {
+  return { readReplicas: ["enam"], edgeRegions: ["weur", "enam"], readEverywhere: random.chance(0.6) ? [""] : [] };
+}
