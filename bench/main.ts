@@ -26,6 +26,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   start,
   // Loaded only if needed: the simulator that it runs in patches the replicas' classes to look into them.
   trickle: async (argv) => await (await import("./trickle/main.ts")).trickle(argv),
+  transactions: async (argv) => await (await import("./transactions/main.ts")).transactions(argv),
   world: async (argv) => await (await import("./world/main.ts")).world(argv),
 };
 

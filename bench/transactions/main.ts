@@ -1,0 +1,70 @@
+// `npm run bench -- transactions`: what a transaction over shards costs, beside PUTs and beside transactions within one
+// shard. The figures come from the simulator, so they are the same on every machine. Exit status 0: every bar is met.
+
+import { bar, judge, verdictLine } from "../harness/bars.ts";
+import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
+import { align, round, spread } from "../harness/statistics.ts";
+import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
+
+/** As in a new cluster. */
+const SHARDS = 4;
+/** A pause after which nothing of a request shares a log entry with the next one. */
+const LONE_PAUSE_MS = 1_000;
+const HOT = `${HOT_CLIENTS} clients on ${HOT_KEYS} keys`;
+
+const BARS = [
+  bar("latency_vs_put", "2 keys in 2 shards: latency, to a PUT", { most: 2.2 }),
+  bar("rows_vs_two_puts", "2 keys in 2 shards: rows, to two PUTs", { most: 2.5 }),
+  bar("calls_vs_two_puts", "2 keys in 2 shards: calls, to two PUTs", { most: 2.5 }),
+  // The margin is for the network's jitter.
+  bar("get_vs_before", "strong GET after transactions: latency and calls, to before", { most: 1.05 }),
+  bar("hot_keys_vs_one_shard", `${HOT}: commits, to one shard`, { least: 0.5 }),
+  bar("worst_client_vs_median", `${HOT}: slowest client, to the median`, { most: 20 }),
+  bar("worst_transfer_vs_median", `${HOT}: slowest transfer, to the median`, { most: 20 }),
+];
+
+const OPTIONS = {
+  requests: whole(300, "transactions without conflicts"),
+  seconds: amount(5, "simulated seconds of each load on hot keys"),
+  json: JSON_FILE,
+};
+
+export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json }) => {
+  const busy = await withoutConflicts(requests, 0);
+  const lone = await withoutConflicts(requests, LONE_PAUSE_MS);
+  const hot = {
+    one_shard: await onHotKeys(1, optimistic, seconds),
+    four_shards: await onHotKeys(SHARDS, optimistic, seconds),
+    increments_one_shard: await onHotKeys(1, blind, seconds),
+    increments_four_shards: await onHotKeys(SHARDS, blind, seconds),
+  };
+  const worse = (ratio: (costs: typeof busy) => number) => round(Math.max(ratio(busy), ratio(lone)));
+  const ratios = {
+    latency_vs_put: worse(({ transaction, put }) => transaction.p50_ms / put.p50_ms),
+    rows_vs_two_puts: worse(({ transaction, put }) => transaction.rows / (2 * put.rows)),
+    calls_vs_two_puts: worse(({ transaction, put }) => transaction.calls / (2 * put.calls)),
+    get_vs_before: worse(({ get, get_afterwards: after }) =>
+      Math.max(after.p50_ms / get.p50_ms, after.calls / get.calls),
+    ),
+    hot_keys_vs_one_shard: round(hot.four_shards.commits_per_second / hot.one_shard.commits_per_second),
+    worst_client_vs_median: hot.four_shards.worst_client_vs_median,
+    worst_transfer_vs_median: round(hot.four_shards.worst_ms / hot.four_shards.p50_ms),
+  };
+  const findings = Object.entries(ratios).map(([id, ratio]) => [id, { value: spread([ratio]) }]);
+  const verdicts = judge(BARS, Object.fromEntries(findings));
+  const tables = [tableOf("one after the other", busy), tableOf("one a second", lone), tableOf(HOT, hot)];
+  console.log([...tables, align(verdicts.map(verdictLine))].join("\n\n"));
+  writeJson(json, {
+    ...ratios,
+    busy,
+    lone,
+    hot,
+    bars: Object.fromEntries(verdicts.map(({ id, state }) => [id, state])),
+  });
+  return verdicts.every(({ state }) => state === "met") ? 0 : 1;
+});
+
+function tableOf(title: string, rows: Readonly<Record<string, object>>): string {
+  const lines = Object.entries(rows).map(([name, figures]) => [name, ...Object.values(figures).map(String)]);
+  return align([[title, ...Object.keys(Object.values(rows)[0] ?? {})], ...lines], "right");
+}
