@@ -10,9 +10,12 @@ import { parseCount, runCommand, UsageError, untilAskedToEnd } from "../command.
 import { describeMachines, parsePlacement, startDistantCluster } from "../distant-cluster.ts";
 import { stateDir } from "../project.ts";
 import { describeCluster } from "../status.ts";
+import type { RegionCluster } from "../supervisor.ts";
+import { runBank } from "./bank/run.ts";
+import type { FaultNetwork } from "./fault-network.ts";
 import { Recorder } from "./recorder.ts";
 import { figuresOf, outcomeTable, tellViolations } from "./report.ts";
-import { CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "./run.ts";
+import { type ChaosOptions, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "./run.ts";
 import { describeFault } from "./schedule.ts";
 
 const MINUTES_DEFAULT = "1";
@@ -22,7 +25,37 @@ const SHARDS_DEFAULT = "3";
 const SHARDS_MAX = 16;
 const CLIENTS_MAX = 200;
 
-async function main(): Promise<number> {
+/** Runs the clients and the faults, and prints what they did. Returns the figures for `--json`. */
+type Workload = (
+  cluster: RegionCluster,
+  network: FaultNetwork,
+  options: Omit<ChaosOptions, "keys">,
+) => Promise<{ readonly problems: readonly string[] }>;
+
+const registers: Workload = async (cluster, network, options) => {
+  const run = await runChaos(cluster, network, { ...options, keys: KEYS_DEFAULT });
+  const figures = figuresOf(options.seed, run, options.recorder.operations);
+  console.log(`\n${outcomeTable(figures.outcomes)}`);
+  console.log(
+    `${figures.operations} operations on ${figures.keys} keys, ${figures.faults} faults, ${figures.seconds} s, ` +
+      `judged in ${figures.judge_seconds} s; writes resumed ${figures.resumed_ms ?? "too many"} ms after the last fault`,
+  );
+  if (figures.verdict === "bad") console.log(tellViolations(run.judgement));
+  return figures;
+};
+
+const bank: Workload = async (cluster, network, options) => {
+  const figures = await runBank(cluster, network, options);
+  console.log(`\n${outcomeTable(figures.outcomes)}`);
+  console.log(
+    `${figures.faults} kills; the sum is ${figures.sum} of ${figures.opening_sum}; ${figures.intents} intents left`,
+  );
+  return figures;
+};
+
+const WORKLOADS = new Map(Object.entries({ registers, bank }));
+
+function parseOptions() {
   const { values } = parseArgs({
     options: {
       minutes: { type: "string", default: MINUTES_DEFAULT },
@@ -30,6 +63,7 @@ async function main(): Promise<number> {
       shards: { type: "string", default: SHARDS_DEFAULT },
       clients: { type: "string", default: String(CLIENTS_DEFAULT) },
       placement: { type: "string", default: "home" },
+      workload: { type: "string", default: "registers" },
       json: { type: "string" },
       history: { type: "string" },
     },
@@ -39,11 +73,18 @@ async function main(): Promise<number> {
   const shards = parseCount("--shards", values.shards, { min: 1, max: SHARDS_MAX });
   const clients = parseCount("--clients", values.clients, { min: 1, max: CLIENTS_MAX });
   const placement = parsePlacement(values.placement);
+  const workload = WORKLOADS.get(values.workload);
+  if (workload === undefined) throw new UsageError(`--workload is "${values.workload}": expected registers or bank`);
+  return { values, minutes, seed, shards, clients, placement, workload };
+}
+
+async function main(): Promise<number> {
+  const { values, minutes, seed, shards, clients, placement, workload } = parseOptions();
   const historyFile = values.history ?? (await defaultHistoryFile());
   const asked = new AbortController();
   untilAskedToEnd().then((name) => asked.abort(new Error(`ended by ${name} before the verdict; seed ${seed}`)));
 
-  const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement}`;
+  const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement} --workload ${values.workload}`;
   console.log(`seed ${seed}; again with the same faults: ${again}`);
   const recorder = await Recorder.open(historyFile);
   const { cluster, network } = await startDistantCluster(placement, shards);
@@ -51,11 +92,10 @@ async function main(): Promise<number> {
     console.log(
       `${describeMachines(cluster)}, ${shards} shards, ${clients} clients, edge at ${cluster.url}, logs in ${cluster.runDir}`,
     );
-    const run = await runChaos(cluster, network, {
+    const figures = await workload(cluster, network, {
       seed,
       durationMs: minutes * 60_000,
       clients,
-      keys: KEYS_DEFAULT,
       recorder,
       signal: asked.signal,
       onFault: (fault, what, atNs) => {
@@ -63,24 +103,18 @@ async function main(): Promise<number> {
         console.log(`${(atNs / 1e9).toFixed(2).padStart(8)} s  ${text}`);
       },
     });
-    const figures = figuresOf(seed, run, recorder.operations);
-    console.log(`\n${outcomeTable(figures.outcomes)}`);
-    console.log(
-      `${figures.operations} operations on ${figures.keys} keys, ${figures.faults} faults, ${figures.seconds} s, ` +
-        `judged in ${figures.judge_seconds} s; writes resumed ${figures.resumed_ms ?? "too many"} ms after the last fault`,
-    );
-    if (figures.verdict === "bad") {
-      console.log(tellViolations(run.judgement));
+    const isGood = figures.problems.length === 0;
+    if (!isGood) {
       console.log(`${await describeCluster(cluster)}\n${cluster.logTails()}`);
       console.log(`history: ${historyFile}`);
     }
     console.log(
-      figures.verdict === "good"
+      isGood
         ? "GOOD: every operation is explained by the promises."
         : `BAD (seed ${seed}): ${figures.problems.join("; ")}`,
     );
     if (values.json !== undefined) await writeFile(values.json, `${JSON.stringify(figures, null, 2)}\n`);
-    return figures.verdict === "good" ? 0 : 1;
+    return isGood ? 0 : 1;
   } catch (error) {
     if (asked.signal.aborted) throw new UsageError(String(asked.signal.reason.message));
     console.error(`seed ${seed}, history: ${historyFile}\n${await describeCluster(cluster)}\n${cluster.logTails()}`);
@@ -112,6 +146,7 @@ const USAGE = `npm run chaos -- [options]    clients on a cluster with faults, t
   --shards N                  default: 3
   --clients N                 default: ${CLIENTS_DEFAULT}
   --placement home|spread     all replicas in one region, or each on another continent; default: home
+  --workload registers|bank   single keys under all faults, or transactions under kill -9; default: registers
   --json FILE                 writes the figures
   --history FILE              writes every operation as a line of JSON`;
 

@@ -33,10 +33,15 @@ export class Recorder {
 
   record(operation: ClientOperation): void {
     this.operations.push(operation);
-    this.#file?.write(`${JSON.stringify(operation)}\n`);
+    this.writeLine(operation);
     const { op, shard, outcome, call_ns } = operation;
     if (op === "read" || outcome !== "ok" || shard === undefined) return;
     this.#latestWriteNs.set(shard, Math.max(call_ns, this.#latestWriteNs.get(shard) ?? 0));
+  }
+
+  /** Writes to the file only. Workloads with other kinds of operations keep these themselves. */
+  writeLine(operation: object): void {
+    this.#file?.write(`${JSON.stringify(operation)}\n`);
   }
 
   recordUnexpected(answer: string): void {

@@ -72,7 +72,7 @@ export function judgementProblems(judgement: Judgement): readonly string[] {
 }
 
 /** Describes the first violations of each checker, with the operations that show them. */
-export function tellViolations({ violations }: Judgement): string {
+export function tellViolations({ violations }: Pick<Judgement, "violations">): string {
   const byChecker = Map.groupBy(violations, ({ checker }) => checker);
   const told = [...byChecker.values()].flatMap((found) => found.slice(0, TOLD_MAX));
   const rest = violations.length - told.length;

@@ -111,10 +111,10 @@ function edgeOf(cluster: RegionCluster, clientNumber: number): Endpoint {
   return cluster.edges[Math.floor(clientNumber / ROLES.length) % cluster.edges.length] ?? cluster;
 }
 
-async function carryOut(
+export async function carryOut(
   episodes: readonly Episode[],
   striker: Striker,
-  { signal, recorder, onFault }: ChaosOptions,
+  { signal, recorder, onFault }: Pick<ChaosOptions, "signal" | "recorder" | "onFault">,
 ): Promise<void> {
   for (const { quietMs, faults } of episodes) {
     await pauseUnless(quietMs, undefined, { signal });
@@ -155,7 +155,7 @@ async function untilWritesResume(recorder: Recorder, shards: number): Promise<nu
   }
 }
 
-async function untilAllCaughtUp(cluster: RegionCluster): Promise<void> {
+export async function untilAllCaughtUp(cluster: RegionCluster): Promise<void> {
   const expected = commitIndexes(await untilAllAnswer(cluster, CAUGHT_UP_TIMEOUT_MS));
   for (const machine of cluster.machines) await untilCaughtUp(cluster, machine, expected);
 }

@@ -75,12 +75,17 @@ const DELAY_MS = { min: 10, max: 400 };
 /** The assumed time to start the processes of a machine. It serves to estimate how many episodes fit into a run. */
 const RESTART_MS = 1_500;
 
-export function planEpisodes(seed: number, durationMs: number, machines: readonly Machine[]): readonly Episode[] {
+export function planEpisodes(
+  seed: number,
+  durationMs: number,
+  machines: readonly Machine[],
+  kinds: readonly FaultKind[] = FAULT_KINDS,
+): readonly Episode[] {
   const dice = new Dice(seed);
   const episodes: Episode[] = [];
   const bag: FaultKind[] = [];
   const draw = (): FaultKind => {
-    if (bag.length === 0) bag.push(...dice.shuffled(FAULT_KINDS));
+    if (bag.length === 0) bag.push(...dice.shuffled(kinds));
     return bag.pop() ?? "kill";
   };
   for (let plannedMs = 0; plannedMs < durationMs; ) {
