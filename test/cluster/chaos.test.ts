@@ -21,6 +21,8 @@ import { Command } from "./support/command.ts";
 const SEED = 21;
 /** A seed whose first fault kills all machines, for some seconds. */
 const EARLY_SEED = 131;
+/** A seed whose first fault of the bank kills all machines, for a moment. */
+const BANK_SEED = 23;
 const FAULTS_MS = 16_000;
 const KINDS: readonly FaultKind[] = ["kill", "kill_all", "kill_workerd", "freeze", "isolate", "cut_from_peers", "mute"];
 const RUN_TIMEOUT_MS = 240_000;
@@ -33,6 +35,19 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
+});
+
+test("the bank keeps its sum and no intent after all machines were killed", async ({ onTestFinished }) => {
+  const options = ["--workload", "bank", "--minutes", "0.01", "--seed", `${BANK_SEED}`, "--clients", "4"];
+  const command = new Command(process.execPath, [
+    "cluster/chaos/main.ts",
+    ...options,
+    "--history",
+    path.join(directory, "bank.jsonl"),
+  ]);
+  onTestFinished(() => command.dispose());
+  expect(await command.untilEnd(), command.output).toBe(0);
+  expect(command.output).toMatch(/kill_all.*the sum is 3200 of 3200; 0 intents left/s);
 });
 
 describe("a chaos run", () => {

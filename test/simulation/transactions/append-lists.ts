@@ -112,8 +112,8 @@ export class AppendLists implements WorkloadObject {
 
   /** Race: the transaction has answered, but its intents may still be there. Reads above `eventual` must show it. */
   async #readBack(actor: Actor, { from }: Sent, key: string, element: string): Promise<void> {
-    const level = actor.random.pick(["strong", "session", "session", "bounded", undefined] as const);
-    if (level === undefined || from === undefined) return;
+    const level = actor.random.pick(["strong", "session", "session", "bounded"] as const);
+    if (from === undefined || actor.random.chance(0.3)) return;
     const after = level === "session" ? advanceFrom(withEpoch(new Map(), actor.epoch), from) : undefined;
     const boundMs = level === "bounded" ? BOUND_MS : undefined;
     if (level === "bounded") await actor.sleep(STALE_MS_MAX);
