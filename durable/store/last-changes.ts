@@ -17,18 +17,26 @@ const CELL_BITS = 12;
 export class LastChanges {
   /** Undefined: no key has changed. */
   #cells: Float64Array | undefined;
+  #hash = 0;
 
   /** `cells`: as `all` returned them. */
   constructor(cells: readonly number[] = []) {
     if (cells.length > 0) this.#cells = Float64Array.from(cells);
+    this.#hash = cells.reduce((hash, revision, cell) => hash ^ hashOf(cell, revision), 0);
+  }
+
+  /** Hash of all cells. Each change updates it, because hashing thousands of cells would slow every state check. */
+  get hash(): number {
+    return this.#hash;
   }
 
   /** Notes a change. `revision`: at least that of every earlier change. */
   note(key: string, revision: number): void {
     this.#cells ??= new Float64Array(CHANGE_CELLS);
-    const [one, other] = cellsOf(key);
-    this.#cells[one] = revision;
-    this.#cells[other] = revision;
+    for (const cell of cellsOf(key)) {
+      this.#hash ^= hashOf(cell, this.#cells[cell] ?? 0) ^ hashOf(cell, revision);
+      this.#cells[cell] = revision;
+    }
   }
 
   /** Whether the key may have changed after `revision`. False: it has not. */
@@ -42,6 +50,11 @@ export class LastChanges {
   all(): readonly number[] {
     return this.#cells === undefined ? [] : Array.from(this.#cells);
   }
+}
+
+/** Is 0 for an empty cell. The factor is odd and differs for each cell, so different revisions give different hashes. */
+function hashOf(cell: number, revision: number): number {
+  return Math.imul(revision, Math.imul(2 * cell + 1, 0x9e3779b1));
 }
 
 function cellsOf(key: string): readonly [number, number] {

@@ -98,6 +98,10 @@ export class Store implements MoveWorkspace {
   }
 
   get state(): StoreState {
+    return { ...this.#sums, changes: this.marks.changes.all() };
+  }
+
+  get #sums(): Omit<StoreState, "changes"> {
     const { keys, bytes, expiring } = this.usage;
     return {
       revision: this.#revision,
@@ -109,7 +113,6 @@ export class Store implements MoveWorkspace {
       usage: this.usage.all(),
       ranges: this.#ranges.all(),
       forgottenPurge: this.marks.forgottenPurge,
-      changes: this.marks.changes.all(),
     };
   }
 
@@ -120,7 +123,7 @@ export class Store implements MoveWorkspace {
   stateHash(): number {
     let marks = 0;
     for (const mark of this.marks.all()) marks = (marks + hashBytes(encodeMark(mark))) >>> 0;
-    return hash32(JSON.stringify([this.state, marks]));
+    return hash32(JSON.stringify([this.#sums, this.marks.changes.hash, marks]));
   }
 
   get revision(): number {

@@ -18,3 +18,13 @@ test("takes a key for changed without need in less than 1 % of cases if 100 othe
   expect(others.filter((key) => changes.mayHaveChangedSince(key, 4)).length).toBeLessThan(100);
   expect(others.some((key) => changes.mayHaveChangedSince(key, 5))).toBe(false);
 });
+
+test("the hash follows every change, and is the same after a restart", () => {
+  const changes = new LastChanges();
+  const hashes = ["a", "b", "a"].map((key, at) => {
+    changes.note(key, at + 1);
+    return changes.hash;
+  });
+  expect(new Set([new LastChanges().hash, ...hashes]).size).toBe(4);
+  expect(new LastChanges(changes.all()).hash).toBe(changes.hash);
+});
