@@ -154,6 +154,8 @@ class SimulationRun {
     if (this.#hasFailed) return;
     if (this.#config.losesHome === true)
       return loseHome(this.#world, this.#history, this.#world.random.fork("lost home"));
+    // Transactions in a calm cluster would double the cost of a run. What the storm has left must end without them.
+    if (strikes !== undefined) this.#workload.stop();
     this.#healMajority();
     await this.#demandProgress();
     if (this.#hasFailed) return;

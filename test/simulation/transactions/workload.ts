@@ -32,7 +32,7 @@ export function drawTransactions(seed: number | string, view: TopologyView): Wor
   if (random.chance(0.75)) objects.push(new AppendLists(keysOf("list", view.shards.length + 1 + random.below(4))));
   if (objects.length === 0 || random.chance(0.2)) objects.push(new Bank(keysOf("account", 2 + random.below(4))));
   if (random.chance(0.3)) objects.push(new Pages(keysOf(PAGE, 2 + random.below(2))));
-  return { actors: 4 + random.below(3), thinkMs: random.logarithmic(40, 200), objects };
+  return { actors: 4 + random.below(3), thinkMs: random.logarithmic(30, 150), objects };
 }
 
 /** Demands that every key can be read, and that the logs hold neither an intent nor a record after that. */

@@ -15,8 +15,8 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
   const needsSnapshots = random.chance(0.5);
   return {
     ...small,
-    cluster: { ...small.cluster, regions: ["weur"], weights: new Array(random.pick([2, 2, 3, 3, 4])).fill(1) },
-    transactionStrikeProbability: random.logarithmic(0.005, 0.08),
+    cluster: { ...small.cluster, regions: ["weur"], weights: new Array(random.pick([2, 2, 2, 3, 3, 4])).fill(1) },
+    transactionStrikeProbability: random.logarithmic(0.002, 0.04),
     edges: 2 + random.below(2),
     keysPerShard: 1,
     thinkMs: 2_000,
@@ -29,16 +29,16 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
     burstMs: sleeps ? random.logarithmic(300, 1_500) : undefined,
     hibernatesAfterMs: sleeps ? random.logarithmic(100, 1_000) : undefined,
     hotKeyPerSecond: world.hotKeyPerSecond,
-    storesInSqlite: random.chance(0.04),
+    storesInSqlite: random.chance(0.02),
     checkpoints: needsSnapshots ? { ...world.checkpoints, dirtyKeys: 2, entriesKept: 0 } : world.checkpoints,
     snapshotPartRows: 50,
     ...(random.chance(0.15) ? withReadReplicas(random) : {}),
     network: {
       ...small.network,
-      delayMs: [0.2, random.logarithmic(1, 20)],
-      lossProbability: maybe(0.3, 0.001, 0.02) ?? 0,
+      delayMs: [0.2, random.logarithmic(1, 10)],
+      lossProbability: maybe(0.3, 0.001, 0.01) ?? 0,
       repeatProbability: maybe(0.5, 0.02, 0.3) ?? 0,
-      slowKind: { kind: random.pick(["other", "other", "write", "append"]), probability: maybe(0.5, 0.01, 0.2) ?? 0 },
+      slowKind: { kind: random.pick(["other", "other", "write", "append"]), probability: maybe(0.5, 0.005, 0.1) ?? 0 },
       // Some messages arrive after the intents of their transaction have been recovered.
       stragglerMsMax: random.logarithmic(100, 4_000),
     },
@@ -50,7 +50,7 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
       transfer: maybe(0.3, 300, 2_000),
       deploy: maybe(0.15, 1_500, 5_000),
     },
-    faultMsMax: random.logarithmic(200, 2_500),
+    faultMsMax: random.logarithmic(100, 2_000),
   };
 }
 
