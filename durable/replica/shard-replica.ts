@@ -155,7 +155,7 @@ export class ShardReplica {
     this.#target = new MoveTarget(this.#context, this.#writes);
     this.#waker = new GroupWaker(this.#context, this.#members, this.#mover);
     this.#standby = new StandbyKeeper(this.#context);
-    this.#transactions = new Transactions(this.#context, this.#writes, this.#waker);
+    this.#transactions = new Transactions(this.#context, this.#reads, this.#writes, this.#waker);
     // Applies entries that the storage knows to be committed, and starts the timers unless the group sleeps.
     driver.turn((nowMs) => core.tick(nowMs));
   }

@@ -73,7 +73,7 @@ export class Operator {
   }
 
   /** Looks how far the moves are, and lets those go on that have fallen asleep over them. */
-  async watchMoves(topology = this.#world.directory): Promise<void> {
+  async watchMoves(topology = this.#world.directory, others?: readonly number[]): Promise<void> {
     await tellSources(this.#tell, topology, others);
   }
 

@@ -82,7 +82,7 @@ export class BatchPath {
       const { held, store } = this.#context;
       return this.#reads.serve(
         request,
-        this.#reads.unlocked(read, (level, nowMs) => {
+        this.#reads.unlocked({ keys: read, mode: "read" }, (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
           const refusal = this.#ownerRefusal(operations);
           if (refusal !== undefined) return refusal;
@@ -100,7 +100,7 @@ export class BatchPath {
     // This replica leads, so its reads see what it has just applied.
     const reply = await this.#reads.serve(
       { level: "strong" },
-      this.#reads.unlocked(read, (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
+      this.#reads.unlocked({ keys: read, mode: "read" }, (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
     );
     if (reply.status === "ok") return reply;
     // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,
@@ -238,7 +238,7 @@ export class BatchPath {
     level: BatchOk["level"],
     nowMs: number,
   ): BatchOk {
-    const { eviction, hits, hotKeys, store } = this.#context;
+    const { eviction, hits, hotKeys, locks, store } = this.#context;
     const clockMs = this.#context.clockAt(nowMs);
     const bytesMax = Math.min(replyBytesMax ?? BATCH_REPLY_BYTES_MAX, BATCH_REPLY_BYTES_MAX);
     let bytes = done.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
@@ -246,7 +246,7 @@ export class BatchPath {
       const item = done[at];
       if (item !== undefined) return item;
       if (this.#context.ownerRefusal(operation.slot) !== undefined) return this.#movedItem(operation.slot);
-      const stored = store.read(operation.slot, operation.key, clockMs);
+      const stored = locks.read(operation.slot, operation.key, clockMs);
       eviction.noteRead(operation.key, stored !== undefined, store.usage.keys);
       hotKeys.noteRead(operation.key, nowMs);
       const entry = stored === undefined ? undefined : shown(stored, omitValues === true, undefined, clockMs);

@@ -57,7 +57,7 @@ export class FillPath {
     for (let isCounted = isEarly; ; isCounted = true) {
       const seen = await this.#reads.serve(
         { level: "strong" },
-        this.#reads.unlocked([key], (_level, nowMs) => {
+        this.#reads.unlocked({ keys: [key], mode: "stored" }, (_level, nowMs) => {
           // Race: the slot may have moved while the caller waited.
           return this.#context.ownerRefusal(slot) ?? this.#look(request, nowMs);
         }),

@@ -22,7 +22,7 @@ import type {
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { RegionReads } from "../region-reads.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { type Keys, LOCKED_REASON } from "../transactions/lock-queue.ts";
+import { type Claim, LOCKED_REASON } from "../transactions/lock-queue.ts";
 import { Contact } from "./contact.ts";
 import { ObservedReads } from "./observed-reads.ts";
 import { ReadQueue } from "./read-queue.ts";
@@ -84,7 +84,7 @@ export class ReadPath {
   #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
     const { ports, store } = this.#context;
     const intent = store.marks.transactions.locks.get(request.key);
-    const wait = this.unlocked([request.key], (met, atMs) => this.#answer(request, met, atMs));
+    const wait = this.unlocked({ keys: [request.key], mode: "read" }, (met, atMs) => this.#answer(request, met, atMs));
     if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
     const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
     if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();
@@ -95,12 +95,11 @@ export class ReadPath {
    * Delays `answer` until no intent locks the keys: its transaction may be committed, and visible in other shards. Only the
    * leader waits. The level still holds then, because the state only gets newer.
    */
-  unlocked<T>(keys: Keys, answer: (level: ConsistencyLevel, nowMs: number) => T): Answer<T | Refusal> {
+  unlocked<T>(claim: Claim, answer: (level: ConsistencyLevel, nowMs: number) => T): Answer<T | Refusal> {
     const { core, driver, locks, ports } = this.#context;
-    const claim = { keys, mode: "read" } as const;
     return (level, nowMs) => {
       if (locks.isIdle || locks.isFree(claim)) return answer(level, nowMs);
-      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, this.unlocked(keys, answer));
+      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, this.unlocked(claim, answer));
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
           resolve(isFree ? answer(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
@@ -238,12 +237,12 @@ export class ReadPath {
   }
 
   #answer(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply {
-    const { counters, eviction, hits, hotKeys, store } = this.#context;
+    const { counters, eviction, hits, hotKeys, locks, store } = this.#context;
     // Race: the slot may have moved while the read waited for its consistency level.
     const elsewhere = this.#context.ownerRefusal(request.slot);
     if (elsewhere !== undefined) return elsewhere;
     const clockMs = this.#context.clockAt(nowMs);
-    const entry = store.read(request.slot, request.key, clockMs);
+    const entry = locks.read(request.slot, request.key, clockMs);
     if (level === "strong" && this.#context.mayHaveChanged(entry, nowMs)) {
       return this.#context.notLeader();
     }

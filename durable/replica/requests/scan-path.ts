@@ -41,7 +41,7 @@ export class ScanPath {
       namespace === ALL_NAMESPACES || mayConcern({ kind: "prefix", namespace, prefix }, key);
     return this.#reads.serve(
       request,
-      this.#reads.unlocked(isListed, (level, nowMs) => {
+      this.#reads.unlocked({ keys: isListed, mode: "stored" }, (level, nowMs) => {
         // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
         // pages would miss or repeat rows.
         const slots = this.#slotsOf(request);

@@ -13,18 +13,14 @@ import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
 import { MoveWaiters } from "../moves/move-waiters.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { type ReplicaContext, replicaOf } from "../replica-context.ts";
-import { claimOf } from "../transactions/claims.ts";
-import { LOCKED_REASON } from "../transactions/lock-queue.ts";
+import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
 import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
-import { CommitPace } from "./commit-pace.ts";
+import { BatchTiming, isLazy } from "./batch-timing.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
 import { type PendingWrite, WriteQueue, type WriteResult } from "./write-queue.ts";
-
-/** Maximum number of batches in flight at once. CommitPace decides how soon one may follow another. */
-const BATCHES_IN_FLIGHT_MAX = 8;
 
 /**
  * How long a write waits for the news that this shard owns its slot. A write may arrive before that news, which usually
@@ -32,8 +28,6 @@ const BATCHES_IN_FLIGHT_MAX = 8;
  * noticed in the next turn.
  */
 export const OWNER_WAIT_MS = 150;
-
-const LOCKED: WriteResult = { status: "not_applied", reason: LOCKED_REASON };
 
 interface Proposed {
   readonly term: number;
@@ -64,24 +58,21 @@ export class WritePath {
    * committed.
    */
   readonly #proposed = new Map<number, Proposed>();
-  readonly #pace = new CommitPace();
+  readonly #timing: BatchTiming;
   /** Wakes callers that wait for a key to change. */
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
   onApplied: (mutations: readonly Mutation[], outcomes: readonly Outcome[]) => void = () => undefined;
   /** `traceparent` of a traced write in the queue. The next batch carries it. */
   #waitingTrace: string | undefined;
-  #lastProposedMs = Number.NEGATIVE_INFINITY;
-  #isLingering = false;
   #isTurnDue = false;
-  /** Whether the queue contains a step of a move for which writers wait. */
-  #hasUrgent = false;
   /** Number of bytes of writes that wait for a leader. They use memory like those in the queue. */
   #parkedBytes = 0;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
+    this.#timing = new BatchTiming(context, this.#queue);
     this.#limits = new LimitPath(context);
   }
 
@@ -142,9 +133,9 @@ export class WritePath {
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
   }
 
-  /** Writes a step of a transaction into the log. Other requests wait for its keys, so it is urgent. */
+  /** Writes a step of a transaction into the log. */
   async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
-    const [result] = this.submit([step], deadlineMs, { step: "urgent" });
+    const [result] = this.submit([step], deadlineMs, { step: isLazy(step) ? "bulk" : "urgent" });
     if (result === undefined) throw new Error("halo: a mutation got no result");
     // A repetition may come through an edge with any topology, so the reply names all former owners.
     return this.#replyOf(await result, 0);
@@ -218,7 +209,7 @@ export class WritePath {
 
   /** Applies one committed entry to the store, and answers the writes that were proposed here. */
   apply(entry: LogEntry): void {
-    const { core, counters, ports, store, telemetry } = this.#context;
+    const { counters, store } = this.#context;
     const own = this.#proposed.get(entry.index);
     this.#proposed.delete(entry.index);
     if (entry.kind !== "batch") {
@@ -226,17 +217,7 @@ export class WritePath {
       return;
     }
     const isOwn = own?.term === entry.term;
-    if (isOwn && own.proposedMs !== undefined) {
-      const nowMs = ports.timers.now();
-      const roundTripMs = core.leaderState?.roundTripMs(core) ?? Number.POSITIVE_INFINITY;
-      const writes = own.batch.mutations.length;
-      const tookMs = nowMs - own.proposedMs;
-      this.#pace.noteCommit({ writes, waiting: this.#queue.waiting, tookMs, roundTripMs }, nowMs);
-      telemetry.commitMs.note(tookMs);
-      telemetry.batchSize.note(writes);
-      const { nextExpectedMs } = this.#pace;
-      if (nextExpectedMs !== undefined) core.expectProposal(nextExpectedMs);
-    }
+    if (isOwn && own.proposedMs !== undefined) this.#timing.noteCommit(own.batch, own.proposedMs);
     const batch = isOwn ? own.batch : decodeBatch(entry.data);
     const outcomes = store.apply(batch);
     counters.mutations += outcomes.length;
@@ -260,7 +241,7 @@ export class WritePath {
   }
 
   leadershipLost(): void {
-    this.#hasUrgent = false;
+    this.#timing.hasUrgent = false;
     this.#queue.refuseWaiting("this replica is not the leader any more");
     this.#moving.refuse("this replica is not the leader any more");
   }
@@ -280,7 +261,7 @@ export class WritePath {
     for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
       const { mutation } = write;
       if (isClients(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
-      else this.#enqueue(write);
+      else this.#enqueueUnlocked([write]);
     }
   }
 
@@ -315,9 +296,8 @@ export class WritePath {
   proposeBatches(nowMs: number): void {
     const { core, counters, driver, store } = this.#context;
     while (this.#queue.waiting > 0 && core.canPropose) {
-      if (!this.#mayPropose(nowMs)) return;
+      if (!this.#timing.mayPropose(nowMs)) return;
       const writes = this.#queue.takeBatch();
-      if (this.#queue.waiting === 0) this.#hasUrgent = false;
       const batch: Batch = {
         stampMs: Math.max(nowMs, store.clockMs),
         mutations: writes.map(({ mutation }) => mutation),
@@ -326,7 +306,7 @@ export class WritePath {
       if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
       this.#queue.noteProposed(proposal.index, proposal.term, writes);
       this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
-      this.#lastProposedMs = nowMs;
+      this.#timing.noteProposal(nowMs);
       counters.batches++;
       if (this.#waitingTrace !== undefined) {
         driver.trace = this.#waitingTrace;
@@ -352,14 +332,16 @@ export class WritePath {
       mutation,
       bytes: mutationBytes(mutation) + store.returnableBytes(mutation),
     }));
+    const writes: PendingWrite[] = [];
     const results = sized.map(
-      (write) => new Promise<WriteResult>((settle) => this.#enqueue({ ...write, deadlineMs, settle })),
+      (write) => new Promise<WriteResult>((settle) => writes.push({ ...write, deadlineMs, settle })),
     );
+    this.#enqueueUnlocked(writes);
     const nowMs = ports.timers.now();
-    this.#pace.noteArrival(this.#queue.waiting, nowMs);
-    if (step === "urgent") this.#hasUrgent = true;
+    this.#timing.noteArrival(nowMs);
+    if (step === "urgent") this.#timing.hasUrgent = true;
     // While a batch is in flight, the next turn comes with its commit. A turn for each write would find nothing to do.
-    if (!this.#mayPropose(nowMs)) return results;
+    if (!this.#timing.mayPropose(nowMs)) return results;
     // The end of this turn calls `proposeBatches`. Housekeeping and membership changes propose entries there too, so
     // that one append to each follower carries all of them.
     if (step !== undefined) this.#turnSoon();
@@ -382,34 +364,20 @@ export class WritePath {
     // While a slot is about to move, the store would refuse the write, so it waits. Writes that are already in the log
     // come back here through `#settle`.
     if (this.#mustWait(write.mutation)) this.#waitForMove(write);
-    else if (!this.#maybeWaitForLocks(write))
-      this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
+    else this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
   }
 
-  #maybeWaitForLocks(write: PendingWrite): boolean {
-    const { locks } = this.#context;
-    const claim = locks.isIdle ? undefined : claimOf(write.mutation);
-    if (claim === undefined || locks.isFree(claim)) return false;
-    const { bytes, deadlineMs } = write;
-    locks.wait({
-      ...claim,
-      bytes,
-      deadlineMs,
-      settle: (isFree) => (isFree ? this.#enqueue(write) : write.settle(LOCKED)),
-    });
-    this.#turnSoon();
-    return true;
+  #enqueueUnlocked(writes: readonly PendingWrite[]): void {
+    const isWaiting = whenUnlocked(this.#context.locks, writes, (write) => this.#enqueue(write));
+    if (isWaiting) this.#turnSoon();
   }
 
   #settle(write: PendingWrite, result: WriteResult): void {
-    const { core, ports } = this.#context;
     const kind = result.status === "applied" && !isTransactionStep(write.mutation) ? result.outcome.kind : undefined;
     if (kind === "moving") this.#waitForMove(write);
-    else if (kind === "conflict") {
-      // Race: an intent was in the log, but not applied yet, when this write was queued.
-      if (core.role === "leader" && ports.timers.now() < write.deadlineMs) this.#enqueue(write);
-      else write.settle(LOCKED);
-    } else if (kind === "moved" && isClients(write.mutation))
+    // Race: an earlier leader's intent was in the log, but not applied yet, when this write was queued.
+    else if (kind === "conflict") write.settle(LOCKED);
+    else if (kind === "moved" && isClients(write.mutation))
       write.settle({ status: "moved", slot: write.mutation.slot });
     else write.settle(result);
   }
@@ -423,31 +391,6 @@ export class WritePath {
     if (isLate || !this.#moving.add(write)) {
       write.settle({ status: "not_applied", reason: "the slot is about to move to another shard" });
     }
-  }
-
-  #mayPropose(nowMs: number): boolean {
-    const { inFlight, waiting } = this.#queue;
-    if (this.#hasUrgent) return inFlight < BATCHES_IN_FLIGHT_MAX;
-    if (inFlight > 0) return inFlight < BATCHES_IN_FLIGHT_MAX && nowMs - this.#lastProposedMs >= this.#pace.intervalMs;
-    const { gathersWrites = true } = this.#context.options;
-    const lingerMs = gathersWrites ? this.#pace.lingerMs(waiting, nowMs) : 0;
-    if (lingerMs === 0) return true;
-    if (waiting > 0) this.#endLinger(lingerMs);
-    return false;
-  }
-
-  /**
-   * Starts a timer that ends the wait of all queued writes. One is enough: a write that comes later completes the batch
-   * or leaves with it.
-   */
-  #endLinger(lingerMs: number): void {
-    const { driver, ports } = this.#context;
-    if (this.#isLingering) return;
-    this.#isLingering = true;
-    ports.timers.after(lingerMs, () => {
-      this.#isLingering = false;
-      driver.backgroundTurn();
-    });
   }
 }
 

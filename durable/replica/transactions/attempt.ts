@@ -62,8 +62,13 @@ export class CommitAttempt {
       if (reply?.status !== "unknown") this.#abortUnlessCommitted();
       return reply;
     } finally {
-      this.#latch?.release();
+      this.#unlatch();
     }
+  }
+
+  #unlatch(): void {
+    this.#latch?.release();
+    this.#latch = undefined;
   }
 
   async #prepareAtOnce(): Promise<void> {
@@ -93,13 +98,15 @@ export class CommitAttempt {
     const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
     const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
     const answer = await this.#calls.ask(part.shard, { step, mayWait, urgency }, untilMs);
-    if (answer === undefined) this.#prepared.add(part);
-    else if (answer.status !== "ok") this.#refusal = answer;
+    // Race: whatever the answer, an earlier copy of the step may have made an intent.
+    this.#prepared.add(part);
+    // `shedFrom` would make the edge avoid this shard, which has room.
+    if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
+    else if (answer?.status !== "ok") this.#refusal ??= answer;
     else if (answer.outcome.kind === "vote") {
       this.#ballots.push({ part, vote: answer.outcome, from: answer.from });
-      if (answer.outcome.stamp === undefined) return false;
-      this.#prepared.add(part);
-      return true;
+      if (answer.outcome.stamp !== undefined) return true;
+      this.#prepared.delete(part);
     }
     return false;
   }
@@ -110,7 +117,11 @@ export class CommitAttempt {
     const votes = votesOf(whole, this.#ballots);
     // Without `else`, one failed comparison is the whole outcome. It is logged for the idempotency key.
     if (this.#latch?.isFutile === true) return this.#log(own.transaction, undefined);
-    if (!votes.holds && !this.#hasElse) return this.#log(own.transaction, { ...votes, participants: [] });
+    if (!votes.holds && !this.#hasElse) {
+      const logged = this.#log({ ...own.transaction, compare: [], onSuccess: [] }, { ...votes, participants: [] });
+      this.#unlatch();
+      return logged;
+    }
     if (this.#latch === undefined || this.#ballots.length < others.length) return undefined;
     // A purge that waits here may have passed the other shards before their intents were made.
     if (this.#context.locks.unwanted()(keysOf(own.transaction))) return undefined;

@@ -4,21 +4,44 @@ import { slotOf } from "../../../routing/slots.ts";
 import type { Mutation, TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { conditionsHold } from "../../store/conditions.ts";
-import type { Entry, RowPosition } from "../../store/entry.ts";
 import { mayConcern } from "../../store/marks.ts";
 import { mutationBytes } from "../../store/mutations.ts";
-import { changesOf } from "../../store/transactions/apply.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { Waiter } from "./lock-queue.ts";
+import type { PendingWrite, WriteResult } from "../requests/write-queue.ts";
+import { LOCKED_REASON, type LockQueue, type Waiter } from "./lock-queue.ts";
 
-/** The keys that must be free before the mutation is queued. Undefined: it never waits for a lock. */
-export function claimOf(mutation: Mutation): Pick<Waiter, "keys" | "mode" | "owner" | "aborts"> | undefined {
-  if ("key" in mutation) return { keys: keysOf(mutation), mode: "write", owner: mutation.owner };
-  if (mutation.kind === "purge") {
-    return { keys: (key) => mayConcern(mutation.scope, key), mode: "write", owner: mutation.owner, aborts: true };
+export const LOCKED: WriteResult = { status: "not_applied", reason: LOCKED_REASON };
+
+/** Queues the writes as soon as all their keys are free, so they keep their order. Returns whether they have to wait. */
+export function whenUnlocked(
+  locks: LockQueue,
+  writes: readonly PendingWrite[],
+  enqueue: (write: PendingWrite) => void,
+): boolean {
+  const claim = locks.isIdle ? undefined : claimOf(writes.map(({ mutation }) => mutation));
+  const settle = (isFree: boolean): void => {
+    for (const write of writes) {
+      if (isFree) enqueue(write);
+      else write.settle(LOCKED);
+    }
+  };
+  if (claim === undefined || locks.isFree(claim)) {
+    settle(true);
+    return false;
   }
-  if (mutation.kind !== "move" || mutation.step !== "freeze") return undefined;
-  return { keys: (key) => slotOf(key) === mutation.slot, mode: "write", aborts: true };
+  const bytes = writes.reduce((sum, write) => sum + write.bytes, 0);
+  locks.wait({ ...claim, bytes, deadlineMs: Math.min(...writes.map(({ deadlineMs }) => deadlineMs)), settle });
+  return true;
+}
+
+function claimOf(mutations: readonly Mutation[]): Pick<Waiter, "keys" | "mode" | "owner" | "aborts"> {
+  const [owner] = mutations.map((one) => ("owner" in one ? one.owner : undefined));
+  const keyed = mutations.filter((one) => "key" in one);
+  if (keyed.length > 0) return { keys: keyed.flatMap(keysOf), mode: "write", owner };
+  const wide = mutations.filter((one) => one.kind === "purge" || (one.kind === "move" && one.step === "freeze"));
+  const covers = (key: string) =>
+    wide.some((one) => (one.kind === "purge" ? mayConcern(one.scope, key) : one.slot === slotOf(key)));
+  return { keys: wide.length === 0 ? [] : covers, mode: "write", owner, aborts: true };
 }
 
 export interface Latch {
@@ -41,7 +64,7 @@ export function latchPart(
   const { driver, locks, ports } = context;
   const claim = { keys: keysOf(part), mode: "latch" } as const;
   const take = (): Latch => {
-    const isFutile = !hasElse && !part.compare.every((one) => conditionsHold(one, expectedEntry(context, one)));
+    const isFutile = !hasElse && failsNow(context, part);
     const unlatch = locks.latch(isFutile ? [] : claim.keys);
     return {
       isFutile,
@@ -60,10 +83,7 @@ export function latchPart(
   });
 }
 
-/** The entry as it will be when its intent has ended. */
-function expectedEntry({ locks, ports, store }: ReplicaContext, { slot, key }: RowPosition): Entry | undefined {
-  const intent = store.marks.transactions.locks.get(key);
-  const changes = intent && changesOf(intent, locks.ending.get(intent)?.commit);
-  if (changes?.removed.includes(key) === true) return undefined;
-  return changes?.rows.find((row) => row.key === key) ?? store.read(slot, key, ports.timers.now());
+/** Whether a comparison of the part fails by what this replica knows. */
+export function failsNow({ locks, ports }: ReplicaContext, { compare }: TransactionMutation): boolean {
+  return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, ports.timers.now())));
 }

@@ -4,10 +4,12 @@
 // A key is locked by an intent in the store, or by a latch in this memory. A participant has a latch until its intent is
 // applied, and a coordinator until its decision is.
 
+import { aliveAt } from "../../store/commands/target.ts";
+import type { Entry } from "../../store/entry.ts";
 import { Shares } from "../../store/shares.ts";
 import type { Store } from "../../store/store.ts";
 import type { Intent } from "../../store/transactions/marks.ts";
-import type { FinishMutation } from "../../store/transactions/steps.ts";
+import type { Changes } from "../../store/workspace.ts";
 
 /** Maximum number of requests that wait. Their bytes count towards the write queue's limit. */
 export const LOCK_WAITERS_MAX = 4_096;
@@ -19,8 +21,13 @@ export type Keys = readonly string[] | ((key: string) => boolean);
 
 export interface Claim {
   readonly keys: Keys;
-  /** `read` and `write` need the keys for a moment. `latch` keeps them, so it must not overtake any waiting request. */
-  readonly mode: "read" | "write" | "latch";
+  /**
+   * - `stored` reads the store itself, so it waits until intents have ended there.
+   * - `read` uses `LockQueue.read`, so it waits only until they are decided.
+   * - `write` waits for latches, too.
+   * - `latch` keeps the keys, so it must not overtake any waiting request either.
+   */
+  readonly mode: "stored" | "read" | "write" | "latch";
 }
 
 export interface Waiter extends Claim {
@@ -39,8 +46,16 @@ export class LockQueue {
   readonly #latched = new Set<string>();
   readonly #shares = new Shares(LOCK_WAITERS_MAX);
   #waiting: Waiter[] = [];
-  /** Intents whose end is on its way into the log. A mutation that is queued now comes after it, and need not wait. */
-  readonly ending = new Map<Intent, FinishMutation>();
+  /**
+   * Decided intents whose end is on its way into the log, with what it will change. A mutation that is queued now comes
+   * after it, and need not wait.
+   */
+  readonly ending = new Map<Intent, Changes>();
+  /**
+   * Whether an intent waits for a silent coordinator. Scans and purges may then wait for long, and reserve no keys.
+   * Otherwise one dead shard would stop the transactions of all others.
+   */
+  isStuck = false;
   /** Number of bytes of the waiting requests. */
   bytes = 0;
 
@@ -64,7 +79,19 @@ export class LockQueue {
   /** Whether a request that arrives now need not wait. */
   isFree(claim: Claim): boolean {
     if (this.#isLocked(claim)) return false;
-    return claim.mode !== "latch" || !new Wanted(this.#waiting).overlaps(claim.keys);
+    return (
+      claim.mode !== "latch" || !new Wanted(this.#waiting.filter((one) => this.#reserves(one))).overlaps(claim.keys)
+    );
+  }
+
+  /** Like `Store.read`, but with the changes of decided intents. They are committed, whatever becomes of this leader. */
+  read(slot: number, key: string, nowMs: number): Entry | undefined {
+    const { store } = this.#context;
+    const intent = this.ending.size === 0 ? undefined : store.marks.transactions.locks.get(key);
+    const changes = intent && this.ending.get(intent);
+    if (changes?.removed.includes(key) === true) return undefined;
+    const row = changes?.rows.find((one) => one.key === key);
+    return row === undefined ? store.read(slot, key, nowMs) : aliveAt(store, row, Math.max(nowMs, store.clockMs));
   }
 
   /** Returns a test for keys of a transaction: whether a waiting request wants that transaction aborted. */
@@ -101,7 +128,7 @@ export class LockQueue {
       const isOver = !leads || nowMs >= waiter.deadlineMs;
       if (!isOver && (this.#isLocked(waiter) || (waiter.mode === "latch" && earlier.overlaps(waiter.keys)))) {
         this.#waiting.push(waiter);
-        earlier.add(waiter);
+        if (this.#reserves(waiter)) earlier.add(waiter);
         continue;
       }
       this.#shares.giveBack(waiter.owner);
@@ -110,12 +137,16 @@ export class LockQueue {
     }
   }
 
+  #reserves({ keys }: Claim): boolean {
+    return !this.isStuck || typeof keys !== "function";
+  }
+
   #isLocked({ keys, mode }: Claim): boolean {
     const { locks } = this.#context.store.marks.transactions;
     const isLocked = (key: string): boolean => {
       const intent = locks.get(key);
-      if (mode === "read") return intent !== undefined;
-      return this.#latched.has(key) || (intent !== undefined && !this.ending.has(intent));
+      if (mode === "stored") return intent !== undefined;
+      return (intent !== undefined && !this.ending.has(intent)) || (mode !== "read" && this.#latched.has(key));
     };
     return (typeof keys === "function" ? [...locks.keys(), ...this.#latched].filter(keys) : keys).some(isLocked);
   }

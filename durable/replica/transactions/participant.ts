@@ -1,13 +1,16 @@
 // Takes the steps that the leaders of other shards send, and writes them into this shard's log. Platform-free.
 
-import { targetsOf } from "../../store/commands/transaction.ts";
+import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
+import type { Outcome } from "../../store/mutation.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { CONFLICT, VOTE_NO } from "../../store/transactions/apply.ts";
 import type { PrepareMutation } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { ReadPath } from "../requests/read-path.ts";
 import type { WritePath } from "../requests/write-path.ts";
-import { latchPart } from "./claims.ts";
+import { failsNow, latchPart } from "./claims.ts";
 import type { Resolver } from "./resolver.ts";
 
 interface Preparing {
@@ -18,13 +21,15 @@ interface Preparing {
 
 export class Participant {
   readonly #context: ReplicaContext;
+  readonly #reads: ReadPath;
   readonly #writes: WritePath;
   readonly #resolver: Resolver;
   /** By id of the attempt. */
   readonly #preparing = new Map<string, Preparing>();
 
-  constructor(context: ReplicaContext, writes: WritePath, resolver: Resolver) {
+  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath, resolver: Resolver) {
     this.#context = context;
+    this.#reads = reads;
     this.#writes = writes;
     this.#resolver = resolver;
   }
@@ -43,6 +48,13 @@ export class Participant {
     if (step.kind === "prepare") return this.#prepareOnce(step, request.mayWait === true, deadlineMs);
     const preparing = this.#preparing.get(step.id);
     if (preparing !== undefined) preparing.isCancelled = true;
+    // An abort is only a hint. If no intent exists or is on its way, it needs no log entry.
+    const { core, store } = this.#context;
+    const mayHaveIntent =
+      preparing !== undefined ||
+      core.appliedIndex < core.log.lastIndex ||
+      store.marks.transactions.intents.has(step.id);
+    if (step.commit === undefined && !mayHaveIntent) return this.#answer({ kind: "finished", keys: [] });
     return this.#resolver.finish(step, deadlineMs);
   }
 
@@ -58,7 +70,7 @@ export class Participant {
   /** Race: a second copy of the step must not wait for the locks of the first. */
   async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const { id } = step.attempt;
-    if (this.#context.store.marks.transactions.intents.has(id)) return this.#conflict();
+    if (this.#context.store.marks.transactions.intents.has(id)) return this.#answer(CONFLICT);
     const first = this.#preparing.get(id);
     if (first !== undefined) return first.reply;
     const reply = this.#prepare(step, mayWait, deadlineMs);
@@ -70,17 +82,28 @@ export class Participant {
     const admitted = this.#context.admission.admit(step.transaction);
     if (admitted.status !== "admitted") return admitted;
     const latch = await latchPart(this.#context, step.transaction, step.hasElse, mayWait ? deadlineMs : 0);
-    if (latch === undefined) return this.#conflict();
+    if (latch === undefined) return this.#answer(CONFLICT);
     try {
-      if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#conflict();
+      if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#answer(CONFLICT);
+      if (latch.isFutile) return await this.#voteNo(step);
       return await this.#writes.logStep({ ...step, transaction: admitted.mutation }, deadlineMs);
     } finally {
       latch.release();
     }
   }
 
-  #conflict(): WriteReply {
+  /** A failed comparison promises nothing, so a strong read proves it, without a log entry. */
+  async #voteNo(step: PrepareMutation): Promise<WriteReply> {
+    const vote = this.#reads.unlocked({ keys: keysOf(step.transaction), mode: "read" }, () => {
+      // Race: values may have changed, and slots may have moved, while the leadership was confirmed.
+      const fails = failsNow(this.#context, step.transaction);
+      return this.#stepRefusal(step) ?? this.#answer(fails ? VOTE_NO : CONFLICT);
+    });
+    return this.#reads.serve({ level: "strong" }, vote);
+  }
+
+  #answer(outcome: Outcome): WriteReply {
     const { clockMs } = this.#context.store;
-    return { status: "ok", outcome: { kind: "conflict" }, from: this.#context.provenance(0), clockMs };
+    return { status: "ok", outcome, from: this.#context.provenance(0), clockMs };
   }
 }

@@ -3,6 +3,7 @@
 // leader simply continues. It works in turns that have other causes, and keeps no group awake. Platform-free.
 
 import { COMMIT_RECORDS_MAX, INTENT_PATIENCE_MS } from "../../store/limits.ts";
+import { changesOf } from "../../store/transactions/apply.ts";
 import type { CommitRecord, Intent } from "../../store/transactions/marks.ts";
 import type { FinishMutation } from "../../store/transactions/steps.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
@@ -44,6 +45,7 @@ export class Resolver {
   turnEnded(nowMs: number): void {
     const { core, locks, store } = this.#context;
     const { transactions } = store.marks;
+    locks.isStuck = false;
     if (transactions.isEmpty || core.role !== "leader") return;
     for (const record of transactions.records.values()) this.#start(record, nowMs);
     const patienceMs = Math.max(INTENT_PATIENCE_MS, PATIENCE_ROUND_TRIPS * core.config.roundTripMsMax);
@@ -52,18 +54,21 @@ export class Resolver {
       // The clock of the leader that made the intent may be ahead of this one.
       const sinceMs = this.#seenMs.get(intent) ?? Math.min(nowMs, intent.preparedMs);
       this.#seenMs.set(intent, sinceMs);
-      const isDue = nowMs - sinceMs >= patienceMs || isUnwanted(intent.keys);
-      if (isDue && !locks.ending.has(intent)) this.#start(intent, nowMs);
+      if (locks.ending.has(intent)) continue;
+      const isOverdue = nowMs - sinceMs >= patienceMs;
+      locks.isStuck ||= isOverdue;
+      if (isOverdue || isUnwanted(intent.keys)) this.#start(intent, nowMs);
     }
   }
 
   /** Logs the end of an intent. */
   async finish(step: FinishMutation, deadlineMs: number): Promise<WriteReply> {
-    const { locks, store } = this.#context;
+    const { driver, locks, store } = this.#context;
     const intent = store.marks.transactions.intents.get(step.id);
     const logged = this.#writes.logStep(step, deadlineMs);
     if (intent?.slot !== step.slot) return logged;
-    locks.ending.set(intent, step);
+    locks.ending.set(intent, changesOf(intent, step.commit));
+    if (locks.waiting > 0) driver.backgroundTurn();
     return logged.finally(() => locks.ending.delete(intent));
   }
 

@@ -1,9 +1,11 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
+import { targetsOf } from "../../store/commands/transaction.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { GroupWaker } from "../group-waker.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { ReadPath } from "../requests/read-path.ts";
 import type { WritePath } from "../requests/write-path.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import { Coordinator } from "./coordinator.ts";
@@ -18,12 +20,12 @@ export class Transactions {
   readonly #participant: Participant;
   readonly #resolver: Resolver;
 
-  constructor(context: ReplicaContext, writes: WritePath, waker: GroupWaker) {
+  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath, waker: GroupWaker) {
     const calls = new ShardCalls(context);
     this.#context = context;
     this.#waker = waker;
     this.#resolver = new Resolver(context, writes, calls);
-    this.#participant = new Participant(context, writes, this.#resolver);
+    this.#participant = new Participant(context, reads, writes, this.#resolver);
     this.coordinator = new Coordinator(context, writes, calls);
   }
 
@@ -45,7 +47,8 @@ export class Transactions {
     this.#waker.checkLeader(slot);
     if (suspect === undefined) this.#waker.askForLeader();
     else await this.#waker.suspect({ v: PROTOCOL_VERSION, to, ...suspect });
-    return this.#context.held.hold(this.#participant.take(request), () => [slot]);
+    const shown = () => (step.kind === "prepare" ? targetsOf(step.transaction).map((one) => one.slot) : [slot]);
+    return this.#context.held.hold(this.#participant.take(request), shown);
   }
 
   turnEnded(nowMs: number): void {

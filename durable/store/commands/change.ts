@@ -22,7 +22,9 @@ export function slotsRefusal({ slots }: Marks, mutation: KeyMutation): "moving" 
 /** Applies the mutation, or the step that contains it, unless an intent locks one of its keys. */
 export function change(work: Workspace, mutation: KeyMutation, step: PartStep | undefined): Outcome {
   const { locks } = work.marks.transactions;
-  if (locks.size > 0 && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
+  // Such a decision only reports the failed comparison of another shard, and uses no key.
+  const isReport = step?.kind === "decide" && step.votes?.holds === false && step.transaction.onFailure.length === 0;
+  if (locks.size > 0 && !isReport && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
   if (step !== undefined) return step.kind === "prepare" ? prepare(work, step) : decide(work, step);
   const command = commandOf(mutation.kind);
   if (command === undefined) throw new Error(`halo: cannot apply a mutation of unknown kind ${mutation.kind}`);

@@ -25,7 +25,8 @@ import type { AbortMutation, DecideMutation, FinishMutation, ForgetMutation, Pre
 const CHANGES_CODEC_VERSION = 1;
 
 const NO_CHANGES: Changes = { rows: [], removed: [], noted: [] };
-const CONFLICT: Outcome = { kind: "conflict" };
+export const CONFLICT: Outcome = { kind: "conflict" };
+export const VOTE_NO: Outcome = { kind: "vote", holds: false, onSuccess: [], onFailure: [] };
 
 /** The caller has checked that the keys are here, and not locked. */
 export function prepare(work: Workspace, { attempt, transaction, hasElse }: PrepareMutation): Outcome {
@@ -33,7 +34,7 @@ export function prepare(work: Workspace, { attempt, transaction, hasElse }: Prep
   // Race: a slot of another part may have moved here, so that two parts of one attempt reach this shard.
   if (transactions.intents.has(attempt.id)) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
-  if (!holds && !hasElse) return { kind: "vote", holds, onSuccess: [], onFailure: [] };
+  if (!holds && !hasElse) return VOTE_NO;
   const keys = keysOf(transaction);
   const roomBytes = keys.reduce((left, key) => left - utf8Length(key), INTENT_BYTES_MAX);
   const success = tryBranch(work, holds ? transaction.onSuccess : [], roomBytes);

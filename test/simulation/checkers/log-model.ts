@@ -22,6 +22,10 @@ export class LogModel {
   readonly #model: StoreModel;
   readonly rememberedMax: number | undefined;
   readonly #states = new Map<string, LoggedState[]>();
+  /** By id of the attempt: the index of its last intent. */
+  readonly #preparedAt = new Map<string, number>();
+  /** What each intent has made of its keys in the end. It locked them from `fromIndex` up to, not including, `toIndex`. */
+  readonly #locked: (LoggedState & { readonly key: string; readonly toIndex: number })[] = [];
   /** By what a command can be told from all others: its place in the log. */
   readonly #logged = new Map<string, number>();
   readonly #report: Report;
@@ -40,7 +44,7 @@ export class LogModel {
 
   /** A batch of the log at `index`, and what the store made of it. */
   append(index: number, batch: Batch, outcomes: readonly Outcome[]): void {
-    const expected = this.#model.apply(batch);
+    const expected = batch.mutations.map((mutation) => this.#apply(index, batch.stampMs, mutation));
     for (const [at, mutation] of batch.mutations.entries()) {
       if (!isSame(expected[at], outcomes[at])) {
         this.#report(`${words(mutation)} at ${index} came to ${words(outcomes[at])}, expected ${words(expected[at])}`);
@@ -59,9 +63,24 @@ export class LogModel {
     for (const key of this.#changedBy(batch.mutations)) this.#note(index, key);
   }
 
-  /** The version that a reader is shown at this index and time; undefined: nothing. */
-  versionAt(key: string, index: number, clockMs: number): number | undefined {
-    const state = this.#states.get(key)?.findLast(({ fromIndex }) => fromIndex <= index);
+  #apply(index: number, stampMs: number, mutation: Mutation): Outcome | undefined {
+    const [outcome] = this.#model.apply({ stampMs, mutations: [mutation] });
+    if (mutation.kind === "prepare" && outcome?.kind === "vote") this.#preparedAt.set(mutation.attempt.id, index);
+    if (mutation.kind === "finish" && outcome?.kind === "finished") {
+      const fromIndex = this.#preparedAt.get(mutation.id) ?? index;
+      this.#locked.push(...outcome.keys.map((key) => ({ ...this.#stateOf(fromIndex, key), key, toIndex: index })));
+    }
+    return outcome;
+  }
+
+  /**
+   * The version that a reader is shown at this index and time; undefined: nothing. For a locked key, that is what the
+   * intent's end makes of it, unless the reader `passesIntent`.
+   */
+  versionAt(key: string, index: number, clockMs: number, passesIntent = false): number | undefined {
+    const decided = this.#locked.find((one) => one.key === key && one.fromIndex <= index && index < one.toIndex);
+    const state =
+      (passesIntent ? undefined : decided) ?? this.#states.get(key)?.findLast(({ fromIndex }) => fromIndex <= index);
     if (state?.expiresMs !== undefined && clockMs >= state.expiresMs) return undefined;
     const { staleMs, windowMs = 0 } = state ?? {};
     return staleMs !== undefined && clockMs >= staleMs + windowMs ? undefined : state?.version;
@@ -110,12 +129,15 @@ export class LogModel {
     return keys;
   }
 
+  #stateOf(fromIndex: number, key: string): LoggedState {
+    const { version, expiresMs, extras } = this.#model.read(key, 0) ?? {};
+    return { fromIndex, version, expiresMs, staleMs: extras?.staleMs, windowMs: extras?.staleWhileRevalidateMs };
+  }
+
   #note(fromIndex: number, key: string): void {
     const states = this.#states.get(key);
     if (states === undefined) return;
-    const { version, expiresMs, extras } = this.#model.read(key, 0) ?? {};
-    const last = states.at(-1);
-    const state = { fromIndex, version, expiresMs, staleMs: extras?.staleMs, windowMs: extras?.staleWhileRevalidateMs };
+    const [last, state] = [states.at(-1), this.#stateOf(fromIndex, key)];
     if (isSame({ ...last, fromIndex }, state)) return;
     states.push(state);
   }

@@ -129,9 +129,11 @@ function checkAgainstLog(
   report: Report,
 ): void {
   if (command.kind !== "get" || told?.kind !== "value" || from === undefined) return;
-  const expected = world.checks.truthOf(from.shard).model.versionAt(command.key, from.index, clockMs);
+  const { model } = world.checks.truthOf(from.shard);
+  const expected = model.versionAt(command.key, from.index, clockMs);
   const version = told.found?.version;
   if (version === expected) return;
+  if (met === "eventual" && version === model.versionAt(command.key, from.index, clockMs, true)) return;
   report(
     `a ${met} read of ${command.key} at ${from.index} returned version ${version ?? "none"}, ` +
       `the log has ${expected ?? "none"}`,

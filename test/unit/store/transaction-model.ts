@@ -58,6 +58,8 @@ export class TransactionModel {
   }
 
   blocks(mutation: Mutation): boolean {
+    if (mutation.kind === "decide" && mutation.votes?.holds === false && mutation.transaction.onFailure.length === 0)
+      return false;
     if (mutation.kind !== "purge") return this.locked.some((key) => keysIn(mutation).includes(key));
     const { scope } = mutation;
     const prefix = scope.kind === "tag" ? "" : scope.prefix;

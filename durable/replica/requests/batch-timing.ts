@@ -1,0 +1,88 @@
+// Says when the writes in the queue may leave as a batch, and sets the timer for that. CommitPace has the rules for
+// clients' writes. Platform-free.
+
+import type { Batch, Mutation } from "../../store/command.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { CommitPace } from "./commit-pace.ts";
+import type { WriteQueue } from "./write-queue.ts";
+
+/** Maximum number of batches in flight at once. CommitPace decides how soon one may follow another. */
+const BATCHES_IN_FLIGHT_MAX = 8;
+
+/** How long the end of a transaction waits for a log entry to share. An entry of its own would delay the next write. */
+const LAZY_MS = 20;
+
+export class BatchTiming {
+  readonly #context: ReplicaContext;
+  readonly #queue: WriteQueue;
+  readonly #pace = new CommitPace();
+  #lastProposedMs = Number.NEGATIVE_INFINITY;
+  #lazyUntilMs: number | undefined;
+  /** The timer that ends the wait of all queued writes. */
+  #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
+  /** Whether the queue contains a step of a move or transaction for which other requests wait. */
+  hasUrgent = false;
+
+  constructor(context: ReplicaContext, queue: WriteQueue) {
+    this.#context = context;
+    this.#queue = queue;
+  }
+
+  noteArrival(nowMs: number): void {
+    this.#pace.noteArrival(this.#queue.waiting, nowMs);
+  }
+
+  noteProposal(nowMs: number): void {
+    this.#lastProposedMs = nowMs;
+    this.#lazyUntilMs = undefined;
+    if (this.#queue.waiting === 0) this.hasUrgent = false;
+  }
+
+  noteCommit({ mutations }: Batch, proposedMs: number): void {
+    const { core, ports, telemetry } = this.#context;
+    const nowMs = ports.timers.now();
+    const roundTripMs = core.leaderState?.roundTripMs(core) ?? Number.POSITIVE_INFINITY;
+    const writes = mutations.filter((one) => !isLazy(one)).length;
+    const tookMs = nowMs - proposedMs;
+    this.#pace.noteCommit({ writes, waiting: this.#queue.waiting, tookMs, roundTripMs }, nowMs);
+    telemetry.commitMs.note(tookMs);
+    telemetry.batchSize.note(mutations.length);
+    const { nextExpectedMs } = this.#pace;
+    if (nextExpectedMs !== undefined) core.expectProposal(nextExpectedMs);
+  }
+
+  mayPropose(nowMs: number): boolean {
+    const { inFlight, waiting } = this.#queue;
+    if (this.hasUrgent) return inFlight < BATCHES_IN_FLIGHT_MAX;
+    if (inFlight > 0) return inFlight < BATCHES_IN_FLIGHT_MAX && nowMs - this.#lastProposedMs >= this.#pace.intervalMs;
+    const { gathersWrites = true } = this.#context.options;
+    const lingerMs = gathersWrites ? this.#lingerMs(nowMs) : 0;
+    if (lingerMs <= 0) return true;
+    if (waiting > 0) this.#turnAfter(lingerMs, nowMs);
+    return false;
+  }
+
+  #lingerMs(nowMs: number): number {
+    const { waiting } = this.#queue;
+    if (waiting === 0 || this.#queue.hasWaiting((one) => !isLazy(one))) return this.#pace.lingerMs(waiting, nowMs);
+    this.#lazyUntilMs ??= nowMs + LAZY_MS;
+    return this.#lazyUntilMs - nowMs;
+  }
+
+  /** The earliest timer is enough: a write that comes later completes the batch or leaves with it. */
+  #turnAfter(ms: number, nowMs: number): void {
+    const { driver, ports } = this.#context;
+    if (this.#timer !== undefined && this.#timer.atMs <= nowMs + ms) return;
+    this.#timer?.cancel();
+    const cancel = ports.timers.after(ms, () => {
+      this.#timer = undefined;
+      driver.backgroundTurn();
+    });
+    this.#timer = { atMs: nowMs + ms, cancel };
+  }
+}
+
+/** Whether no client waits for the mutation. */
+export function isLazy({ kind }: Mutation): boolean {
+  return kind === "finish" || kind === "forget";
+}
