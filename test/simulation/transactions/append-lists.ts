@@ -5,6 +5,7 @@ import {
   type ListTransaction,
 } from "../../../checkers/transactions/strict-serializability.ts";
 import type { Comparison, TransactionOperation } from "../../../durable/store/command.ts";
+import { INTENT_PATIENCE_MS } from "../../../durable/store/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { advanceFrom, withEpoch } from "../../../worker/http/bookmark.ts";
 import type { Report } from "../checkers/report.ts";
@@ -62,7 +63,14 @@ export class AppendLists implements WorkloadObject {
     const sent = await transact(actor, random.chance(0.12) ? inElse : { onSuccess: operations });
     const outcome = failing === undefined ? sent.outcome : "fail";
     this.#history.push({ ...sent, outcome, reads: readsOf(sent, read), appends: appendsOf(written, element) });
-    if (sent.outcome === "ok" && written.length > 0) await this.#readBack(actor, sent, random.pick(written), element);
+    if (sent.outcome !== "ok" || written.length === 0) return;
+    const readBack = () => this.#readBack(actor, sent, random.pick(written), element);
+    // Also while a replica that has missed the transaction's end recovers its intent.
+    actor
+      .sleep(random.between(0.8, 1) * INTENT_PATIENCE_MS)
+      .then(readBack)
+      .catch(actor.world.checks.failed);
+    if (random.chance(0.7)) await readBack();
   }
 
   /** As the client's function does it. Keys that are only compared show write skew. */
@@ -113,7 +121,7 @@ export class AppendLists implements WorkloadObject {
   /** Race: the transaction has answered, but its intents may still be there. Reads above `eventual` must show it. */
   async #readBack(actor: Actor, { from }: Sent, key: string, element: string): Promise<void> {
     const level = actor.random.pick(["strong", "session", "session", "bounded"] as const);
-    if (from === undefined || actor.random.chance(0.3)) return;
+    if (from === undefined) return;
     const after = level === "session" ? advanceFrom(withEpoch(new Map(), actor.epoch), from) : undefined;
     const boundMs = level === "bounded" ? BOUND_MS : undefined;
     if (level === "bounded") await actor.sleep(STALE_MS_MAX);

@@ -1,15 +1,18 @@
 // Faults between two steps of a transaction. A transaction takes milliseconds, so faults at random times would seldom
 // meet one. These follow a message instead: a client's transaction, a call between two shards, or the reply to either.
 
+import { INTENT_PATIENCE_MS } from "../../../durable/store/limits.ts";
 import type { Edge } from "../edge.ts";
 import type { CutMode } from "../network.ts";
 import type { SeededRandom } from "../random.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import type { World } from "../world.ts";
 
-const STRIKES = ["kill", "kill", "kill_shard", "zombie", "freeze", "cut_shards", "clog"] as const;
+const STRIKES = ["kill", "kill", "kill_shard", "zombie", "freeze", "cut_shards", "depose", "clog"] as const;
 /** Mean delay of the strikes that do not follow their message at once: about one round of replication. */
 const DELAY_MS = 5;
+/** Mean time after a strike in which there is no other. */
+const CALM_MS = 400;
 
 export class Strikes {
   readonly #world: World;
@@ -26,11 +29,15 @@ export class Strikes {
   begin(probability: number): void {
     const { hosts, loop, rpc } = this.#world;
     const random = this.#random;
+    let calmUntilMs = 0;
     rpc.onStep = (caller, to, label) => {
+      // Strikes cause retries. If these drew further strikes, hardly a transaction would reach its later steps.
+      if (loop.nowMs < calmUntilMs || to.current?.core.role !== "leader") return;
       const from = label.startsWith("transaction ")
         ? this.#edges.find(({ name }) => name === caller.name)
         : hosts.find(({ name, options }) => name === caller.name && options.shard !== to.options.shard);
-      if (from === undefined || !random.chance(probability)) return;
+      if (from === undefined || !random.chance("options" in from ? probability : probability / 2)) return;
+      calmUntilMs = loop.nowMs + random.exponential(CALM_MS);
       loop.after(random.chance(0.5) ? 0 : random.exponential(DELAY_MS), () => {
         if (!this.#world.isStormy) return;
         if (random.chance(0.5)) this.#strike(to, from.name);
@@ -55,6 +62,7 @@ export class Strikes {
     if (kind === "freeze") victim.freeze(lastsMs);
     else if (kind === "clog") network.clog(victim.name, partner, loop.nowMs + 2 * lastsMs);
     else if (kind === "cut_shards") this.#cutFromOtherShards(group, lastsMs);
+    else if (kind === "depose") this.#depose(victim, partner, lastsMs);
     else if (kind === "zombie") {
       victim.supersede(
         lastsMs,
@@ -63,6 +71,16 @@ export class Strikes {
     } else {
       const downMs = random.chance(0.5) ? lastsMs : 0;
       for (const host of kind === "kill" ? [victim] : group) host.crash("killed", host.current, downMs);
+    }
+  }
+
+  /** The partner continues with a successor. The victim still believes that it leads, and clients still reach it. */
+  #depose(victim: ReplicaHost, partner: string, lastsMs: number): void {
+    const { loop, network } = this.#world;
+    loop.after(Math.min(lastsMs, INTENT_PATIENCE_MS), network.cut(partner, victim.name, "refusing"));
+    for (const { name } of this.#world.hostsOf(victim.options.shard)) {
+      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(name, victim.name, "silent"));
+      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(victim.name, name, "silent"));
     }
   }
 

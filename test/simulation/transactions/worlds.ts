@@ -16,7 +16,7 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
   return {
     ...small,
     cluster: { ...small.cluster, regions: ["weur"], weights: new Array(random.pick([2, 2, 2, 3, 3, 4])).fill(1) },
-    transactionStrikeProbability: random.logarithmic(0.002, 0.04),
+    transactionStrikeProbability: random.logarithmic(0.005, 0.05),
     edges: 2 + random.below(2),
     keysPerShard: 1,
     thinkMs: 2_000,
@@ -46,7 +46,7 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
     faults: {
       crash: maybe(0.3, 500, 3_000),
       partition: maybe(0.2, 1_000, 4_000),
-      estrange: maybe(needsSnapshots ? 0.8 : 0.2, 300, 1_500),
+      estrange: maybe(needsSnapshots ? 0.7 : 0.1, 700, 2_500),
       transfer: maybe(0.3, 300, 2_000),
       deploy: maybe(0.15, 1_500, 5_000),
     },
