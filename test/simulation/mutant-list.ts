@@ -12,6 +12,7 @@ import type { Mutant } from "./mutate.ts";
 import { QUIET_MUTANTS } from "./quiet-mutants.ts";
 import { READER_MUTANTS } from "./reader-mutants.ts";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.ts";
+import { TRANSACTION_MUTANTS } from "./transactions/mutants.ts";
 
 const ELECTION = "durable/replication/election.ts";
 const FOLLOWER = "durable/replication/follower.ts";
@@ -583,4 +584,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUIET_MUTANTS,
   ...LOST_HOME_MUTANTS,
   ...BOUND_MUTANTS,
+  ...TRANSACTION_MUTANTS,
 ];

@@ -14,6 +14,7 @@ import {
   type Refusal,
 } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { readClaim } from "../transactions/lock-queue.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 import type { WritePath } from "./write-path.ts";
 import type { WriteResult } from "./write-queue.ts";
@@ -21,7 +22,7 @@ import type { WriteResult } from "./write-queue.ts";
 /** Maximum number of bytes of values in one reply: half of what the platform lets a call return. */
 export const BATCH_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
-const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost before the value was read" };
+const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost, or the key stayed locked" };
 
 const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try again a little later" };
 const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
@@ -82,7 +83,7 @@ export class BatchPath {
       const { held, store } = this.#context;
       return this.#reads.serve(
         request,
-        this.#reads.unlocked({ keys: read, mode: "read" }, (level, nowMs) => {
+        this.#reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
           const refusal = this.#ownerRefusal(operations);
           if (refusal !== undefined) return refusal;
@@ -100,7 +101,7 @@ export class BatchPath {
     // This replica leads, so its reads see what it has just applied.
     const reply = await this.#reads.serve(
       { level: "strong" },
-      this.#reads.unlocked({ keys: read, mode: "read" }, (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
+      this.#reads.unlocked(readClaim(read, request.level), (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
     );
     if (reply.status === "ok") return reply;
     // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,

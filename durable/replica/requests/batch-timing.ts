@@ -2,6 +2,7 @@
 // clients' writes. Platform-free.
 
 import type { Batch, Mutation } from "../../store/command.ts";
+import type { TransactionStep } from "../../store/transactions/steps.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CommitPace } from "./commit-pace.ts";
 import type { WriteQueue } from "./write-queue.ts";
@@ -83,6 +84,11 @@ export class BatchTiming {
 }
 
 /** Whether no client waits for the mutation. */
-export function isLazy({ kind }: Mutation): boolean {
+function isLazy({ kind }: Mutation): boolean {
   return kind === "finish" || kind === "forget";
+}
+
+/** Whether keys stay locked until the step is applied. */
+export function isUrgent(step: TransactionStep): boolean {
+  return step.kind === "decide" ? (step.votes?.participants.length ?? 0) > 0 : !isLazy(step);
 }

@@ -22,7 +22,7 @@ import type {
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { RegionReads } from "../region-reads.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { type Claim, LOCKED_REASON } from "../transactions/lock-queue.ts";
+import { type Claim, LOCKED_REASON, readClaim } from "../transactions/lock-queue.ts";
 import { Contact } from "./contact.ts";
 import { ObservedReads } from "./observed-reads.ts";
 import { ReadQueue } from "./read-queue.ts";
@@ -84,7 +84,9 @@ export class ReadPath {
   #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
     const { ports, store } = this.#context;
     const intent = store.marks.transactions.locks.get(request.key);
-    const wait = this.unlocked({ keys: [request.key], mode: "read" }, (met, atMs) => this.#answer(request, met, atMs));
+    const wait = this.unlocked(readClaim([request.key], request.level), (met, atMs) =>
+      this.#answer(request, met, atMs),
+    );
     if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
     const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
     if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();

@@ -16,7 +16,7 @@ import { type ReplicaContext, replicaOf } from "../replica-context.ts";
 import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
 import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
-import { BatchTiming, isLazy } from "./batch-timing.ts";
+import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
@@ -135,7 +135,7 @@ export class WritePath {
 
   /** Writes a step of a transaction into the log. */
   async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
-    const [result] = this.submit([step], deadlineMs, { step: isLazy(step) ? "bulk" : "urgent" });
+    const [result] = this.submit([step], deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
     if (result === undefined) throw new Error("halo: a mutation got no result");
     // A repetition may come through an edge with any topology, so the reply names all former owners.
     return this.#replyOf(await result, 0);

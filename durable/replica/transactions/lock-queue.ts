@@ -10,9 +10,14 @@ import { Shares } from "../../store/shares.ts";
 import type { Store } from "../../store/store.ts";
 import type { Intent } from "../../store/transactions/marks.ts";
 import type { Changes } from "../../store/workspace.ts";
+import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
+import type { ReplicaTimers } from "../ports.ts";
 
 /** Maximum number of requests that wait. Their bytes count towards the write queue's limit. */
 export const LOCK_WAITERS_MAX = 4_096;
+
+/** How long a strong read waits for a latch: a few commits. */
+const YOUNG_LATCH_MS = 100;
 
 export const LOCKED_REASON = "a transaction has locked the key, and has not ended in time";
 
@@ -24,10 +29,15 @@ export interface Claim {
   /**
    * - `stored` reads the store itself, so it waits until intents have ended there.
    * - `read` uses `LockQueue.read`, so it waits only until they are decided.
-   * - `write` waits for latches, too.
+   * - `fresh` also waits for a young latch. Otherwise the reader would build its transaction on a value that is about to go.
+   * - `write` waits for every latch.
    * - `latch` keeps the keys, so it must not overtake any waiting request either.
    */
-  readonly mode: "stored" | "read" | "write" | "latch";
+  readonly mode: "stored" | "read" | "fresh" | "write" | "latch";
+}
+
+export function readClaim(keys: readonly string[], level: ConsistencyLevel): Claim {
+  return { keys, mode: level === "strong" ? "fresh" : "read" };
 }
 
 export interface Waiter extends Claim {
@@ -41,9 +51,15 @@ export interface Waiter extends Claim {
   settle(isFree: boolean): void;
 }
 
+interface LockContext {
+  readonly store: Store;
+  readonly ports: { readonly timers: ReplicaTimers };
+}
+
 export class LockQueue {
-  readonly #context: { readonly store: Store };
-  readonly #latched = new Set<string>();
+  readonly #context: LockContext;
+  /** By key: since when it is latched. */
+  readonly #latched = new Map<string, number>();
   readonly #shares = new Shares(LOCK_WAITERS_MAX);
   #waiting: Waiter[] = [];
   /**
@@ -59,7 +75,7 @@ export class LockQueue {
   /** Number of bytes of the waiting requests. */
   bytes = 0;
 
-  constructor(context: { readonly store: Store }) {
+  constructor(context: LockContext) {
     this.#context = context;
   }
 
@@ -112,7 +128,7 @@ export class LockQueue {
 
   /** Latches free keys. Returns the function that releases them. */
   latch(keys: readonly string[]): () => void {
-    for (const key of keys) this.#latched.add(key);
+    for (const key of keys) this.#latched.set(key, this.#context.ports.timers.now());
     return () => {
       for (const key of keys) this.#latched.delete(key);
     };
@@ -146,9 +162,12 @@ export class LockQueue {
     const isLocked = (key: string): boolean => {
       const intent = locks.get(key);
       if (mode === "stored") return intent !== undefined;
-      return (intent !== undefined && !this.ending.has(intent)) || (mode !== "read" && this.#latched.has(key));
+      if (intent !== undefined && !this.ending.has(intent)) return true;
+      const sinceMs = this.#latched.get(key);
+      if (sinceMs === undefined || mode === "read") return false;
+      return mode !== "fresh" || this.#context.ports.timers.now() - sinceMs < YOUNG_LATCH_MS;
     };
-    return (typeof keys === "function" ? [...locks.keys(), ...this.#latched].filter(keys) : keys).some(isLocked);
+    return (typeof keys === "function" ? [...locks.keys(), ...this.#latched.keys()].filter(keys) : keys).some(isLocked);
   }
 }
 

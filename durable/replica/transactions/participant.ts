@@ -94,12 +94,12 @@ export class Participant {
 
   /** A failed comparison promises nothing, so a strong read proves it, without a log entry. */
   async #voteNo(step: PrepareMutation): Promise<WriteReply> {
-    const vote = this.#reads.unlocked({ keys: keysOf(step.transaction), mode: "read" }, () => {
-      // Race: values may have changed, and slots may have moved, while the leadership was confirmed.
-      const fails = failsNow(this.#context, step.transaction);
+    return this.#reads.serve({ level: "strong" }, () => {
+      // Race: while the leadership was confirmed, keys may have been changed or locked, and slots may have moved.
+      const isKnown = this.#context.locks.isFree({ keys: keysOf(step.transaction), mode: "read" });
+      const fails = isKnown && failsNow(this.#context, step.transaction);
       return this.#stepRefusal(step) ?? this.#answer(fails ? VOTE_NO : CONFLICT);
     });
-    return this.#reads.serve({ level: "strong" }, vote);
   }
 
   #answer(outcome: Outcome): WriteReply {

@@ -201,14 +201,25 @@ describe("a transaction", () => {
     expect(await read("{t}y")).toBe(404);
   });
 
-  test("over keys of two slots is refused before it is sent", async () => {
-    const refused = await transact({
-      onSuccess: [
-        { op: "delete", key: "a" },
-        { op: "delete", key: "b" },
-      ],
-    });
-    expect(await jsonOf(refused, 400)).toMatchObject({ type: "/problems/cross-slot" });
+  test("over 128 keys of all shards is done once, whole or not at all, and leaves nothing behind", async () => {
+    const keys = numbered("account/", 128);
+    const onSuccess = keys.map((key, at) => ({ op: "increment", key, by: `${at}` }));
+    const first = await transact({ onSuccess }, { "Idempotency-Key": "all" });
+    const session = { "Halo-Consistency": "session", "Halo-Bookmark": first.headers.get("Halo-Bookmark") ?? "" };
+    const told = await jsonOf(first);
+    expect(told).toMatchObject({ succeeded: true, results: keys.map((_, at) => ({ value: `${at}` })) });
+    const gets = keys.map((key) => ({ op: "get", key }));
+    const values = keys.map((_, at) => ({ value: { text: `${at}` } }));
+    expect(await batch(gets, session)).toMatchObject(values);
+    expect(await jsonOf(await transact({ onSuccess }, { "Idempotency-Key": "all" }))).toEqual(told);
+    const bounded = { onSuccess: onSuccess.map((one) => ({ ...one, max: "199" })) };
+    expect(await jsonOf(await transact(bounded, { "Idempotency-Key": "none" }), 409)).toMatchObject({ at: 100 });
+    expect(await batch(gets)).toMatchObject(values);
+    const left = async () => {
+      const statuses = await Promise.all(topologyView.shards.map(({ shard }) => statusesOf(shard)));
+      return statuses.flat().flatMap(({ role, transactions }) => (role === "leader" ? [transactions] : []));
+    };
+    await expect.poll(left, { timeout: 20_000 }).toEqual(topologyView.shards.map(() => ({ intents: 0, records: 0 })));
   });
 
   test("repeated with its Idempotency-Key is done once", async () => {
