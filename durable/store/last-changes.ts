@@ -16,12 +16,12 @@ const CELL_BITS = 12;
 
 export class LastChanges {
   /** Undefined: no key has changed. */
-  #cells: Float64Array | undefined;
+  #cells: number[] | undefined;
   #hash = 0;
 
   /** `cells`: as `all` returned them. */
   constructor(cells: readonly number[] = []) {
-    if (cells.length > 0) this.#cells = Float64Array.from(cells);
+    if (cells.length > 0) this.#cells = cells.slice();
     this.#hash = cells.reduce((hash, revision, cell) => hash ^ hashOf(cell, revision), 0);
   }
 
@@ -32,7 +32,7 @@ export class LastChanges {
 
   /** Notes a change. `revision`: at least that of every earlier change. */
   note(key: string, revision: number): void {
-    this.#cells ??= new Float64Array(CHANGE_CELLS);
+    this.#cells ??= new Array<number>(CHANGE_CELLS).fill(0);
     for (const cell of cellsOf(key)) {
       this.#hash ^= hashOf(cell, this.#cells[cell] ?? 0) ^ hashOf(cell, revision);
       this.#cells[cell] = revision;
@@ -48,7 +48,7 @@ export class LastChanges {
 
   /** The revisions in all cells. Empty: no key has changed. */
   all(): readonly number[] {
-    return this.#cells === undefined ? [] : Array.from(this.#cells);
+    return this.#cells?.slice() ?? [];
   }
 }
 
