@@ -6,8 +6,8 @@
 //   import       [16, slot, move, attempt, chunk, rows, removals, records]
 
 import { asSlotBitmap } from "./entry-codec.ts";
-import { listOf, optional } from "./fields.ts";
-import { asArray, asCount, asKey, keyToWire, refuseNewerFields, trimmed, unknownKind, type Wire } from "./framing.ts";
+import { listOf } from "./fields.ts";
+import { asArray, asCount, asKey, keyToWire, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";
 import { COMMIT_RECORDS_MAX } from "./limits.ts";
 import type { LogPlace } from "./mutation.ts";
 import { entryFromWire, entryToWire, recordFromWire, recordToWire } from "./row-codec.ts";
@@ -30,7 +30,7 @@ const STEPS: readonly MoveMutation["step"][] = [
   "drop",
 ];
 
-export const RECORDS = optional(listOf(MARK_FIELDS.record, COMMIT_RECORDS_MAX, PAIR_BYTES));
+export const RECORDS = listOf(MARK_FIELDS.record, COMMIT_RECORDS_MAX, PAIR_BYTES);
 
 export function isSlotKind(kind: unknown): boolean {
   return kind === KIND.found_slots || kind === KIND.move || kind === KIND.import;
@@ -66,12 +66,12 @@ function fieldsOf(mutation: MoveMutation): Wire {
     case "seal":
       return [mutation.attempt, mutation.chunks, mutation.rows, mutation.digest];
     case "own":
-      return trimmed([
+      return [
         mutation.attempt,
         mutation.revision,
         mutation.past.flatMap(({ shard, index }) => [shard, index]),
-        RECORDS.toWire(mutation.records),
-      ]);
+        RECORDS.toWire(mutation.records ?? []),
+      ];
   }
 }
 

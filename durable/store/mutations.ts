@@ -152,7 +152,7 @@ function variableBytes(mutation: Mutation): number {
     case "found_slots":
       return mutation.slots.byteLength;
     case "move":
-      return mutation.step === "own" ? RECORDS.bytesOf(mutation.records) : 0;
+      return mutation.step === "own" ? RECORDS.bytesOf(mutation.records ?? []) : 0;
     default:
       return ownOf(mutation.kind)?.fields.bytesOf(mutation) ?? 0;
   }

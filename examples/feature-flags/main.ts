@@ -12,7 +12,7 @@ interface Flag {
 const halo = connect("example-flags");
 await halo.purge({ all: true });
 
-// The hash tag {flags} keeps all flags in one slot, which a transaction requires.
+// The hash tag {flags} keeps all flags in one slot, where a transaction is one log entry.
 await halo.setMany([
   ["{flags}new-checkout", { percent: 0 }],
   ["{flags}new-payment", { percent: 0 }],

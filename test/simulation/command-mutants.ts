@@ -41,7 +41,7 @@ export const COMMANDS: readonly Mutant[] = [
     name: "purges-forgotten-at-restart",
     mistake: "a replica that restarts has forgotten what was purged by tag and by prefix",
     file: MARKS,
-    find: "if (!isOfSlots(mark)) this.#set(mark);",
+    find: "if (!isOfSlots(mark) && !isOfTransactions(mark)) this.#set(mark);",
     replace: 'if (mark.kind === "namespace") this.#set(mark);',
   },
   {
@@ -55,8 +55,8 @@ export const COMMANDS: readonly Mutant[] = [
     name: "increment-not-remembered",
     mistake: "the outcome of an increment is not kept under its idempotency key",
     file: STORE,
-    find: "if (idempotency === undefined) return this.#change(mutation);",
-    replace: 'if (idempotency === undefined || mutation.kind === "increment") return this.#change(mutation);',
+    find: "if (idempotency === undefined) return change(this, mutation, step);",
+    replace: 'if (idempotency === undefined || mutation.kind === "increment") return change(this, mutation, step);',
   },
   {
     name: "batch-sent-again",
@@ -79,8 +79,8 @@ export const COMMANDS: readonly Mutant[] = [
     name: "transaction-in-parts",
     mistake: "what a transaction did before one of its operations failed stays",
     file: "durable/store/commands/transaction.ts",
-    find: "if (FAILURES.has(outcome.kind)) return",
-    replace: "if (FAILURES.has(outcome.kind)) draft.commit();\n    if (FAILURES.has(outcome.kind)) return",
+    find: "if (outcome !== undefined) return",
+    replace: "if (outcome !== undefined) draft.commit();\n    if (outcome !== undefined) return",
   },
   {
     name: "token-from-the-clock",

@@ -35,7 +35,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     name: "lost-tail",
     mistake: "what is written while a slot is copied is not sent again, and the target does not count",
     file: COPY,
-    find: "else this.#changed.add(key);",
+    find: 'else if (mutation.kind !== "transaction") this.#changed.add(key);',
     replace: 'else if (this.#nextKey === "") this.#changed.add(key);',
     workload,
     also: NOT_COUNTED,

@@ -84,8 +84,8 @@ export class BatchTiming {
 }
 
 /** Whether no client waits for the mutation. */
-function isLazy({ kind }: Mutation): boolean {
-  return kind === "finish" || kind === "forget";
+function isLazy(mutation: Mutation): boolean {
+  return (mutation.kind === "finish" && mutation.commit !== undefined) || mutation.kind === "forget";
 }
 
 /** Whether keys stay locked until the step is applied. */

@@ -28,7 +28,7 @@ export interface Claim {
   readonly keys: Keys;
   /**
    * - `stored` reads the store itself, so it waits until intents have ended there.
-   * - `read` uses `LockQueue.read`, so it waits only until they are decided.
+   * - `read` uses `LockQueue.read`, so it waits only until they are known to be committed.
    * - `fresh` also waits for a young latch. Otherwise the reader would build its transaction on a value that is about to go.
    * - `write` waits for every latch.
    * - `latch` keeps the keys, so it must not overtake any waiting request either.
@@ -64,9 +64,10 @@ export class LockQueue {
   #waiting: Waiter[] = [];
   /**
    * Decided intents whose end is on its way into the log, with what it will change. A mutation that is queued now comes
-   * after it, and need not wait.
+   * after it, and need not wait. Undefined: the intent is dropped, and readers wait until that is applied. Race: a newer
+   * leader may have committed it, and the record may be gone since.
    */
-  readonly ending = new Map<Intent, Changes>();
+  readonly ending = new Map<Intent, Changes | undefined>();
   /**
    * Whether an intent waits for a silent coordinator. Scans and purges may then wait for long, and reserve no keys.
    * Otherwise one dead shard would stop the transactions of all others.
@@ -159,10 +160,12 @@ export class LockQueue {
 
   #isLocked({ keys, mode }: Claim): boolean {
     const { locks } = this.#context.store.marks.transactions;
+    const isReader = mode === "read" || mode === "fresh";
     const isLocked = (key: string): boolean => {
       const intent = locks.get(key);
       if (mode === "stored") return intent !== undefined;
       if (intent !== undefined && !this.ending.has(intent)) return true;
+      if (intent !== undefined && isReader && this.ending.get(intent) === undefined) return true;
       const sinceMs = this.#latched.get(key);
       if (sinceMs === undefined || mode === "read") return false;
       return mode !== "fresh" || this.#context.ports.timers.now() - sinceMs < YOUNG_LATCH_MS;

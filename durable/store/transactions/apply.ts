@@ -94,7 +94,7 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
   const intent = transactions.intents.get(id);
   // Race: the slot of a part that has ended may have moved here, where another part still has its intent.
   if (intent?.slot !== slot) return { kind: "finished", keys: [] };
-  const { rows, removed, noted } = changesOf(intent, commit);
+  const { rows, removed, noted } = changesOf(intent, commit) ?? NO_CHANGES;
   for (const row of rows) work.put(row, work.find(row.slot, row.key));
   for (const key of removed) {
     const present = work.find(slotOf(key), key);
@@ -107,10 +107,10 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
 
 /**
  * What the end of an intent changes. Race: a late copy of `prepare` makes a second intent after the first has ended.
- * It has another stamp, and changes nothing.
+ * It has another stamp, and changes nothing. Undefined: the intent is dropped.
  */
-export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Changes {
-  if (commit === undefined || commit.stamp !== intent.stamp) return NO_CHANGES;
+export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Changes | undefined {
+  if (commit === undefined || commit.stamp !== intent.stamp) return undefined;
   const bytes = commit.succeeded ? intent.onSuccess : intent.onFailure;
   return bytes === undefined ? NO_CHANGES : decodeChanges(bytes);
 }

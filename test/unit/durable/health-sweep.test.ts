@@ -140,6 +140,21 @@ describe("a sweep", () => {
     expect(cluster.roused).toEqual([[slot], [slot]]);
   });
 
+  test("wakes a shard that has an intent", async () => {
+    const cluster = new Cluster();
+    const { status } = cluster;
+    const woken: number[] = [];
+    cluster.status = async (replica) => {
+      const told = await status(replica);
+      return (
+        told && { ...told, transactions: { intents: Number(cluster.names(1).includes(replica.name)), records: 0 } }
+      );
+    };
+    cluster.rouse = async (_, others) => void woken.push(...others);
+    await cluster.sweep();
+    expect(woken).toEqual([1]);
+  });
+
   test("names the replicas whose state differs from the others' in their shard", async () => {
     const cluster = new Cluster();
     const [name = ""] = cluster.names(1);

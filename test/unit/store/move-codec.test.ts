@@ -41,7 +41,11 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   ["a calling off", step({ step: "call_off", slot: 5, move: 2 }), [15, 4, 5, 2]],
   ["an import", step({ step: "import", ...ID, from: 0 }), [15, 5, 5, 2, 3, 0]],
   ["a seal", step({ step: "seal", ...ID, chunks: 8, rows: 6, digest: 7 }), [15, 6, 5, 2, 3, 8, 6, 7]],
-  ["an owning", step({ step: "own", ...ID, revision: 6, past: PAST }), [15, 7, 5, 2, 3, 6, [0, 70, 4, 11]]],
+  [
+    "an owning",
+    step({ step: "own", ...ID, revision: 6, past: PAST, records: [] }),
+    [15, 7, 5, 2, 3, 6, [0, 70, 4, 11], []],
+  ],
   ["a drop", step({ step: "drop", slot: 5, move: 2 }), [15, 8, 5, 2]],
   [
     "rows",

@@ -350,10 +350,10 @@ describe("mutationProblem", () => {
     ],
     ["a comparison that is null", transaction(), { compare: [null] }, "compare: expected slot, key"],
     [
-      "another slot",
-      transaction({ onSuccess: [{ ...GET, slot: 8 }] }),
+      "129 keys",
+      transaction({ onSuccess: Array.from({ length: 128 }, (_, at) => ({ ...GET, key: `${at}` })) }),
       {},
-      "transaction: expected all keys in one slot",
+      "transaction: expected at most 128 keys",
     ],
     [
       "a bad key in a comparison",

@@ -216,10 +216,10 @@ describe("a transaction", () => {
     expect(await jsonOf(await transact(bounded, { "Idempotency-Key": "none" }), 409)).toMatchObject({ at: 100 });
     expect(await batch(gets)).toMatchObject(values);
     const left = async () => {
-      const statuses = await Promise.all(topologyView.shards.map(({ shard }) => statusesOf(shard)));
+      const statuses = await Promise.all(topologyView().shards.map(statusesOf));
       return statuses.flat().flatMap(({ role, transactions }) => (role === "leader" ? [transactions] : []));
     };
-    await expect.poll(left, { timeout: 20_000 }).toEqual(topologyView.shards.map(() => ({ intents: 0, records: 0 })));
+    await expect.poll(left, { timeout: 20_000 }).toEqual(topologyView().shards.map(() => ({ intents: 0, records: 0 })));
   });
 
   test("repeated with its Idempotency-Key is done once", async () => {

@@ -126,6 +126,21 @@ describe("after a failure", () => {
     expect(await shards.values(a, b)).toEqual(["1", "1"]);
   });
 
+  test("a deposed leader does not take a forgotten record for an abort", async () => {
+    const { shards, clock, a, b } = await scene();
+    const { resume } = await shards.undecided(a, b);
+    const deposed = shards.at(b);
+    deposed.group.network.fault(deposed.member, "refused");
+    await resume();
+    await shards.settled();
+    const scopes = [{ kind: "prefix", namespace: "", prefix: "" }] as const;
+    // The purge makes it ask for the record at once.
+    void deposed.replica.purge({ ...headerFor(deposed), scopes, isSoft: false });
+    await clock.pass(20);
+    expect([deposed.replica.status().role, shards.sent.at(-1)?.step.kind]).toEqual(["leader", "abort"]);
+    expect((await clock.until(deposed.read(b, "session"))).status).not.toBe("ok");
+  });
+
   test("a slow coordinator finds its attempt aborted, and begins again", async () => {
     const { shards, a, b } = await scene();
     const { resume } = await shards.undecided(a, b);

@@ -1,7 +1,7 @@
 // Bad input to the routes for data is refused with the right problem, and no replica is called.
 
 import { describe, expect, test } from "vitest";
-import { TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
+import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
 import { decodeCursor, encodeCursor } from "../../../../worker/api/cursor.ts";
 import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/api/request-body.ts";
@@ -324,7 +324,7 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     "/v1/transactions",
     413,
     "body-too-large",
-    new RegExp(String(TRANSACTION_BYTES_MAX)),
+    new RegExp(String(TRANSACTION_VALUE_BYTES_MAX)),
     `{"then":[${["a", "b"].map((name) => `{"op":"set","key":"{k}${name}","value":{"text":"${"x".repeat(700_000)}"}}`)}]}`,
   ],
   [
