@@ -25,6 +25,11 @@ export class Shares {
     this.#charsMax = charsMax;
   }
 
+  /** Number of characters that all callers use together. */
+  get chars(): number {
+    return this.#all.chars;
+  }
+
   /** Whether the caller may add items to the table. `owner`: id of the caller; undefined: an administrator. */
   hasRoom(owner: string | undefined, chars = 0, items = 1): boolean {
     const { items: allItems, chars: allChars } = this.#all;

@@ -166,7 +166,9 @@ export class WritePath {
    * leads.
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
-    const fill = this.#queue.fillFor(bytes, this.#parkedBytes + this.#moving.bytes + this.#context.locks.bytes);
+    const { locks, store } = this.#context;
+    const bytesElsewhere = this.#parkedBytes + this.#moving.bytes + locks.bytes + store.marks.transactions.bytes;
+    const fill = this.#queue.fillFor(bytes, bytesElsewhere);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before

@@ -33,7 +33,7 @@ export const BATCH_BYTES_MAX = 1_500_000;
 
 /** Maximum number of mutations that wait. Further ones are refused. */
 export const QUEUE_MUTATIONS_MAX = 8_192;
-/** Maximum number of bytes that wait: in the queue, for a leader, and for slots that move, together. */
+/** Maximum number of bytes that wait: in the queue, for a leader, for slots that move, and in transactions. */
 export const QUEUE_BYTES_MAX = 6 * 1024 * 1024;
 /** Maximum size of a small write. Larger ones may not fill the whole queue. */
 export const SMALL_WRITE_BYTES_MAX = 64 * 1024;

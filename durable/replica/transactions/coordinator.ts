@@ -56,11 +56,13 @@ export class Coordinator {
       return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     }
     this.#shares.take(whole.owner, bytes);
+    this.#context.locks.bytes += bytes;
     this.running++;
     try {
       return await this.#commit(request, whole, deadlineMs);
     } finally {
       this.#shares.giveBack(whole.owner, bytes);
+      this.#context.locks.bytes -= bytes;
       this.running--;
     }
   }

@@ -73,7 +73,7 @@ export class LockQueue {
    * Otherwise one dead shard would stop the transactions of all others.
    */
   isStuck = false;
-  /** Number of bytes of the waiting requests. */
+  /** Number of bytes of the waiting requests, and of the transactions that this replica coordinates. */
   bytes = 0;
 
   constructor(context: LockContext) {

@@ -47,6 +47,11 @@ export class TransactionTable {
     return { intents: this.#intents.size, records: this.#records.size };
   }
 
+  /** Number of bytes of all intents. */
+  get bytes(): number {
+    return this.#shares.chars;
+  }
+
   get isEmpty(): boolean {
     return this.#intents.size + this.#records.size === 0;
   }

@@ -331,15 +331,15 @@ describe("mutationProblem", () => {
     ["a negative cost", limit("l", { cost: -1 }), {}, "cost: expected a whole number from 0"],
     [
       "too many operations",
-      transaction({ onFailure: new Array(65).fill(GET) }),
+      transaction({ onFailure: new Array(129).fill(GET) }),
       {},
-      "onFailure: expected a list of at most 64",
+      "onFailure: expected a list of at most 128",
     ],
     [
       "too many comparisons",
-      transaction({ compare: new Array(65).fill(GET) }),
+      transaction({ compare: new Array(129).fill(GET) }),
       {},
-      "compare: expected a list of at most 64",
+      "compare: expected a list of at most 128",
     ],
     ["operations that are no list", transaction(), { onSuccess: {} }, "onSuccess: expected a list"],
     [

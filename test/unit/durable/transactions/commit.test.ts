@@ -167,8 +167,9 @@ describe("after a failure", () => {
     await shards.run({ onSuccess: [add(a), add(b)] });
     await clock.pass(120_000);
     await clock.until(shards.deliver(shards.sent[0] as StepRequest));
-    await clock.pass(120_000);
-    expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 0]);
+    await clock.pass(20_000);
+    // The one timer stands for the alarm of the standby.
+    expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 1]);
     if (cause === "a sweep") shards.at(b).replica.topologyChanged();
     else await clock.until(restarted(shards.at(b)).read(shards.keyIn(1, "other")));
     await shards.settled();

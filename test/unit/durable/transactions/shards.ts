@@ -34,6 +34,10 @@ export class Shards {
       const among = { shard, clock: this.clock, port };
       return new ShardGroup(3, undefined, storage, count, undefined, ["weur"], undefined, among);
     });
+    for (const group of this.groups) {
+      const standby = group.host(0).ownership.standby(group.shard, "auto");
+      if (standby !== undefined) group.startReadReplica(standby.region);
+    }
   }
 
   async deliver(request: StepRequest): Promise<WriteReply> {
