@@ -16,7 +16,7 @@ import { type ReplicaContext, replicaOf } from "../replica-context.ts";
 import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
 import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
-import { BatchTiming, isLazy } from "./batch-timing.ts";
+import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
@@ -135,7 +135,7 @@ export class WritePath {
 
   /** Writes a step of a transaction into the log. */
   async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
-    const [result] = this.submit([step], deadlineMs, { step: isLazy(step) ? "bulk" : "urgent" });
+    const [result] = this.submit([step], deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
     if (result === undefined) throw new Error("halo: a mutation got no result");
     // A repetition may come through an edge with any topology, so the reply names all former owners.
     return this.#replyOf(await result, 0);
@@ -166,7 +166,9 @@ export class WritePath {
    * leads.
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
-    const fill = this.#queue.fillFor(bytes, this.#parkedBytes + this.#moving.bytes + this.#context.locks.bytes);
+    const { locks, store } = this.#context;
+    const bytesElsewhere = this.#parkedBytes + this.#moving.bytes + locks.bytes + store.marks.transactions.bytes;
+    const fill = this.#queue.fillFor(bytes, bytesElsewhere);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before

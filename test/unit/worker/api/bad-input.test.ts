@@ -1,7 +1,7 @@
 // Bad input to the routes for data is refused with the right problem, and no replica is called.
 
 import { describe, expect, test } from "vitest";
-import { TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
+import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
 import { decodeCursor, encodeCursor } from "../../../../worker/api/cursor.ts";
 import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/api/request-body.ts";
@@ -274,13 +274,40 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     `{"then":[{"op":"delete","key":"a","idempotencyKey":"x"}]}`,
   ],
   [
-    "two slots",
+    "a key that is changed twice",
     "POST",
     "/v1/transactions",
     400,
-    "cross-slot",
-    /hash tag/,
-    `{"compare":[{"key":"a","ifAbsent":true}],"then":[{"op":"delete","key":"b"}]}`,
+    "duplicate-key",
+    /^else\[2\]/,
+    `{"else":[{"op":"delete","key":"a"},{"op":"get","key":"a"},{"op":"increment","key":"a"}]}`,
+  ],
+  [
+    "a key that is compared twice",
+    "POST",
+    "/v1/transactions",
+    400,
+    "duplicate-key",
+    /^compare\[1\]/,
+    `{"compare":[{"key":"a","ifAbsent":true},{"key":"a","ifVersion":1}]}`,
+  ],
+  [
+    "a malformed version",
+    "POST",
+    "/v1/transactions",
+    400,
+    "malformed-body",
+    /^compare\[1\]/,
+    `{"compare":[{"key":"a","ifAbsent":true},{"key":"b","ifVersion":"new"}]}`,
+  ],
+  [
+    "129 keys",
+    "POST",
+    "/v1/transactions",
+    400,
+    "too-many-operations",
+    /^then\[127\]/,
+    `{"compare":[{"key":"a","ifAbsent":true}],"then":[${Array.from({ length: 128 }, (_, at) => `{"op":"get","key":"${at}"}`)}]}`,
   ],
   [
     "a value to compare with that is too long",
@@ -297,7 +324,7 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     "/v1/transactions",
     413,
     "body-too-large",
-    new RegExp(String(TRANSACTION_BYTES_MAX)),
+    new RegExp(String(TRANSACTION_VALUE_BYTES_MAX)),
     `{"then":[${["a", "b"].map((name) => `{"op":"set","key":"{k}${name}","value":{"text":"${"x".repeat(700_000)}"}}`)}]}`,
   ],
   [
