@@ -203,6 +203,7 @@ describe("a transaction", () => {
 
   test("over 128 keys of all shards is done once, whole or not at all, and leaves nothing behind", async () => {
     const keys = numbered("account/", 128);
+    await fill(Object.fromEntries(keys.map((key) => [key, "0"])));
     const onSuccess = keys.map((key, at) => ({ op: "increment", key, by: `${at}` }));
     const first = await transact({ onSuccess }, { "Idempotency-Key": "all" });
     const session = { "Halo-Consistency": "session", "Halo-Bookmark": first.headers.get("Halo-Bookmark") ?? "" };
