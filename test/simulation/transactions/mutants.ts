@@ -45,10 +45,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "record-forgotten-early",
-    mistake: "the record is deleted although a participant has not logged the end",
+    mistake: "the record is deleted before the participants have logged the end",
     file: "durable/replica/transactions/resolver.ts",
-    find: 'outcomes.every((outcome) => outcome?.kind === "finished")',
-    replace: "outcomes.length > 0",
+    find: "const outcomes = await",
+    replace: "void this.#forget(id);\n    const outcomes = await",
     workload: "transactions",
   },
   {

@@ -141,6 +141,15 @@ describe("after a failure", () => {
     expect((await clock.until(deposed.read(b, "session"))).status).not.toBe("ok");
   });
 
+  test("the record stays for as long as a participant does not answer", async () => {
+    const { shards, clock, a, b } = await scene();
+    shards.lost = ["finish", "abort"];
+    await shards.run({ onSuccess: [add(a), add(b)] });
+    await clock.pass(30_000);
+    shards.lost = [];
+    expect(await shards.values(b)).toEqual(["1"]);
+  });
+
   test("a slow coordinator finds its attempt aborted, and begins again", async () => {
     const { shards, a, b } = await scene();
     const { resume } = await shards.undecided(a, b);

@@ -127,7 +127,7 @@ const BEYOND: Refused[] = [
     "operations",
     "POST",
     "/v1/transactions",
-    "malformed-body",
+    "too-many-operations",
     /^then/,
     {},
     transaction(
@@ -139,7 +139,7 @@ const BEYOND: Refused[] = [
     "comparisons",
     "POST",
     "/v1/transactions",
-    "malformed-body",
+    "too-many-operations",
     /^compare/,
     {},
     transaction(
