@@ -63,15 +63,17 @@ export function commit(
 const RUNS_MAX = 100;
 /** The longest run of the function, as long as the cluster allows a transaction. */
 const RUN_MS_MAX = 10_000;
-/** The longest pause, in durations of a run. If pauses grew further, clients that have lost often would starve. */
-const PAUSE_RUNS_MAX = 4;
+/** The longest pause after the first conflict, in durations of a run. */
+const PAUSE_RUNS_MAX = 8;
+const PAUSE_MS_MAX = 1_000;
 
 /**
  * Returns the longest pause after so many conflicts. It counts in durations of the last run, because the winner needs
- * about as long, whether the cluster is near or far.
+ * about as long, whether the cluster is near or far. Pauses shrink, so new transactions give way to old ones. With
+ * growing pauses, the slowest transaction on hot keys takes twice as long.
  */
 export function conflictPauseMsMax(conflicts: number, runMs: number): number {
-  return Math.min(conflicts - 1, PAUSE_RUNS_MAX) * runMs;
+  return Math.min(PAUSE_RUNS_MAX * runMs, PAUSE_MS_MAX) / conflicts ** 2;
 }
 
 export async function transact<R>(client: Core, work: TransactionWork<R>, options: TransactionOptions): Promise<R> {
@@ -96,6 +98,7 @@ export async function transact<R>(client: Core, work: TransactionWork<R>, option
     if (!(runs < runsMax) || nowMs() + pauseMs + 2 * runMs >= endMs) {
       throw new HaloConflictError({ slug: "transaction-conflict", detail: `its keys changed in each of ${runs} runs` });
     }
+    // Under a test's fake timers, a run takes no time, and a pause would never end.
     if (pauseMs > 0) await sleep(pauseMs, signal);
   }
 }

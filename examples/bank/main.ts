@@ -8,7 +8,7 @@ import { newToken } from "../../cluster/token.ts";
 import { until } from "../../cluster/until.ts";
 
 const cluster = await startRegionCluster({ regions: ["weur", "weur", "weur"], shards: 2, token: newToken() });
-const halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000 });
+const halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000, retry: { attemptsMax: 20 } });
 const customers = ["ada", "bob", "cleo", "dan"];
 const accounts = [...customers, "shop"];
 
@@ -41,7 +41,7 @@ let payments = 0;
 
 /** Pays until the account is empty. The other customers go on paying during the kill. */
 async function spendAll(customer: string): Promise<void> {
-  while (await transfer(customer, "shop", 10)) {
+  while (await transfer(customer, "shop", 20)) {
     if (++payments === 5) await killLeader(0);
   }
 }
@@ -50,7 +50,7 @@ try {
   await halo.setMany(accounts.map((account) => [account, 100]));
   await printBalances();
   await Promise.all(customers.map(spendAll));
-  console.log(`${payments} payments of 10`);
+  console.log(`${payments} payments of 20`);
   await printBalances();
 } finally {
   await cluster.stop();

@@ -17,19 +17,23 @@ export interface Ledger extends BankHistory {
 
 /** The mean pause between two operations. */
 const THINK_MS = 30;
+/** After this time, a transfer with its own idempotency key tries another edge. */
+const ATTEMPT_MS = 2_000;
+/** Outlasts a restart of all machines. Each unknown outcome makes the checker more lenient. */
+const PATIENCE = { deadlineMs: 60_000, retry: { attemptsMax: 20 } };
 /** Problems that faults, conflicts or an empty account explain. */
 const EXPECTED = /^(unavailable|overloaded|unknown-outcome|timeout|deadline|transaction-(conflict|failed|too-long))$/;
 
 export class Teller {
   isStopped = false;
   readonly #number: number;
-  readonly #clients: readonly Halo[];
+  readonly #edges: readonly Endpoint[];
   readonly #recorder: Recorder;
   readonly #dice: Dice;
 
   constructor(number: number, edges: readonly Endpoint[], recorder: Recorder, dice: Dice) {
     this.#number = number;
-    this.#clients = edges.map(({ url, token }) => new Halo({ url, token, consistency: "strong" }));
+    this.#edges = edges;
     this.#recorder = recorder;
     this.#dice = dice;
   }
@@ -92,13 +96,15 @@ export class Teller {
     return isMoved === true ? "ok" : "fail";
   }
 
-  /** Repeats the request through any edge until its outcome is known: each unknown one makes the checker more lenient. */
+  /** Sends each attempt through any edge, until the outcome is known. */
   async #byCounters(from: string, to: string, amount: number): Promise<Attempt["outcome"]> {
     const onSuccess = [op.increment(from, -amount, { min: 0 }), op.increment(to, amount)];
     const idempotencyKey = crypto.randomUUID();
     let isOpen = false;
     do {
-      const reply = await this.#ask((halo) => halo.transaction({ onSuccess }, { idempotencyKey }));
+      const reply = await this.#ask((halo) =>
+        halo.transaction({ onSuccess }, { idempotencyKey, deadlineMs: ATTEMPT_MS }),
+      );
       if (!(reply instanceof HaloError)) return "ok";
       isOpen ||= reply instanceof HaloUnknownOutcomeError;
       if (!isOpen || reply.slug === "transaction-failed") return "fail";
@@ -108,7 +114,9 @@ export class Teller {
   }
 
   async #ask<T>(request: (halo: Halo) => Promise<T>): Promise<T | HaloError> {
-    const reply = await settled(request(this.#dice.pick(this.#clients)));
+    const { url, token } = this.#dice.pick(this.#edges);
+    // Each request gets a new client, because an outage uses up a client's budget of retries.
+    const reply = await settled(request(new Halo({ url, token, consistency: "strong", ...PATIENCE })));
     if (reply instanceof HaloError && !EXPECTED.test(reply.slug)) this.#recorder.recordUnexpected(reply.message);
     return reply;
   }
