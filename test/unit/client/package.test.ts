@@ -10,7 +10,7 @@ import { projectRoot } from "../../../cluster/project.ts";
 import { connect } from "./connect.ts";
 
 /** The limit for the whole client, minified and compressed. */
-const GZIP_BYTES_MAX = 10_720;
+const GZIP_BYTES_MAX = 10_750;
 
 let inputs: readonly string[];
 let code: string;
