@@ -69,7 +69,7 @@ export async function runBank(cluster: RegionCluster, network: FaultNetwork, opt
   const violations = judgements.flatMap((judgement) => judgement.violations);
   const problems = [
     ...(violations.length > 0 ? [tellViolations({ violations })] : []),
-    ...(intents > 0 ? [`${intents} intents are left`] : []),
+    ...(intents !== 0 ? [`${intents} intents are left`] : []),
     ...[...recorder.unexpected].map(([answer, count]) => `${count} × an answer that no fault explains: ${answer}`),
   ];
   return {
@@ -120,7 +120,7 @@ async function intentsLeft(cluster: RegionCluster): Promise<number> {
     const newest = status.shards.map(({ shard }) =>
       answeringReplicas(status, shard).reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one)),
     );
-    return sum(newest.map(({ transactions }) => transactions.intents));
+    return sum(newest.map(({ transactions }) => transactions?.intents ?? Number.NaN));
   };
   return await until("no intent is left", async () => (await count()) === 0, PATIENCE).then(() => 0, count);
 }
