@@ -70,7 +70,7 @@ const PAUSE_MS_MAX = 1_000;
 /**
  * Returns the longest pause after so many conflicts. It counts in durations of the last run, because the winner needs
  * about as long, whether the cluster is near or far. Pauses shrink, so new transactions give way to old ones. With
- * growing pauses, the slowest transaction on hot keys takes twice as long.
+ * growing pauses, the slowest transaction on hot keys takes over half as long again.
  */
 export function conflictPauseMsMax(conflicts: number, runMs: number): number {
   return Math.min(PAUSE_RUNS_MAX * runMs, PAUSE_MS_MAX) / conflicts ** 2;
