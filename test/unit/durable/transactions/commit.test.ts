@@ -150,6 +150,18 @@ describe("after a failure", () => {
     expect(await shards.values(b)).toEqual(["1"]);
   });
 
+  test("a coordinator aborts nothing while its decision may still commit", async () => {
+    const { shards, a, b } = await scene();
+    const { resume } = await shards.undecided(a, b);
+    const { group, member } = shards.at(a);
+    shards.lost = ["abort"];
+    group.network.fault(member, "answers_lost");
+    expect(await resume()).toMatchObject({ status: "unknown" });
+    group.network.fault(member, undefined);
+    shards.lost = [];
+    expect(await shards.values(a, b)).toEqual(["1", "1"]);
+  });
+
   test("a slow coordinator finds its attempt aborted, and begins again", async () => {
     const { shards, a, b } = await scene();
     const { resume } = await shards.undecided(a, b);
@@ -264,4 +276,25 @@ describe("an intent", () => {
       expect((await clock.until(reader.read(key))).status).not.toBe("ok");
     },
   );
+});
+
+describe("a slot that moves", () => {
+  test("takes its record along, where a participant finds it", async () => {
+    const { shards, a, b, c } = await scene();
+    shards.lost = ["finish"];
+    await shards.run({ onSuccess: [add(a), add(b)] });
+    await shards.move(a, c);
+    expect([shards.open(b)?.intents, await shards.values(b)]).toEqual([1, ["1"]]);
+  });
+
+  test.each(["undecided", "committed"])("has the transaction of its %s intent applied once", async (state) => {
+    const { shards, clock, a, b, c } = await scene();
+    const { resume } = await shards.undecided(a, b);
+    shards.lost = ["finish"];
+    if (state === "committed") await resume();
+    const owner = await shards.move(b, c);
+    shards.lost = [];
+    expect(await resume()).toMatchObject(DONE);
+    expect([await shards.values(a), textIn(await clock.until(owner.read(b)))]).toEqual([["1"], "1"]);
+  });
 });

@@ -1,6 +1,6 @@
 // Several shards of three replicas on one manual clock. A test can hold back the steps that they send each other.
 
-import type { ShardPort } from "../../../../durable/replica/ports.ts";
+import type { MovePort, ShardPort } from "../../../../durable/replica/ports.ts";
 import type { StorageOptions } from "../../../../durable/replica/requests/admission.ts";
 import type { IncrementMutation, TransactionMutation } from "../../../../durable/store/command.ts";
 import { pack, unpack } from "../../../../durable/wire/codec.ts";
@@ -30,9 +30,17 @@ export class Shards {
 
   constructor(count: number, storage?: StorageOptions) {
     const port: ShardPort = { send: (_, request) => this.deliver(request), learned: () => undefined };
+    // Slots move by the logs alone: there is no Directory.
+    const unreachable = () => Promise.reject(new Error("no Directory"));
+    const moves: MovePort = {
+      send: ({ name }, request) => this.#named(name).replica.move(request),
+      completeMoves: unreachable,
+      settleCancelled: unreachable,
+      learned: port.learned,
+    };
     this.groups = Array.from({ length: count }, (_, shard) => {
       const among = { shard, clock: this.clock, port };
-      return new ShardGroup(3, undefined, storage, count, undefined, ["weur"], undefined, among);
+      return new ShardGroup(3, undefined, storage, count, moves, ["weur"], undefined, among);
     });
     for (const group of this.groups) {
       const standby = group.host(0).ownership.standby(group.shard, "auto");
@@ -42,12 +50,27 @@ export class Shards {
 
   async deliver(request: StepRequest): Promise<WriteReply> {
     this.sent.push(request);
-    const host = this.groups.flatMap(({ hosts }) => hosts).find(({ name }) => name === request.to);
-    if (host === undefined || this.lost.includes(request.step.kind)) return new Promise(() => undefined);
+    const host = this.#named(request.to);
+    if (this.lost.includes(request.step.kind)) return new Promise(() => undefined);
     const call = { from: "another shard", to: host.member, kind: "other", entries: 0 } as const;
     const reply = await host.group.network.call(call, () => host.replica.transact(unpack(pack(request))));
     if (request.step.kind === "prepare") await this.votesArrive;
     return unpack(pack(reply));
+  }
+
+  #named(wanted: string): Host {
+    return this.groups.flatMap(({ hosts }) => hosts).find(({ name }) => name === wanted) as Host;
+  }
+
+  /** Moves the slot of a key to the shard of another key. Returns that shard's leader. */
+  async move(key: string, beside: string): Promise<Host> {
+    const [{ topology, shard: from }, to] = [this.groupOf(key), this.at(beside)];
+    const moves = [{ slot: slotOf(key), from, to: to.group.shard, epoch: 1 }];
+    for (const { ownership } of this.groups.flatMap(({ hosts }) => hosts))
+      ownership.install({ ...topology, epoch: 1, moves });
+    this.at(key).replica.topologyChanged();
+    await this.clock.when(() => to.replica.status().counters.slots_taken === 1);
+    return to;
   }
 
   keyIn(shard: number, prefix = "key"): string {
