@@ -25,7 +25,7 @@ import {
 const KEY = Array.from({ length: 20_000 }, (_, at) => `{${at}}`).find((key) => slotOf(key) === SLOT) as string;
 const CONFLICT = { kind: "conflict" };
 const attempt = { id: "1.1.1", slot: SLOT, since: 0 };
-const part = transaction({ key: KEY, onSuccess: [increment(KEY, "1")] });
+const part = { ...transaction({ onSuccess: [increment(KEY, "1")] }), key: KEY };
 const participants = [{ slot: 9, stamp: 3 }];
 const votes = { holds: true, onSuccess: [], onFailure: [], participants, places: [{ shard: 2, index: 5 }] };
 const decide = { kind: "decide", attempt, transaction: part, votes } as const;
