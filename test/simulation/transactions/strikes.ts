@@ -8,7 +8,18 @@ import type { SeededRandom } from "../random.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import type { World } from "../world.ts";
 
-const STRIKES = ["kill", "kill", "kill_shard", "zombie", "freeze", "cut_shards", "depose", "clog"] as const;
+const STRIKES = [
+  "kill",
+  "kill",
+  "kill_shard",
+  "zombie",
+  "freeze",
+  "cut_shards",
+  "cut_shards",
+  "depose",
+  "deafen",
+  "clog",
+] as const;
 /** Mean delay of the strikes that do not follow their message at once: about one round of replication. */
 const DELAY_MS = 5;
 /** Mean time after a strike in which there is no other. */
@@ -61,7 +72,8 @@ export class Strikes {
     this.#world.note(victim.name, "is struck", kind, Math.round(lastsMs));
     if (kind === "freeze") victim.freeze(lastsMs);
     else if (kind === "clog") network.clog(victim.name, partner, loop.nowMs + 2 * lastsMs);
-    else if (kind === "cut_shards") this.#cutFromOtherShards(group, lastsMs);
+    else if (kind === "cut_shards") this.#cutFromOtherShards(group, partner, 2 * lastsMs);
+    else if (kind === "deafen") this.#deafen(victim, lastsMs);
     else if (kind === "depose") this.#depose(victim, partner, lastsMs);
     else if (kind === "zombie") {
       victim.supersede(
@@ -78,19 +90,29 @@ export class Strikes {
   #depose(victim: ReplicaHost, partner: string, lastsMs: number): void {
     const { loop, network } = this.#world;
     loop.after(Math.min(lastsMs, INTENT_PATIENCE_MS), network.cut(partner, victim.name, "refusing"));
+    this.#deafen(victim, lastsMs);
     for (const { name } of this.#world.hostsOf(victim.options.shard)) {
-      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(name, victim.name, "silent"));
       loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(victim.name, name, "silent"));
     }
   }
 
-  /** The shard keeps its majority and its clients. */
-  #cutFromOtherShards(group: readonly ReplicaHost[], lastsMs: number): void {
+  /** Its entries reach its followers, but it hears no acknowledgement. So it steps down without knowing their fate. */
+  #deafen(victim: ReplicaHost, lastsMs: number): void {
+    const { loop, network } = this.#world;
+    for (const { name } of this.#world.hostsOf(victim.options.shard)) {
+      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(name, victim.name, "silent"));
+    }
+  }
+
+  /** The shard keeps its majority and its clients. If it loses only the partner's shard, its slots can still move. */
+  #cutFromOtherShards(group: readonly ReplicaHost[], partner: string, lastsMs: number): void {
     const { coverage, hosts, loop, network } = this.#world;
     const mode = this.#random.pick<CutMode>(["silent", "refusing"]);
     const isBothWays = this.#random.chance(0.6);
     coverage.count("shard cut off from the others");
-    for (const outside of hosts.filter((host) => !group.includes(host))) {
+    const shard = this.#random.chance(0.7) ? hosts.find(({ name }) => name === partner)?.options.shard : undefined;
+    const lost = shard === undefined ? hosts.filter((host) => !group.includes(host)) : this.#world.hostsOf(shard);
+    for (const outside of lost) {
       for (const inside of group) {
         loop.after(lastsMs, network.cut(inside.name, outside.name, mode));
         if (isBothWays) loop.after(lastsMs, network.cut(outside.name, inside.name, mode));
