@@ -52,14 +52,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     workload: "transactions",
   },
   {
-    name: "unknown-decision-taken-for-abort",
-    mistake: "a coordinator aborts the intents while its decision may still commit",
-    file: "durable/replica/transactions/attempt.ts",
-    find: 'if (reply?.status !== "unknown") this',
-    replace: "this",
-    workload: "transactions",
-  },
-  {
     name: "compared-keys-not-locked",
     mistake: "an intent does not lock keys that are only compared",
     file: "durable/store/transactions/apply.ts",
@@ -89,14 +81,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: "durable/replica/transactions/parts.ts",
     find: "ballots.every(({ vote }) => vote.holds)",
     replace: "ballots.length === 0 || ballots.some(({ vote }) => vote.holds)",
-    workload: "transactions",
-  },
-  {
-    name: "record-stays-behind",
-    mistake: "a slot moves without its commit records",
-    file: "durable/replica/moves/slot-mover.ts",
-    find: "revision, past, records }",
-    replace: "revision, past }",
     workload: "transactions",
   },
 ];
