@@ -129,7 +129,7 @@ export class AppendLists implements WorkloadObject {
     const reply = await actor.orGone(actor.client.read({ ...target(key), level, after, boundMs }));
     if (reply.status !== "ok" || listOf(reply.entry?.value).includes(element)) return;
     const message = `a ${level} read of ${key} from ${JSON.stringify(reply.from)} lacks ${element} from ${JSON.stringify(from)}`;
-    actor.world.checks.report("acknowledged transactions are read", message);
+    actor.world.checks.report("read your writes", message);
   }
 
   /** Reads all lists of the key's shard in one batch. */
