@@ -439,6 +439,9 @@ export class World {
     if (hibernatesAfterMs === undefined) return;
     this.loop.after(this.faultRandom.exponential(hibernatesAfterMs), () => {
       for (const { current } of this.hostsOf(host.options.shard)) {
+        // A sleeping leader may still be ending a transaction. The platform keeps such an object: only a fault ends it.
+        const mayBeEnding = !this.isStormy && this.config.transactionStrikeProbability !== undefined;
+        if (mayBeEnding && current?.isInUse === true) continue;
         if (current?.core.nextDeadlineMs === Number.POSITIVE_INFINITY) current.host.crash("hibernates", current);
       }
     });
