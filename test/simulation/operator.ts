@@ -73,8 +73,8 @@ export class Operator {
   }
 
   /** Looks how far the moves are, and lets those go on that have fallen asleep over them. */
-  async watchMoves(topology = this.#world.directory): Promise<void> {
-    await tellSources(this.#tell, topology);
+  async watchMoves(topology = this.#world.directory, others?: readonly number[]): Promise<void> {
+    await tellSources(this.#tell, topology, others);
   }
 
   /** As directory.ts does it. */

@@ -14,6 +14,7 @@ import {
   type Refusal,
 } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { readClaim } from "../transactions/lock-queue.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 import type { WritePath } from "./write-path.ts";
 import type { WriteResult } from "./write-queue.ts";
@@ -21,7 +22,7 @@ import type { WriteResult } from "./write-queue.ts";
 /** Maximum number of bytes of values in one reply: half of what the platform lets a call return. */
 export const BATCH_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
-const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost before the value was read" };
+const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost, or the key stayed locked" };
 
 const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try again a little later" };
 const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
@@ -77,28 +78,30 @@ export class BatchPath {
     const { operations } = request;
     const items = new Array<BatchItem | undefined>(operations.length).fill(undefined);
     const mutations = this.#valid(operations, items);
+    const read = operations.filter(({ kind }) => kind === "get").map(({ key }) => key);
     if (mutations.length === 0) {
       const { held, store } = this.#context;
       return this.#reads.serve(
         request,
-        (level, nowMs) => {
+        this.#reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
           const refusal = this.#ownerRefusal(operations);
           if (refusal !== undefined) return refusal;
           const isForLeader = ({ slot, key }: Operation) => this.#context.mayHaveChanged(store.find(slot, key), nowMs);
           if (level === "strong" && operations.some(isForLeader)) return this.#context.notLeader();
           return this.#finish(request, items, level, nowMs);
-        },
+        }),
         () => operations.every(({ key }) => held.isServedEverywhere(key)),
       );
     }
     const elsewhere = await this.#write(request, mutations, items);
     if (elsewhere !== undefined) return elsewhere;
     const { timers } = this.#context.ports;
-    if (operations.every(({ kind }) => kind !== "get")) return this.#finish(request, items, "strong", timers.now());
+    if (read.length === 0) return this.#finish(request, items, "strong", timers.now());
     // This replica leads, so its reads see what it has just applied.
-    const reply = await this.#reads.serve({ level: "strong" }, (_, nowMs) =>
-      this.#finish(request, items, "strong", nowMs),
+    const reply = await this.#reads.serve(
+      { level: "strong" },
+      this.#reads.unlocked(readClaim(read, request.level), (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
     );
     if (reply.status === "ok") return reply;
     // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,
@@ -237,7 +240,7 @@ export class BatchPath {
     level: BatchOk["level"],
     nowMs: number,
   ): BatchOk {
-    const { eviction, hits, hotKeys, store } = this.#context;
+    const { eviction, hits, hotKeys, locks, store } = this.#context;
     const clockMs = this.#context.clockAt(nowMs);
     const bytesMax = Math.min(replyBytesMax ?? BATCH_REPLY_BYTES_MAX, BATCH_REPLY_BYTES_MAX);
     let bytes = done.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
@@ -245,7 +248,7 @@ export class BatchPath {
       const item = done[at];
       if (item !== undefined) return item;
       if (this.#context.ownerRefusal(operation.slot) !== undefined) return this.#movedItem(operation.slot);
-      const stored = store.read(operation.slot, operation.key, clockMs);
+      const stored = locks.read(operation.slot, operation.key, clockMs);
       eviction.noteRead(operation.key, stored !== undefined, store.usage.keys);
       hotKeys.noteRead(operation.key, nowMs);
       const entry = stored === undefined ? undefined : shown(stored, omitValues === true, undefined, clockMs);

@@ -3,22 +3,24 @@
 
 import type { LogEntry } from "../../replication/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec.ts";
-import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
+import type { Batch, KeyMutation, Mutation, Outcome } from "../../store/command.ts";
+import { slotsRefusal } from "../../store/commands/change.ts";
 import { commandOf } from "../../store/commands/table.ts";
+import { targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
 import { MoveWaiters } from "../moves/move-waiters.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { type ReplicaContext, replicaOf } from "../replica-context.ts";
+import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
+import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
-import { CommitPace } from "./commit-pace.ts";
+import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
 import { type PendingWrite, WriteQueue, type WriteResult } from "./write-queue.ts";
-
-/** Maximum number of batches in flight at once. CommitPace decides how soon one may follow another. */
-const BATCHES_IN_FLIGHT_MAX = 8;
 
 /**
  * How long a write waits for the news that this shard owns its slot. A write may arrive before that news, which usually
@@ -39,7 +41,7 @@ interface Proposed {
 
 export interface SubmitOptions {
   /**
-   * Marks the mutations as steps of slot moves. The turn that proposes them runs a moment later, so that steps
+   * Marks the mutations as steps of moves or transactions. Their turn runs a moment later, so that steps
    * submitted together share a log entry. `urgent`: writers wait for the step, so it does not wait for more writes or
    * for the batch before it.
    */
@@ -56,29 +58,26 @@ export class WritePath {
    * committed.
    */
   readonly #proposed = new Map<number, Proposed>();
-  readonly #pace = new CommitPace();
+  readonly #timing: BatchTiming;
   /** Wakes callers that wait for a key to change. */
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
-  onApplied: (mutations: readonly Mutation[]) => void = () => undefined;
+  onApplied: (mutations: readonly Mutation[], outcomes: readonly Outcome[]) => void = () => undefined;
   /** `traceparent` of a traced write in the queue. The next batch carries it. */
   #waitingTrace: string | undefined;
-  #lastProposedMs = Number.NEGATIVE_INFINITY;
-  #isLingering = false;
   #isTurnDue = false;
-  /** Whether the queue contains a step of a move for which writers wait. */
-  #hasUrgent = false;
   /** Number of bytes of writes that wait for a leader. They use memory like those in the queue. */
   #parkedBytes = 0;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
+    this.#timing = new BatchTiming(context, this.#queue);
     this.#limits = new LimitPath(context);
   }
 
   get isBusy(): boolean {
-    return this.#queue.waiting > 0 || this.#queue.inFlight > 0 || this.#moving.size > 0;
+    return this.#queue.waiting > 0 || this.#queue.inFlight > 0 || this.#moving.size + this.#context.locks.waiting > 0;
   }
 
   get waitingWork(): WaitingWork {
@@ -135,6 +134,14 @@ export class WritePath {
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
   }
 
+  /** Writes a step of a transaction into the log. */
+  async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
+    const [result] = this.submit([step], deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
+    if (result === undefined) throw new Error("halo: a mutation got no result");
+    // A repetition may come through an edge with any topology, so the reply names all former owners.
+    return this.#replyOf(await result, 0);
+  }
+
   /**
    * The outcome of a write that was done before and cannot be repeated now. A refusal would wrongly say that nothing
    * was changed. Applied entries are committed, so the outcome is true whichever replica leads. Undefined: no outcome
@@ -147,7 +154,12 @@ export class WritePath {
     const { store } = this.#context;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    return { status: "ok", outcome, from: this.#context.provenance(epoch), clockMs: store.clockMs };
+    return {
+      status: "ok",
+      outcome,
+      from: withPlaces(this.#context.provenance(epoch), outcome),
+      clockMs: store.clockMs,
+    };
   }
 
   /**
@@ -155,7 +167,9 @@ export class WritePath {
    * leads.
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
-    const fill = this.#queue.fillFor(bytes, this.#parkedBytes + this.#moving.bytes);
+    const { locks, store } = this.#context;
+    const bytesElsewhere = this.#parkedBytes + this.#moving.bytes + locks.bytes + store.marks.transactions.bytes;
+    const fill = this.#queue.fillFor(bytes, bytesElsewhere);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before
@@ -180,7 +194,7 @@ export class WritePath {
       case "applied": {
         const { outcome, term, index } = result;
         const from = { ...this.#context.provenance(epoch), term, index };
-        return { status: "ok", outcome, from, clockMs: store.clockMs };
+        return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
         return { status: "unknown", reason: result.reason, term: core.term, leader: replicaOf(core.leader) };
@@ -193,12 +207,12 @@ export class WritePath {
 
   /** The reply for a write whose slot has moved. The slot may have come back since. */
   movedReply(slot: number): Refusal {
-    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("the slot has moved to this shard just now");
+    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("a slot has moved just now");
   }
 
   /** Applies one committed entry to the store, and answers the writes that were proposed here. */
   apply(entry: LogEntry): void {
-    const { core, counters, ports, store, telemetry } = this.#context;
+    const { counters, store } = this.#context;
     const own = this.#proposed.get(entry.index);
     this.#proposed.delete(entry.index);
     if (entry.kind !== "batch") {
@@ -206,24 +220,14 @@ export class WritePath {
       return;
     }
     const isOwn = own?.term === entry.term;
-    if (isOwn && own.proposedMs !== undefined) {
-      const nowMs = ports.timers.now();
-      const roundTripMs = core.leaderState?.roundTripMs(core) ?? Number.POSITIVE_INFINITY;
-      const writes = own.batch.mutations.length;
-      const tookMs = nowMs - own.proposedMs;
-      this.#pace.noteCommit({ writes, waiting: this.#queue.waiting, tookMs, roundTripMs }, nowMs);
-      telemetry.commitMs.note(tookMs);
-      telemetry.batchSize.note(writes);
-      const { nextExpectedMs } = this.#pace;
-      if (nextExpectedMs !== undefined) core.expectProposal(nextExpectedMs);
-    }
+    if (isOwn && own.proposedMs !== undefined) this.#timing.noteCommit(own.batch, own.proposedMs);
     const batch = isOwn ? own.batch : decodeBatch(entry.data);
     const outcomes = store.apply(batch);
     counters.mutations += outcomes.length;
     this.#context.held.applied(entry, batch.mutations);
     this.#queue.settleApplied(entry.index, entry.term, outcomes);
-    this.watch.applied(batch.mutations);
-    this.onApplied(batch.mutations);
+    this.watch.applied(batch.mutations, outcomes);
+    this.onApplied(batch.mutations, outcomes);
   }
 
   /**
@@ -240,7 +244,7 @@ export class WritePath {
   }
 
   leadershipLost(): void {
-    this.#hasUrgent = false;
+    this.#timing.hasUrgent = false;
     this.#queue.refuseWaiting("this replica is not the leader any more");
     this.#moving.refuse("this replica is not the leader any more");
   }
@@ -260,7 +264,7 @@ export class WritePath {
     for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
       const { mutation } = write;
       if (isClients(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
-      else this.#enqueue(write);
+      else this.#enqueueUnlocked([write]);
     }
   }
 
@@ -268,7 +272,7 @@ export class WritePath {
     const { slots } = this.#context.store.marks;
     if (mutation.kind === "purge") return slots.hasFrozen;
     if (!isClients(mutation)) return false;
-    const refusal = slots.refusal(mutation.slot);
+    const refusal = slotsRefusal(this.#context.store.marks, mutation);
     return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
   }
 
@@ -279,7 +283,8 @@ export class WritePath {
 
   /** Whether a mutation that is queued, proposed or committed, but not applied yet, may change rows of the slot. */
   mayChange(slot: number): boolean {
-    const { core } = this.#context;
+    const { core, locks } = this.#context;
+    if (!locks.isIdle || locks.waiting > 0) return true;
     for (let index = core.appliedIndex + 1; index <= core.log.lastIndex; index++) {
       const own = this.#proposed.get(index);
       // Another leader proposed this entry, or it is not a batch. Its mutations are not known here, so it may change
@@ -294,9 +299,8 @@ export class WritePath {
   proposeBatches(nowMs: number): void {
     const { core, counters, driver, store } = this.#context;
     while (this.#queue.waiting > 0 && core.canPropose) {
-      if (!this.#mayPropose(nowMs)) return;
+      if (!this.#timing.mayPropose(nowMs)) return;
       const writes = this.#queue.takeBatch();
-      if (this.#queue.waiting === 0) this.#hasUrgent = false;
       const batch: Batch = {
         stampMs: Math.max(nowMs, store.clockMs),
         mutations: writes.map(({ mutation }) => mutation),
@@ -305,7 +309,7 @@ export class WritePath {
       if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
       this.#queue.noteProposed(proposal.index, proposal.term, writes);
       this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
-      this.#lastProposedMs = nowMs;
+      this.#timing.noteProposal(nowMs);
       counters.batches++;
       if (this.#waitingTrace !== undefined) {
         driver.trace = this.#waitingTrace;
@@ -331,14 +335,16 @@ export class WritePath {
       mutation,
       bytes: mutationBytes(mutation) + store.returnableBytes(mutation),
     }));
+    const writes: PendingWrite[] = [];
     const results = sized.map(
-      (write) => new Promise<WriteResult>((settle) => this.#enqueue({ ...write, deadlineMs, settle })),
+      (write) => new Promise<WriteResult>((settle) => writes.push({ ...write, deadlineMs, settle })),
     );
+    this.#enqueueUnlocked(writes);
     const nowMs = ports.timers.now();
-    this.#pace.noteArrival(this.#queue.waiting, nowMs);
-    if (step === "urgent") this.#hasUrgent = true;
+    this.#timing.noteArrival(nowMs);
+    if (step === "urgent") this.#timing.hasUrgent = true;
     // While a batch is in flight, the next turn comes with its commit. A turn for each write would find nothing to do.
-    if (!this.#mayPropose(nowMs)) return results;
+    if (!this.#timing.mayPropose(nowMs)) return results;
     // The end of this turn calls `proposeBatches`. Housekeeping and membership changes propose entries there too, so
     // that one append to each follower carries all of them.
     if (step !== undefined) this.#turnSoon();
@@ -364,9 +370,16 @@ export class WritePath {
     else this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
   }
 
+  #enqueueUnlocked(writes: readonly PendingWrite[]): void {
+    const isWaiting = whenUnlocked(this.#context.locks, writes, (write) => this.#enqueue(write));
+    if (isWaiting) this.#turnSoon();
+  }
+
   #settle(write: PendingWrite, result: WriteResult): void {
-    const kind = result.status === "applied" ? result.outcome.kind : undefined;
+    const kind = result.status === "applied" && !isTransactionStep(write.mutation) ? result.outcome.kind : undefined;
     if (kind === "moving") this.#waitForMove(write);
+    // Race: an earlier leader's intent was in the log, but not applied yet, when this write was queued.
+    else if (kind === "conflict") write.settle(LOCKED);
     else if (kind === "moved" && isClients(write.mutation))
       write.settle({ status: "moved", slot: write.mutation.slot });
     else write.settle(result);
@@ -382,31 +395,6 @@ export class WritePath {
       write.settle({ status: "not_applied", reason: "the slot is about to move to another shard" });
     }
   }
-
-  #mayPropose(nowMs: number): boolean {
-    const { inFlight, waiting } = this.#queue;
-    if (this.#hasUrgent) return inFlight < BATCHES_IN_FLIGHT_MAX;
-    if (inFlight > 0) return inFlight < BATCHES_IN_FLIGHT_MAX && nowMs - this.#lastProposedMs >= this.#pace.intervalMs;
-    const { gathersWrites = true } = this.#context.options;
-    const lingerMs = gathersWrites ? this.#pace.lingerMs(waiting, nowMs) : 0;
-    if (lingerMs === 0) return true;
-    if (waiting > 0) this.#endLinger(lingerMs);
-    return false;
-  }
-
-  /**
-   * Starts a timer that ends the wait of all queued writes. One is enough: a write that comes later completes the batch
-   * or leaves with it.
-   */
-  #endLinger(lingerMs: number): void {
-    const { driver, ports } = this.#context;
-    if (this.#isLingering) return;
-    this.#isLingering = true;
-    ports.timers.after(lingerMs, () => {
-      this.#isLingering = false;
-      driver.backgroundTurn();
-    });
-  }
 }
 
 function isClients(mutation: Mutation): mutation is KeyMutation {
@@ -415,6 +403,7 @@ function isClients(mutation: Mutation): mutation is KeyMutation {
 
 function concerns(mutation: Mutation, slot: number): boolean {
   if (mutation.kind === "reclaim") return mutation.rows.some((row) => row.slot === slot);
-  const isOfSlots = isClients(mutation) || mutation.kind === "move" || mutation.kind === "import";
+  if (isClients(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
+  const isOfSlots = mutation.kind === "move" || mutation.kind === "import";
   return isOfSlots ? mutation.slot === slot : true;
 }

@@ -1,0 +1,86 @@
+// Known mistakes of transactions over several shards. See ../mutant-list.ts.
+
+import type { Mutant } from "../mutate.ts";
+
+export const TRANSACTION_MUTANTS: readonly Mutant[] = [
+  {
+    name: "decides-before-all-are-prepared",
+    mistake: "a coordinator commits although a participant has not voted",
+    file: "durable/replica/transactions/attempt.ts",
+    find: " || this.#ballots.length < others.length",
+    replace: "",
+    workload: "transactions",
+  },
+  {
+    name: "intent-lost-with-snapshot",
+    mistake: "checkpoints, and so snapshots, leave intents out",
+    file: "durable/store/transactions/table.ts",
+    find: "upserts: all.filter((mark) => ",
+    replace: 'upserts: all.filter((mark) => mark.kind !== "intent" && ',
+    workload: "transactions",
+  },
+  {
+    name: "recovery-aborts-what-was-decided",
+    mistake: "a participant drops its old intent although the record says commit",
+    file: "durable/replica/transactions/resolver.ts",
+    find: "id: attempt.id, slot, commit }",
+    replace: "id: attempt.id, slot }",
+    workload: "transactions",
+  },
+  {
+    name: "commits-after-abort",
+    mistake: "a coordinator commits an attempt that recovery has aborted",
+    file: "durable/store/transactions/apply.ts",
+    find: "Math.max(transactions.abortedBefore, ",
+    replace: "Math.max(0, ",
+    workload: "transactions",
+  },
+  {
+    name: "retry-commits-twice",
+    mistake: "the decision does not carry the idempotency key",
+    file: "durable/replica/transactions/parts.ts",
+    find: "at === 0 ? whole.idempotency : undefined",
+    replace: "undefined",
+    workload: "transactions",
+  },
+  {
+    name: "record-forgotten-early",
+    mistake: "the record is deleted before the participants have logged the end",
+    file: "durable/replica/transactions/resolver.ts",
+    find: "const outcomes = await",
+    replace: "void this.#forget(id);\n    const outcomes = await",
+    workload: "transactions",
+  },
+  {
+    name: "compared-keys-not-locked",
+    mistake: "an intent does not lock keys that are only compared",
+    file: "durable/store/transactions/apply.ts",
+    find: "const keys = keysOf(transaction);",
+    replace: "const keys = [...new Set([...transaction.onSuccess, ...transaction.onFailure].map(({ key }) => key))];",
+    workload: "transactions",
+  },
+  {
+    name: "read-passes-intent",
+    mistake: "strong reads return the value under an intent",
+    file: "durable/replica/requests/read-path.ts",
+    find: "if (locks.isIdle || locks.isFree(claim))",
+    replace: 'if (claim.mode === "fresh" || locks.isFree(claim))',
+    workload: "transactions",
+  },
+  {
+    name: "bookmark-without-participants",
+    mistake: "the bookmark of a transaction names only the coordinator's shard",
+    file: "durable/replica/transactions/parts.ts",
+    find: ", ...outcome.places]",
+    replace: "]",
+    workload: "transactions",
+  },
+  {
+    name: "one-vote-is-enough",
+    mistake: "comparisons count as holding if they hold in one participant",
+    file: "durable/replica/transactions/parts.ts",
+    find: "ballots.every(({ vote }) => vote.holds)",
+    replace: "ballots.length === 0 || ballots.some(({ vote }) => vote.holds)",
+    workload: "transactions",
+  },
+];
