@@ -40,6 +40,8 @@ export interface AppDeps extends Omit<ShardClientDeps, "options"> {
   readonly admin: TopologyAdmin;
   readonly replicas: AdminPort;
   readonly config: EdgeConfig;
+  /** The unparsed settings, for exports. */
+  readonly variables?: EdgeDeps["variables"];
   /** Asks the Directory which replicas are healthy. */
   readonly readHealth?: EdgeDeps["readHealth"];
   /** Asks a replica for its slow log. */

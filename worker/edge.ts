@@ -136,6 +136,7 @@ function createEdge(env: Env): Edge {
     config,
     port,
     replicas: port,
+    variables: env,
     topology,
     admin: createTopologyAdmin(env, config.cluster.cluster, directory),
     timers,

@@ -13,7 +13,7 @@ const MODES = ["if-absent", "if-newer", "overwrite"] as const;
 export function addTransferCommands(program: Command, start: Start): void {
   program
     .command("export <file>")
-    .description("writes all data to a file, or with --namespace one namespace")
+    .description("writes all data and settings to a file, or with --namespace one namespace")
     .option("--resume", "continues an interrupted export")
     .option("--force", "replaces an existing file")
     .action(
@@ -30,6 +30,8 @@ export function addTransferCommands(program: Command, start: Start): void {
     .option("--skip <segments>", "skips segments that an earlier run has imported", (text) =>
       parseWhole(text, { min: 0, max: SEGMENTS_MAX }),
     )
+    .option("--settings <file>", "only writes the settings into this Wrangler configuration or .env file")
+    .option("--env <name>", "the environment in that Wrangler configuration")
     .action(
       start(async (session, file: string, options: ImportOptions) => {
         const { importFrom } = await import("../transfer/import.ts");

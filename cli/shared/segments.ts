@@ -16,6 +16,8 @@ export interface Segment {
   readonly entries: number;
   /** The name of the cluster that has exported the segment. */
   readonly cluster: string;
+  /** The settings of that cluster, unchecked. Absent: the segment has none. */
+  readonly settings?: unknown;
   /** The export cursor at which the segment begins. Null: the first key. */
   readonly begins: string | null;
   /** The export cursor at which the next segment begins. Undefined: this segment is the last. */
@@ -103,10 +105,10 @@ class SegmentReader {
       return "has another digest than the lines before it: they were altered, or some are missing";
     }
     if (kind === "check") return undefined;
-    const { cluster = "", cursor: begins = null } = this.#header ?? {};
+    const { cluster = "", settings, cursor: begins = null } = this.#header ?? {};
     const next = complete === true ? undefined : cursor;
     const bytes = this.bytes - this.#start;
-    this.segments.push({ start: this.#start, bytes, entries, cluster, begins, next, stopped });
+    this.segments.push({ start: this.#start, bytes, entries, cluster, settings, begins, next, stopped });
     this.#start = this.bytes;
     this.#header = undefined;
     return undefined;
@@ -117,6 +119,7 @@ class SegmentReader {
 interface Fields {
   readonly version?: number;
   readonly cluster?: string;
+  readonly settings?: unknown;
   readonly cursor?: string | null;
   readonly entries?: number;
   readonly complete?: boolean;

@@ -6,14 +6,16 @@ import { setTimeout as pause } from "node:timers/promises";
 import { errorOfReply, type HaloError, HaloNetworkError, type Problem } from "../../client/errors.ts";
 import { parseBody } from "../../client/json.ts";
 import { type HaloResponse, readBytes } from "../../client/transport.ts";
+import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/api/admin-schemas.ts";
 import { checked } from "../admin.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
 import type { Session } from "../session.ts";
 import { type Segment, surveySegments } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
+import { differingSettings, linesOf, writeSettings } from "./settings.ts";
 
 export interface ImportOptions {
   readonly mode: ImportMode;
@@ -21,6 +23,10 @@ export interface ImportOptions {
    * The number of segments to leave out at the start of the file, because an earlier run has imported them. Default: 0.
    */
   readonly skip?: number;
+  /** The file that gets the export's settings. No value is imported then. */
+  readonly settings?: string;
+  /** The environment in that file. Default: its top level. */
+  readonly env?: string;
 }
 
 type Counts = Pick<ImportReply, "entries" | "stored" | "skipped" | "expired">;
@@ -30,9 +36,18 @@ const ATTEMPTS_MAX = 5;
 /** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further attempt. */
 const PAUSE_MS = 1_000;
 
-export async function importFrom(session: Session, file: string, { mode, skip = 0 }: ImportOptions): Promise<void> {
+export async function importFrom(session: Session, file: string, options: ImportOptions): Promise<void> {
   const { out } = session;
+  const { mode, skip = 0, settings, env } = options;
+  if (env !== undefined && settings === undefined)
+    throw usageError("--env needs --settings; --profile chooses a cluster");
   const { blob, segments } = await checkedFile(file);
+  const exported = segments[0]?.settings;
+  if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
+  const otherSettings = await differingSettings(session, exported);
+  if (otherSettings.length > 0) {
+    out.note(`the export has other values of ${otherSettings.join(", ")}: --settings <file> imports them`);
+  }
   const progress = new Progress(out, "entries");
   const total = segments.reduce((sum, { entries }) => sum + entries, 0);
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
@@ -49,11 +64,20 @@ export async function importFrom(session: Session, file: string, { mode, skip = 
   } finally {
     progress.end();
   }
-  if (out.isJson) return out.json({ file, segments: segments.length, ...sum });
+  if (out.isJson) return out.json({ file, segments: segments.length, ...sum, otherSettings });
   const { stored, skipped, expired } = sum;
   out.line(
     `${formatCount(stored)} stored, ${formatCount(skipped)} kept as they were, ${formatCount(expired)} had expired`,
   );
+}
+
+function printChanged({ out }: Session, file: string, changed: SettingTexts): void {
+  if (out.isJson) {
+    out.json({ file, changed });
+    return;
+  }
+  for (const line of linesOf(changed)) out.line(printable(line));
+  out.line(`${printable(file)} has the settings of the export: deploy it, then import again without --settings`);
 }
 
 async function checkedFile(file: string): Promise<{ readonly blob: Blob; readonly segments: readonly Segment[] }> {

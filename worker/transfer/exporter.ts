@@ -34,6 +34,7 @@ export interface ExportWish {
   readonly cluster: string;
   readonly start: RowPosition | undefined;
   readonly cursor: string | null;
+  readonly settings?: ExportHeader["settings"];
 }
 
 export function readExportPage(
@@ -119,7 +120,7 @@ class SegmentWriter {
   }
 
   header(): Uint8Array {
-    const { cluster, scope, cursor } = this.#wish;
+    const { cluster, scope, cursor, settings } = this.#wish;
     const header: ExportHeader = {
       halo: "export",
       version: FORMAT_VERSION,
@@ -127,6 +128,7 @@ class SegmentWriter {
       namespace: scope.namespace === ALL_NAMESPACES ? null : scope.namespace,
       startedMs: this.#deps.now(),
       cursor,
+      settings: scope.namespace === ALL_NAMESPACES ? settings : undefined,
     };
     return this.#line(header);
   }

@@ -1,6 +1,6 @@
 // The format of an export file: lines of JSON (NDJSON) in UTF-8. docs/operate/backup.md describes it for other programs.
 //
-//   {"halo":"export","version":1,…}        header: the cluster, the time, and the cursor at which the segment begins
+//   {"halo":"export","version":1,…}        header: the cluster, its settings, the time, and the first cursor
 //   {"type":"part",…}                      a part of a value that is too large for one line; its entry follows
 //   {"type":"entry",…}                     a key with its value and metadata
 //   {"type":"check",…,"sha256":"…"}        confirms the lines before it; an importer ignores lines without a check
@@ -27,6 +27,9 @@ const time = z.int().min(0).max(TIME_MS_MAX);
 const duration = z.int().min(0).max(TTL_MS_MAX);
 const bytes = z.base64();
 
+/** The settings that move with the data (settings/portable.ts), by name. Those that have their default are left out. */
+export const settingsSchema = z.record(z.string(), z.string());
+
 /**
  * The first line of a segment. Importers ignore unknown fields. So a field that they must understand needs a new format
  * version.
@@ -40,6 +43,8 @@ export const headerSchema = z.object({
   startedMs: time,
   /** The cursor at which the segment begins. Null: it begins with the first key. */
   cursor: z.string().nullable(),
+  /** Absent in the export of one namespace, whose reader must not learn of the others. */
+  settings: settingsSchema.optional(),
 });
 export type ExportHeader = z.infer<typeof headerSchema>;
 

@@ -34,6 +34,7 @@ import {
   topologyChangeSchema,
   topologyReplySchema,
 } from "../../api/schemas.ts";
+import { settingsSchema } from "../../transfer/format.ts";
 import { handleMetrics, METRICS_PATH } from "../metrics.ts";
 import type { Route } from "../route.ts";
 import { NAMESPACE } from "../route-headers.ts";
@@ -49,7 +50,7 @@ import { handleRegions, REGIONS_PATH } from "./regions.ts";
 import { handleReplace, handleTransfer, REPLACE_PATH, TRANSFER_PATH } from "./shards.ts";
 import { handleSlowLog, SLOW_LOG_PATH } from "./slow-log.ts";
 import { handleMovesCancel, handleTopology, handleTopologyChange, MOVES_PATH, TOPOLOGY_PATH } from "./topology.ts";
-import { EXPORT_PATH, handleExport, handleImport, IMPORT_PATH } from "./transfer.ts";
+import { EXPORT_PATH, handleExport, handleImport, handleSettings, IMPORT_PATH, SETTINGS_PATH } from "./transfer.ts";
 import { handleVerify, VERIFY_PATH } from "./verify.ts";
 
 export const ADMIN_ROUTES: readonly Route[] = [
@@ -234,6 +235,20 @@ export const ADMIN_ROUTES: readonly Route[] = [
           "storage-full",
           "too-many-streams",
         ],
+      },
+    },
+  },
+  {
+    path: SETTINGS_PATH,
+    methods: {
+      GET: {
+        handle: handleSettings,
+        id: "readSettings",
+        summary: "The settings that an export carries",
+        scope: "admin",
+        headers: [],
+        replies: { 200: { description: "Those that differ from their defaults, by name", body: settingsSchema } },
+        problems: ["malformed-query"],
       },
     },
   },

@@ -1,10 +1,13 @@
 // GET /admin/v1/export writes all data of users to a file. POST /admin/v1/import stores such a file, in this cluster or
-// another. The format is in ../../transfer/format.ts.
+// another. The format is in ../../transfer/format.ts. GET /admin/v1/settings returns the settings in such a file.
 
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from "../../../durable/store/keyspace.ts";
+import { portableSettings } from "../../../settings/portable.ts";
+import type { Variables } from "../../../settings/read.ts";
 import type { AccessDeps } from "../../access/audit.ts";
 import { exportQuerySchema, type ImportReply, importQuerySchema } from "../../api/admin-schemas.ts";
 import { readQuery } from "../../api/request-body.ts";
+import { noQuerySchema } from "../../api/schema-parts.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 import { type Parsed, type Problem, type ProblemSlug, parsed, problem } from "../../http/problem.ts";
 import { decodeExportCursor, type ExportScope } from "../../transfer/export-cursor.ts";
@@ -16,6 +19,7 @@ import type { OpenStreams } from "./open-streams.ts";
 
 export const EXPORT_PATH = "/admin/v1/export";
 export const IMPORT_PATH = "/admin/v1/import";
+export const SETTINGS_PATH = "/admin/v1/settings";
 
 export interface TransferDeps extends Omit<ImporterDeps, "client">, AccessDeps {
   /** The unguarded client: administrators may access all namespaces and keys. */
@@ -24,10 +28,17 @@ export interface TransferDeps extends Omit<ImporterDeps, "client">, AccessDeps {
   /** Name of this cluster. */
   readonly cluster: string;
   readonly bookmarkTag: string;
+  /** The unparsed settings. Absent: all have their defaults. */
+  readonly variables?: Variables | undefined;
 }
 
 /** Problems that are in the file itself, so that sending it again does not help. */
 const OF_THE_FILE: ReadonlySet<string> = new Set(["malformed-import", "unsupported-import"] satisfies ProblemSlug[]);
+
+export function handleSettings({ variables = {} }: TransferDeps, request: Request): Response {
+  const query = readQuery(request.url, noQuerySchema);
+  return query.ok ? jsonReply(portableSettings(variables), {}) : problemReply(query.problem);
+}
 
 export async function handleExport(deps: TransferDeps, request: Request): Promise<Response> {
   const query = readQuery(request.url, exportQuerySchema);
@@ -50,7 +61,7 @@ export async function handleExport(deps: TransferDeps, request: Request): Promis
   const { cluster } = deps;
   const lines = exportSegment(
     { client: deps.whole, now: deps.now },
-    { scope, cluster, start: start.value, cursor: cursor ?? null },
+    { scope, cluster, start: start.value, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
     first,
   );
   return new Response(streamOf(deps, lines, transfer), {

@@ -1,0 +1,57 @@
+// Pure. The settings that move with a cluster's data: those that say how it behaves. Secrets stay behind, and so do the
+// settings that describe a deployment.
+
+import { SETTING_NAMES, type SettingName, textOf, type Variables } from "./read.ts";
+import { SETTINGS, type Setting } from "./table.ts";
+
+/** A cluster's shape, its places, the timing of its network, and its collector. */
+const OF_THE_DEPLOYMENT: readonly SettingName[] = [
+  "HALO_CLUSTER",
+  "HALO_SHARDS",
+  "HALO_REPLICAS",
+  "HALO_WEIGHTS",
+  "HALO_HOME",
+  "HALO_PLACEMENT",
+  "HALO_REGIONS",
+  "HALO_REGION_WEIGHTS",
+  "HALO_READ_REPLICAS",
+  "HALO_STANDBY",
+  "HALO_STANDBY_SECONDS",
+  "HALO_ERA",
+  "HALO_REPLACE_AFTER_SECONDS",
+  "HALO_LEASE_MS",
+  "HALO_HEARTBEAT_MS",
+  "HALO_OTLP_URL",
+  "HALO_COLO_URL",
+];
+
+/** Texts of one line, by the name of their setting. */
+export type SettingTexts = Readonly<Record<string, string>>;
+
+export function isPortable(name: string): name is SettingName {
+  const known = SETTING_NAMES.find((each) => each === name);
+  return known !== undefined && (SETTINGS[known] as Setting).isSecret !== true && !OF_THE_DEPLOYMENT.includes(known);
+}
+
+/** Returns the portable settings that differ from their defaults. */
+export function portableSettings(variables: Variables): SettingTexts {
+  const texts = SETTING_NAMES.filter(isPortable).map((name) => [name, oneLine(textOf(variables[name]))] as const);
+  return Object.fromEntries(texts.filter(([name, text]) => text !== "" && text !== SETTINGS[name].usual));
+}
+
+/** Returns what must be set so that `present` has the portable settings of `wanted`. An empty text means the default. */
+export function settingsToChange(present: Variables, wanted: Variables): SettingTexts {
+  const [from, to] = [portableSettings(present), portableSettings(wanted)];
+  const names = SETTING_NAMES.filter((name) => from[name] !== to[name]);
+  return Object.fromEntries(names.map((name) => [name, to[name] ?? ""]));
+}
+
+/** JSON also loses its layout, so that a text and a table with the same content are equal. */
+function oneLine(text: string): string {
+  const line = text.replaceAll(/\s+/g, " ");
+  try {
+    return /^[[{]/.test(text) ? JSON.stringify(JSON.parse(text)) : line;
+  } catch {
+    return line;
+  }
+}
