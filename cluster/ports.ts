@@ -10,10 +10,10 @@ export const LOOPBACK = "127.0.0.1";
 /** The most ports that are tried. */
 const PORTS_TRIED = 100;
 
-export async function isFree(port: number, host = LOOPBACK): Promise<boolean> {
+export async function isFree(port: number): Promise<boolean> {
   const server = createServer();
   try {
-    server.listen(port, host);
+    server.listen(port, LOOPBACK);
     await once(server, "listening");
     return true;
   } catch {

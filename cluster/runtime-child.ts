@@ -45,16 +45,8 @@ process.on("disconnect", () => {
   leave(0);
 });
 
-/** Lets workerd finish the requests that have begun. It accepts no new connections meanwhile. */
-function drain(): void {
-  // Miniflare respawns a workerd that ends. This listener comes first, and ends the process before that.
-  workerd?.prependOnceListener("exit", () => process.exit(0));
-  workerd?.kill("SIGTERM");
-}
-
 process.on("message", (message: ToRuntime) => {
   if (message.kind === "stop") leave(0);
-  if (message.kind === "drain") return drain();
   runDir = message.runDir;
   start(message).catch((error: unknown) => {
     const reason = error instanceof Error ? error.message : String(error);

@@ -35,10 +35,8 @@ export interface RuntimePlan {
   readonly objects?: readonly ObjectBinding[] | undefined;
   /** Directory of the persistent data, which survives restarts. */
   readonly dataDir: string;
-  /** The port of the Worker. 0: the system chooses a port. */
+  /** The port of the Worker on loopback. 0: the system chooses a port. */
   readonly port: number;
-  /** The address on which the Worker listens. Default: loopback. */
-  readonly host?: string | undefined;
   /** The directory of the dev registry. Absent: the process does not look for other processes. */
   readonly registryDir?: string | undefined;
   readonly guests?: readonly GuestPlan[] | undefined;
@@ -77,7 +75,7 @@ export function miniflareOptions(plan: RuntimePlan): MiniflareOptions {
         },
         // Miniflare's entry port is a proxy Worker, through which throughput is several times lower. The direct socket
         // belongs to the Worker itself.
-        dev: { unsafeDirectSockets: [{ host: plan.host ?? LOOPBACK, port: plan.port }] },
+        dev: { unsafeDirectSockets: [{ host: LOOPBACK, port: plan.port }] },
       },
       ...(plan.guests ?? []).map(guestOptions),
     ],

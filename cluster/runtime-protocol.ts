@@ -9,10 +9,7 @@ export type ToRuntime =
       /** Temporary directory of the whole cluster. The child removes it if the parent has died. */
       readonly runDir: string;
     }
-  /** Ends both processes at once. */
-  | { readonly kind: "stop" }
-  /** Ends both processes after the requests that have begun. */
-  | { readonly kind: "drain" };
+  | { readonly kind: "stop" };
 
 export type FromRuntime =
   | { readonly kind: "workerd"; readonly pid: number }

@@ -2,18 +2,15 @@
 // that Miniflare has started. It sends signals to exactly these two process ids, never to a name or a group.
 
 import { type ChildProcess, fork } from "node:child_process";
-import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { isAlive, killNow, signal, untilGone } from "./processes.ts";
 import type { RuntimePlan } from "./runtime-plan.ts";
 import type { FromRuntime, ToRuntime } from "./runtime-protocol.ts";
 import { until } from "./until.ts";
 
-/** Has the extension of this file, which is `.js` in the container's image. */
-const CHILD_MODULE = fileURLToPath(new URL(`runtime-child${path.extname(import.meta.url)}`, import.meta.url));
+const CHILD_MODULE = fileURLToPath(new URL("runtime-child.ts", import.meta.url));
 
 /** The timeout of a start. Loading Miniflare and starting workerd takes about one second on an idle machine. */
 const START_TIMEOUT_MS = 60_000;
@@ -28,8 +25,6 @@ export interface RuntimePlaces {
   readonly runDir: string;
   /** File to which the output of the process and of its workerd is appended. */
   readonly logFile: string;
-  /** Called with each line of that output, which then is not written to the file. */
-  readonly onLine?: ((line: string) => void) | undefined;
 }
 
 export class Runtime {
@@ -61,7 +56,7 @@ export class Runtime {
   }
 
   /** Resolves when the Worker answers on its port. Throws with the end of the log if it does not start. */
-  static async start(plan: RuntimePlan, { runDir, logFile, onLine }: RuntimePlaces): Promise<Runtime> {
+  static async start(plan: RuntimePlan, { runDir, logFile }: RuntimePlaces): Promise<Runtime> {
     const temporary = path.join(runDir, "tmp");
     for (const directory of [temporary, path.dirname(logFile), plan.dataDir]) mkdirSync(directory, { recursive: true });
     const { CLOUDFLARE_DEV_REGISTRY_PATH: _overridesOurRegistry, ...environment } = process.env;
@@ -72,12 +67,9 @@ export class Runtime {
       detached: true,
       execArgv: [],
       env: { ...environment, TMPDIR: temporary },
-      stdio: onLine === undefined ? ["ignore", log, log, "ipc"] : ["ignore", "pipe", "pipe", "ipc"],
+      stdio: ["ignore", log, log, "ipc"],
     });
     closeSync(log);
-    for (const output of [child.stdout, child.stderr]) {
-      if (output !== null && onLine !== undefined) createInterface({ input: output }).on("line", onLine);
-    }
     const runtime = new Runtime(plan, child, logFile);
     child.send({ kind: "start", plan, runDir } satisfies ToRuntime);
     try {
@@ -175,26 +167,15 @@ export class Runtime {
     this.#frozen = false;
   }
 
-  /** Resolves when the Node process has ended, whatever the reason. */
-  async untilEnded(): Promise<void> {
-    if (this.#child.exitCode === null && this.#child.signalCode === null) await once(this.#child, "exit");
-  }
-
   /** Ends both processes in order. Kills those that still run after STOP_TIMEOUT_MS. */
   async stop(): Promise<void> {
-    await this.#end({ kind: "stop" }, STOP_TIMEOUT_MS);
-  }
-
-  /** Like `stop`, but requests that have begun get up to `timeoutMs` to finish. */
-  async drain(timeoutMs: number): Promise<void> {
-    await this.#end({ kind: "drain" }, timeoutMs);
-  }
-
-  async #end(message: ToRuntime, timeoutMs: number): Promise<void> {
     const pids = this.pids;
-    if (this.#child.connected) this.#child.send(message, () => undefined);
+    if (this.#child.connected) this.#child.send({ kind: "stop" } satisfies ToRuntime, () => undefined);
     try {
-      await until(`${this.plan.name} stopped`, () => pids.every((pid) => !isAlive(pid)), { timeoutMs, everyMs: 5 });
+      await until(`${this.plan.name} stopped`, () => pids.every((pid) => !isAlive(pid)), {
+        timeoutMs: STOP_TIMEOUT_MS,
+        everyMs: 5,
+      });
     } catch {
       await this.kill();
     }

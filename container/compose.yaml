@@ -1,11 +1,11 @@
-# An application and its Halo. First: docker build -f container/Containerfile -t halo .
+# An application and its Halo. In the root of a clone:
 #
 #   HALO_TOKEN=$(openssl rand -base64 32) docker compose -f container/compose.yaml up
 services:
   app:
     # Replace image and command by your own.
     image: curlimages/curl
-    command: ["-sS", "-H", "Authorization: Bearer ${HALO_TOKEN}", "http://halo:8787/v1/status"]
+    command: ["-fsS", "-H", "Authorization: Bearer ${HALO_TOKEN}", "http://halo:8787/v1/status"]
     environment:
       HALO_URL: http://halo:8787
       HALO_TOKEN: ${HALO_TOKEN:?openssl rand -base64 32 makes a good one}
@@ -14,7 +14,9 @@ services:
         condition: service_healthy
 
   halo:
-    image: halo
+    build: { context: .., dockerfile: container/Containerfile }
+    # More settings, as lines NAME=value. `halo import --settings` writes this file.
+    env_file: [{ path: halo.env, required: false }]
     environment:
       HALO_TOKEN: ${HALO_TOKEN}
     ports: ["127.0.0.1:8787:8787"]

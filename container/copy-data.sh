@@ -1,11 +1,22 @@
 #!/bin/sh
-# Copies all values from one cluster to another, with lifetimes, tags and metadata: from a container to Cloudflare, or
-# back. Keys that exist there stay as they are. Settings have the same names everywhere, and are not copied.
+# Copies a cluster's settings and values, with lifetimes, tags and metadata: from a container to Cloudflare, or back.
+# Keys that exist there stay as they are. The arguments are the file with the other cluster's settings, and the command
+# that deploys it:
 #
-#   FROM_URL=http://localhost:8787 FROM_TOKEN=... TO_URL=https://cache.example.com TO_TOKEN=... container/copy-data.sh
+#   export FROM_URL=... FROM_TOKEN=... TO_URL=... TO_TOKEN=...
+#   container/copy-data.sh wrangler.toml npx wrangler deploy
+#   container/copy-data.sh container/halo.env docker compose -f container/compose.yaml up --wait halo
 set -eu
-: "${FROM_URL:?}" "${FROM_TOKEN:?}" "${TO_URL:?}" "${TO_TOKEN:?}"
+: "${FROM_URL:?}" "${FROM_TOKEN:?}" "${TO_URL:?}" "${TO_TOKEN:?}" "${2:?expected a file of settings, and a command}"
+settings=$1
+shift
+# Without --no, npx would download an unrelated package named halo, and run it with both tokens.
+halo=$(command -v halo || echo "npx --no -- halo")
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
-HALO_URL=$FROM_URL HALO_TOKEN=$FROM_TOKEN npx halo export "$directory/data.ndjson"
-HALO_URL=$TO_URL HALO_TOKEN=$TO_TOKEN npx halo import "$directory/data.ndjson"
+
+HALO_URL=$FROM_URL HALO_TOKEN=$FROM_TOKEN $halo export "$directory/data.ndjson"
+# Settings come first, because their limits and quotas apply to the import.
+$halo import "$directory/data.ndjson" --settings "$settings"
+"$@"
+HALO_URL=$TO_URL HALO_TOKEN=$TO_TOKEN $halo import "$directory/data.ndjson"

@@ -3,18 +3,23 @@
 //
 //   data/     the databases of all replicas        format   which versions of Halo can read them
 //   token     the root token, if none was given    lock     held while a Halo uses the directory
-//   tmp/      removed at each start
+//   tmp/      removed at each start                shape    the settings that created the cluster
 
-import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { access, constants, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { ConfigError } from "../cluster/config-error.ts";
+import type { Settings } from "../settings/read.ts";
 
 /** Increase this when an older Halo can no longer read what this one writes. */
 export const DATA_FORMAT = 1;
 
 /** A start needs this much free space. With less, the first writes would fail. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
+
+/** The settings that decide which object has which key. With other values, the data would not be found. */
+const SHAPE = ["HALO_CLUSTER", "HALO_SHARDS", "HALO_REPLICAS", "HALO_WEIGHTS"] as const;
+type Shape = Pick<Settings, (typeof SHAPE)[number]>;
 
 export interface DataDirectory {
   /** Directory of the databases. */
@@ -29,42 +34,49 @@ export interface DataDirectory {
  * Locks the directory for this process. Throws a `ConfigError` that says what to do if the directory cannot be used; its
  * data is then unchanged.
  */
-export async function openDataDirectory(directory: string): Promise<DataDirectory> {
-  await checkSpace(directory);
-  const release = lock(directory);
-  try {
-    await checkFormat(directory);
-    const temporary = path.join(directory, "tmp");
-    await rm(temporary, { recursive: true, force: true });
-    await mkdir(temporary, { mode: 0o700 });
-    return { databases: path.join(directory, "data"), temporary, release };
-  } catch (error) {
-    release();
-    throw error;
-  }
-}
-
-/** Writes a file of FREE_BYTES_MIN, and removes it. That also finds quotas and file systems that are read-only. */
-async function checkSpace(directory: string): Promise<void> {
-  const probe = path.join(directory, "probe");
+export async function openDataDirectory(directory: string, shape: Shape): Promise<DataDirectory> {
+  let release: (() => void) | undefined;
   try {
     await mkdir(directory, { recursive: true });
-    await writeFile(probe, new Uint8Array(FREE_BYTES_MIN));
+    await checkAccess(directory, ["", "lock"]);
+    release = lock(directory);
+    await checkFormat(directory);
+    const shapeText = await checkShape(directory, shape);
+    const [databases, temporary] = [path.join(directory, "data/do"), path.join(directory, "tmp")];
+    await rm(temporary, { recursive: true, force: true });
+    for (const each of [temporary, databases]) await mkdir(each, { recursive: true, mode: 0o700 });
+    // A backup that root has restored may belong to root.
+    await checkAccess(databases, ["", ...(await readdir(databases, { recursive: true }))]);
+    await checkSpace(temporary);
+    // From now on, an older Halo must refuse the directory.
+    await replaceFile(path.join(directory, "format"), `${DATA_FORMAT}\n`);
+    await replaceFile(path.join(directory, "shape"), `${shapeText}\n`);
+    return { databases, temporary, release };
   } catch (error) {
-    throw new ConfigError(spaceProblem(directory, error as NodeJS.ErrnoException));
-  } finally {
-    await rm(probe, { force: true }).catch(() => undefined);
+    release?.();
+    throw error instanceof ConfigError ? error : new ConfigError(problemOf(directory, error as NodeJS.ErrnoException));
   }
 }
 
-function spaceProblem(directory: string, { code, message }: NodeJS.ErrnoException): string {
+async function checkAccess(directory: string, names: readonly string[]): Promise<void> {
+  for (const name of names)
+    await access(path.join(directory, name), constants.R_OK | constants.W_OK).catch(ignoreMissing);
+}
+
+/** Writes a file of FREE_BYTES_MIN, and removes it. That also finds quotas. */
+async function checkSpace(temporary: string): Promise<void> {
+  const probe = path.join(temporary, "probe");
+  await writeFile(probe, new Uint8Array(FREE_BYTES_MIN)).finally(() => rm(probe, { force: true }));
+}
+
+function problemOf(directory: string, { code, message }: NodeJS.ErrnoException): string {
   switch (code) {
     case "ENOSPC":
     case "EDQUOT":
       return `${directory} is full: free at least ${FREE_BYTES_MIN / 1024 / 1024} MiB, or enlarge the volume`;
     case "EACCES":
     case "EPERM":
-      return `${directory} is not writable by user ${process.getuid?.()}: make that user its owner with chown`;
+      return `${directory} is not writable by user ${process.getuid?.()}: make that user its owner with chown -R`;
     case "EROFS":
       return `${directory} is read-only: mount a writable volume there`;
     default:
@@ -82,7 +94,8 @@ const SQLITE_BUSY = 5;
 function lock(directory: string): () => void {
   const database = new DatabaseSync(path.join(directory, "lock"));
   try {
-    database.exec("BEGIN EXCLUSIVE");
+    // Without a journal on the disk, this also works on a full one.
+    database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
   } catch (error) {
     database.close();
     if ((error as { readonly errcode?: number }).errcode !== SQLITE_BUSY) throw error;
@@ -93,16 +106,8 @@ function lock(directory: string): () => void {
 
 async function checkFormat(directory: string): Promise<void> {
   const file = path.join(directory, "format");
-  const text = await readFile(file, "utf8").catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return undefined;
-    throw error;
-  });
-  if (text === undefined) {
-    // Renaming is atomic, so the file is complete or absent after a crash.
-    await writeFile(`${file}.partial`, `${DATA_FORMAT}\n`);
-    await rename(`${file}.partial`, file);
-    return;
-  }
+  const text = await readFile(file, "utf8").catch(ignoreMissing);
+  if (text === undefined) return;
   const format = /^\d{1,9}\n$/.test(text) ? Number(text) : Number.NaN;
   if (format <= DATA_FORMAT) return;
   throw new ConfigError(
@@ -110,4 +115,24 @@ async function checkFormat(directory: string): Promise<void> {
       ? `${directory} was written by a newer Halo (format ${format}, this one reads up to ${DATA_FORMAT}): start the newer image`
       : `${file} is damaged: expected the number ${DATA_FORMAT}; restore the directory from a backup`,
   );
+}
+
+/** Returns the shape as text. Throws if the directory was created with another one. */
+async function checkShape(directory: string, shape: Shape): Promise<string> {
+  const wanted = SHAPE.map((name) => `${name}=${shape[name] ?? ""}`).join(" ");
+  const kept = (await readFile(path.join(directory, "shape"), "utf8").catch(ignoreMissing))?.trim() ?? wanted;
+  if (kept === wanted) return wanted;
+  throw new ConfigError(
+    `${directory} was created with ${kept}: start with these, then use \`halo shard add\` or \`halo replica count\``,
+  );
+}
+
+/** After a crash or a power failure, the file has its old or its new text. */
+async function replaceFile(file: string, text: string): Promise<void> {
+  await writeFile(`${file}.partial`, text, { flush: true });
+  await rename(`${file}.partial`, file);
+}
+
+function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== "ENOENT") throw error;
 }

@@ -20,6 +20,9 @@ spec:
         runAsUser: 10001
         fsGroup: 10001
         seccompProfile: { type: RuntimeDefault }
+      automountServiceAccountToken: false
+      # The Service would otherwise add variables whose names begin with HALO_.
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 15
       containers:
         - name: halo
@@ -33,7 +36,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            requests: { cpu: 250m, memory: 256Mi }
             limits: { memory: 1Gi }
           startupProbe:
             httpGet: { path: /healthz, port: 8787 }
@@ -57,7 +60,8 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 10Gi }
+          # Twelve replicas keep up to 1 GiB each (HALO_STORAGE_BYTES_MAX), and their logs.
+          requests: { storage: 20Gi }
 ---
 apiVersion: v1
 kind: Service

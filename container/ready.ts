@@ -1,8 +1,9 @@
 // The health check of Docker and Compose: `node /halo/ready.js` ends with status 0 if the cluster answers reads and
 // writes.
 
-import { LOOPBACK } from "../cluster/ports.ts";
+import { PORT_DEFAULT, probe } from "./probe.ts";
 
-const response = await fetch(`http://${LOOPBACK}:${process.env.PORT ?? 8787}/readyz`);
-if (!response.ok) console.error((await response.text()).trim());
-process.exit(response.ok ? 0 : 1);
+await probe(process.env.PORT ?? PORT_DEFAULT).catch(({ message }: Error) => {
+  console.error(message);
+  process.exitCode = 1;
+});

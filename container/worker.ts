@@ -9,7 +9,7 @@ const readiness = new Readiness(() => Date.now());
 
 export default {
   fetch(request: Request, env: { readonly HALO_TOKEN: string }, context: ExecutionContext): Promise<Response> {
-    const isProbe = request.url.endsWith("/readyz") && new URL(request.url).pathname === "/readyz";
+    const isProbe = request.url.includes("/readyz") && new URL(request.url).pathname === "/readyz";
     return isProbe ? answerProbe(request, env, context) : halo.fetch(request, env, context);
   },
 };

@@ -1,45 +1,94 @@
-// What the container adds to a local cluster, without an image: /readyz, lines of output, an orderly end. For the image
-// itself, see `npm run test:container`.
+// The programs of the container, as its build writes them, without an image. For the image itself, see
+// `npm run test:container`.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { expect, test } from "vitest";
-import { buildWorker } from "../../cluster/build.ts";
-import { Runtime } from "../../cluster/runtime.ts";
-import { until } from "../../cluster/until.ts";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { Halo, text } from "../../client/index.ts";
+import { freePort, LOOPBACK } from "../../cluster/ports.ts";
+import { Command } from "./support/command.ts";
+import { MOVED_SETTINGS, moveOutAndBack } from "./support/moving.ts";
 import { beginUpload } from "./support/slow-upload.ts";
 
-const TIMEOUT_MS = 30_000;
+const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+const port = await freePort();
+const cluster = { url: `http://${LOOPBACK}:${port}`, token: "token-of-the-container" };
+const halo = new Halo({ ...cluster, deadlineMs: 60_000 });
+let container: Command;
 
-test("a draining runtime finishes the request that has begun", async () => {
-  const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const lines: string[] = [];
-  const vars = { HALO_TOKEN: "token-of-the-container", HALO_SHARDS: "1", HALO_SLOW_MS: "1" };
-  const runtime = await Runtime.start(
-    {
-      ...readWorkerConfig(vars),
-      workerPath: await buildWorker("container/worker.ts"),
-      dataDir: path.join(directory, "data"),
-      port: 0,
-    },
-    { runDir: directory, logFile: path.join(directory, "log"), onLine: (line) => lines.push(line) },
-  );
-  try {
-    await until("it is ready", async () => (await fetch(`${runtime.url}/readyz`)).ok, { timeoutMs: TIMEOUT_MS });
-    const headers = { Authorization: `Bearer ${vars.HALO_TOKEN}` };
-    const other = await fetch(`${runtime.url}/v1/kv/readyz`, { headers });
-    expect([other.status, (await fetch(`${runtime.url}/v1/kv/readyz`)).status]).toEqual([404, 401]);
+async function start(volume: string, variables: Readonly<Record<string, string>>): Promise<void> {
+  container = new Command(process.execPath, [path.join(directory, "main.js")], {
+    ...variables,
+    PORT: String(port),
+    HALO_TOKEN: cluster.token,
+    HALO_SHARDS: "1",
+    HALO_DATA: path.join(directory, volume),
+    XDG_CONFIG_HOME: directory,
+    SSL_CERT_FILE: path.join(directory, "certificates.pem"),
+  });
+  await container.untilOutput(/"event":"started"/);
+}
 
-    const finish = await beginUpload({ url: runtime.url, token: vars.HALO_TOKEN }, "a");
-    const drained = runtime.drain(TIMEOUT_MS);
-    expect(await finish()).toBe(201);
-    await drained;
-    expect(runtime.isUp()).toBe(false);
-    expect(lines.some((line) => line.includes('"event":"slow_request"'))).toBe(true);
-  } finally {
-    await runtime.stop();
-    await rm(directory, { recursive: true, force: true });
-  }
+async function stop(): Promise<void> {
+  if (container?.hasEnded === false) container.pressCtrlC();
+  await container?.untilEnd();
+}
+
+beforeAll(async () => {
+  const build = new Command(process.execPath, ["container/build.ts", directory]);
+  expect(await build.untilEnd(), build.output).toBe(0);
+  vi.stubEnv("PATH", `${path.join(directory, "bin")}${path.delimiter}${process.env.PATH}`);
+  await start("first", MOVED_SETTINGS);
+});
+
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await stop();
+  await rm(directory, { recursive: true, force: true });
+});
+
+test("/readyz needs no token, and opens no other path", async () => {
+  expect((await fetch(`${cluster.url}/readyz?from=probe`)).status).toBe(200);
+  expect((await fetch(`${cluster.url}/v1/kv/readyz`)).status).toBe(401);
+});
+
+test("a runtime that crashes is started again, with its data", async () => {
+  await halo.set("before", "the crash", text);
+  const [, pid] = await container.untilOutput(/"pid":(\d+)/);
+  process.kill(Number(pid), "SIGKILL");
+  await container.untilOutput(/"event":"crashed".*"event":"started"/s);
+  expect((await halo.get("before", text))?.value).toBe("the crash");
+});
+
+test("the export of one namespace does not tell the settings of the others", async () => {
+  const headers = { Authorization: `Bearer ${cluster.token}` };
+  const exported = async (query: string) => (await fetch(`${cluster.url}/admin/v1/export${query}`, { headers })).text();
+  expect(await exported("")).toContain("HALO_NAMESPACES");
+  expect(await exported("?namespace=one")).toMatch(/^\{"halo":"export".*"cursor":null\}\n/);
+});
+
+test("the example moves settings and lifetimes to a deployment, and back to a new container", async () => {
+  await moveOutAndBack(cluster, directory, async (variables) => {
+    await stop();
+    await start("second", variables);
+  });
+});
+
+test("a signal lets a request that has begun finish, and every line of the log is JSON", async () => {
+  const finish = await beginUpload(cluster, "a");
+  container.pressCtrlC();
+  await container.untilOutput(/"event":"stopping"/);
+  expect(await finish()).toBe(201);
+  expect(await container.untilEnd()).toBe(0);
+  const events = container.output
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line).event);
+  expect(events.at(-1)).toBe("stopped");
+});
+
+test("the Worker's own records reach the log", async () => {
+  await start("second", { HALO_SLOW_MS: "1" });
+  await container.untilOutput(/"event":"slow_request"/);
 });

@@ -14,12 +14,13 @@ import { Dice } from "../../cluster/chaos/dice.ts";
 import { Recorder } from "../../cluster/chaos/recorder.ts";
 import { judgementProblems } from "../../cluster/chaos/report.ts";
 import { readBack } from "../../cluster/chaos/run.ts";
-import { startLocal } from "../../cluster/local.ts";
 import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { projectRoot, stateDir } from "../../cluster/project.ts";
-import { type Endpoint, untilAllAnswer } from "../../cluster/status.ts";
+import { stateDir } from "../../cluster/project.ts";
+import type { Endpoint } from "../../cluster/status.ts";
 import { newToken } from "../../cluster/token.ts";
 import { until } from "../../cluster/until.ts";
+import { DATA_FORMAT } from "../../container/data-directory.ts";
+import { MOVED_SETTINGS, moveOutAndBack } from "../cluster/support/moving.ts";
 import { beginUpload, UPLOADED } from "../cluster/support/slow-upload.ts";
 import { Container, type ContainerOptions } from "./container.ts";
 import { Images } from "./image.ts";
@@ -59,7 +60,7 @@ try {
   const secret = path.join(data, "secret");
   const cluster: Endpoint = { url: `http://${LOOPBACK}:${port}`, token: newToken() };
   await writeFile(secret, `${cluster.token}\n`);
-  const environment = { PORT: String(port), HALO_TOKEN_FILE: "/data/secret" };
+  const environment = { ...MOVED_SETTINGS, PORT: String(port), HALO_TOKEN_FILE: "/data/secret" };
   const start = async (more: Partial<ContainerOptions> = {}) => {
     const startMs = performance.now();
     const container = new Container({ ...common, data, environment, ...more });
@@ -72,13 +73,28 @@ try {
   container.run("node", "/halo/ready.js");
   console.log(`   ready after ${ms} ms`);
 
+  await step("starts without any setting, and has its console", async () => {
+    const place = { url: `http://${LOOPBACK}:${await freePort()}`, token: "" };
+    const plain = new Container({ ...common, data: SMALL_DISK_BYTES, environment: { PORT: new URL(place.url).port } });
+    containers.push(plain);
+    await untilReady(place, plain);
+    await new Halo({ ...place, token: plain.run("cat", "/data/token").trim() }).set("a", "b", text);
+    plain.run("halo", "status");
+    assert.match(await (await fetch(`${place.url}/console`)).text(), /<!doctype html>/i);
+    await plain.remove();
+  });
+
   await step("refuses each bad start with one line", async () => {
     const free = { PORT: String(await freePort()) };
     const empty = await ownedDirectory("empty");
     const newer = await ownedDirectory("newer");
-    await writeFile(path.join(newer, "format"), "2\n");
+    await writeFile(path.join(newer, "format"), `${DATA_FORMAT + 1}\n`);
     const foreign = path.join(directory, "foreign");
     await mkdir(foreign);
+    const restored = await ownedDirectory("restored");
+    await mkdir(path.join(restored, "data/do"), { recursive: true });
+    const shortToken = await ownedDirectory("short-token");
+    await writeFile(path.join(shortToken, "token"), "short\n");
     const cases: readonly [Partial<ContainerOptions>, RegExp][] = [
       [{ data, environment: free }, /another Halo uses \/data: stop it first/],
       [{ data: empty, environment: { PORT: String(port) } }, /port \d+ is in use/],
@@ -86,6 +102,8 @@ try {
       [{ data: empty, environment: { ...free, HALO_TOKEN: "" } }, /HALO_TOKEN is empty: set it/],
       [{ data: empty, environment: { ...free, HALO_TOKEN_FILE: "/none" } }, /cannot read \/none \(ENOENT\)/],
       [{ data: newer, environment: free }, /written by a newer Halo .*: start the newer image/],
+      [{ data: restored, environment: free }, /not writable by user 10001/],
+      [{ data: shortToken, environment: free }, /token holds no valid token: remove the file/],
       [{ data: foreign, environment: free }, /not writable by user 10001/],
       [{ data: empty, environment: free, isDataReadOnly: true }, /read-only: mount a writable volume/],
       [{ data: 8_000_000, environment: free }, /\/data is full: free at least 16 MiB/],
@@ -188,22 +206,16 @@ try {
     assert.equal((await halo.get("new", text))?.value, "by the next version");
   });
 
-  await step("moves its data to another cluster, and back", async () => {
-    const persistTo = path.join(directory, "other");
-    const other = await startLocal({ shards: 1, replicas: 1, persistTo, token: newToken() });
-    try {
-      await untilAllAnswer(other, READY_TIMEOUT_MS);
-      await copyData(cluster, other);
-      const moved = await new Halo(other).get("new", text);
-      assert.equal(moved?.value, "by the next version");
-      assert.equal((await new Halo(other).get("slow", text))?.value, UPLOADED);
-      await new Halo(other).set("returned", "from elsewhere", text);
-      await copyData(other, cluster);
-      assert.equal((await halo.get("returned", text))?.value, "from elsewhere");
-      assert.match(container.run("halo", "get", "returned"), /from elsewhere/);
-    } finally {
-      await other.stop();
-    }
+  await step("moves its settings and values to another cluster, and back to a new container", async () => {
+    assert.match(container.run("halo", "get", "new"), /by the next version/);
+    await moveOutAndBack(cluster, directory, async (variables) => {
+      await container.remove();
+      const fresh = { ...variables, PORT: String(port), HALO_TOKEN: cluster.token };
+      ({ container } = await start({ data: await ownedDirectory("returned"), environment: fresh }));
+    });
+    assert.match(container.run("halo", "get", "slow"), new RegExp(UPLOADED));
+    assert.equal(container.run("sh", "-c", 'grep -rlF -e "$HALO_TOKEN" /data || true'), "");
+    assert.match(container.run("halo", "export", "--force", "/data/tmp/backup.ndjson"), /complete and checked/);
   });
   console.log("the container works");
 } catch (error) {
@@ -228,9 +240,4 @@ function megabytes(bytes: number): number {
 async function untilReady({ url }: Endpoint, container: Container): Promise<void> {
   await until("the container is ready", async () => (await fetch(`${url}/readyz`)).ok, { timeoutMs: READY_TIMEOUT_MS });
   await container.untilStarted();
-}
-
-async function copyData(from: Endpoint, to: Endpoint): Promise<void> {
-  const places = { FROM_URL: from.url, FROM_TOKEN: from.token, TO_URL: to.url, TO_TOKEN: to.token };
-  await promisify(execFile)("container/copy-data.sh", { cwd: projectRoot, env: { ...process.env, ...places } });
 }

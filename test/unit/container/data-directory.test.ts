@@ -5,6 +5,9 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { DATA_FORMAT, openDataDirectory } from "../../../container/data-directory.ts";
+import { objectSettings } from "../../../settings/read.ts";
+
+const SHAPE = objectSettings({});
 
 let directory: string;
 
@@ -17,12 +20,12 @@ afterEach(async () => {
 });
 
 test("only one Halo can use a directory at a time", async () => {
-  const first = await openDataDirectory(directory);
+  const first = await openDataDirectory(directory, SHAPE);
   await writeFile(path.join(first.temporary, "mine"), "");
-  await expect(openDataDirectory(directory)).rejects.toThrow(/another Halo uses .*: stop it first/);
+  await expect(openDataDirectory(directory, SHAPE)).rejects.toThrow(/another Halo uses .*: stop it first/);
   expect(await readdir(first.temporary)).toEqual(["mine"]);
   first.release();
-  const second = await openDataDirectory(directory);
+  const second = await openDataDirectory(directory, SHAPE);
   expect(await readdir(second.temporary)).toEqual([]);
   second.release();
 });
@@ -33,16 +36,33 @@ test("a directory of a newer Halo, or with a damaged format, is refused and unch
     ["", /damaged/],
   ] as const) {
     await writeFile(path.join(directory, "format"), format);
-    await expect(openDataDirectory(directory)).rejects.toThrow(problem);
+    await expect(openDataDirectory(directory, SHAPE)).rejects.toThrow(problem);
     expect(await readFile(path.join(directory, "format"), "utf8")).toBe(format);
   }
   // The refusal has released the lock.
   await writeFile(path.join(directory, "format"), `${DATA_FORMAT}\n`);
-  (await openDataDirectory(directory)).release();
+  (await openDataDirectory(directory, SHAPE)).release();
 });
 
 test("a path that is no directory is refused with its reason", async () => {
   const file = path.join(directory, "file");
   await writeFile(file, "");
-  await expect(openDataDirectory(file)).rejects.toThrow(/file cannot be used: /);
+  await expect(openDataDirectory(file, SHAPE)).rejects.toThrow(/file cannot be used: /);
 });
+
+test("an upgrade marks the directory, so that the older Halo refuses it afterwards", async () => {
+  await writeFile(path.join(directory, "format"), `${DATA_FORMAT - 1}\n`);
+  (await openDataDirectory(directory, SHAPE)).release();
+  expect(await readFile(path.join(directory, "format"), "utf8")).toBe(`${DATA_FORMAT}\n`);
+});
+
+test.each([{ HALO_SHARDS: 8 }, { HALO_CLUSTER: "other" }, { HALO_REPLICAS: 1 }, { HALO_WEIGHTS: "1,1,1,2" }])(
+  "a start with %o is refused, because it would not find the data",
+  async (variables) => {
+    (await openDataDirectory(directory, SHAPE)).release();
+    await expect(openDataDirectory(directory, objectSettings(variables))).rejects.toThrow(
+      "was created with HALO_CLUSTER=halo HALO_SHARDS=4 HALO_REPLICAS=3 HALO_WEIGHTS=: start with these",
+    );
+    (await openDataDirectory(directory, SHAPE)).release();
+  },
+);
