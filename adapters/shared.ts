@@ -1,7 +1,7 @@
-// What the adapters have in common: lifetimes in milliseconds, and calls for many keys. This file writes the operations
-// of a batch itself, because the client's `op` would triple the size of an adapter.
+// What the adapters have in common: lifetimes, keys, and calls for many keys. This file writes the operations of a batch
+// itself, because the client's `op` would triple the size of an adapter.
 
-import { type Halo, type Lifetime, text } from "../client/index.ts";
+import { type Halo, type HaloError, type Lifetime, text } from "../client/index.ts";
 
 /** Halo's longest lifetime: ten years. */
 const TTL_MS_MAX = 315_360_000_000;
@@ -54,4 +54,21 @@ export async function deleteKeys(halo: Halo, keys: readonly string[]): Promise<b
 /** Removes all keys with the prefix. If the prefix is empty, removes all keys of the client's namespace. */
 export async function clearPrefix(halo: Halo, prefix: string): Promise<void> {
   await halo.purge(prefix === "" ? { all: true } : { prefixes: [prefix] });
+}
+
+/** How long a session lasts after its last change, unless the application says otherwise: 30 days. */
+export const SESSION_SECONDS = 2_592_000;
+
+/**
+ * Returns the prefix followed by the SHA-256 of the name. So any name gives a valid key, and a list of keys does not
+ * reveal names that are secret, such as the ids of sessions.
+ */
+export async function hashedKey(prefix: string, name: string): Promise<string> {
+  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(name)));
+  return prefix + Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Throws the error, unless it says that the condition of a write did not hold. */
+export function ignoreFailedCondition(error: HaloError): void {
+  if (error.status !== 412) throw error;
 }

@@ -67,7 +67,7 @@ async function main(): Promise<number> {
 async function chosen(asked: readonly string[]): Promise<readonly string[]> {
   const entries = await readdir(examplesDir, { withFileTypes: true });
   const all = entries
-    .filter((entry) => entry.isDirectory())
+    .filter((entry) => existsSync(path.join(examplesDir, entry.name, "main.ts")))
     .map((entry) => entry.name)
     .sort();
   const unknown = asked.find((name) => !all.includes(name));

@@ -20,6 +20,9 @@ const LIBRARY = {
   unstorage: "adapters/unstorage.ts",
   bentocache: "adapters/bentocache.ts",
   cachified: "adapters/cachified.ts",
+  opennext: "adapters/opennext.ts",
+  astro: "adapters/astro.ts",
+  "react-router": "adapters/react-router.ts",
 };
 const WORKER = { worker: "worker/index.ts" };
 const COMMAND = { cli: "cli/main.ts" };

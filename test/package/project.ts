@@ -109,7 +109,7 @@ async function run(
 }
 
 /** The project's own commands come first. Wrangler must not find Workers of the user who runs the tests. */
-function environmentOf(directory: string): Record<string, string> {
+export function environmentOf(directory: string): Record<string, string> {
   return {
     CI: "1",
     PATH: [path.join(directory, "node_modules/.bin"), path.join(modules, "node/bin"), process.env.PATH].join(
