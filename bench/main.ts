@@ -9,6 +9,7 @@ import { guard } from "./guard/main.ts";
 import type { Command } from "./harness/command.ts";
 import { million } from "./million/main.ts";
 import { profile } from "./profile/main.ts";
+import { responses } from "./responses/main.ts";
 import { rows } from "./rows/main.ts";
 import { start } from "./start/main.ts";
 
@@ -23,6 +24,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   rows,
   million,
   profile,
+  responses,
   start,
   // Loaded only if needed: the simulator that it runs in patches the replicas' classes to look into them.
   trickle: async (argv) => await (await import("./trickle/main.ts")).trickle(argv),

@@ -8,6 +8,10 @@ import { jsonBody, parseBody } from "./json.ts";
 import { HaloLock, type Held, type LockOptions } from "./lock.ts";
 import { ManyClient } from "./many.ts";
 import { createCore, type HaloOptions } from "./options.ts";
+import type { FetchOptions, RequestLike, ResponseCache } from "./response-options.ts";
+
+/** Loads the code for whole responses, so that programs which only store values never run it. */
+const responses = () => import("../responses/client.ts");
 
 export interface RateLimit {
   readonly limit: number;
@@ -59,6 +63,32 @@ export class Halo extends ManyClient {
    */
   session(bookmark?: string): HaloSession {
     return new HaloSession(this.core.with({ session: { bookmark }, consistency: "session" }));
+  }
+
+  /**
+   * The Cache API, with one cache for all regions.
+   *
+   * @example
+   * await halo.cache.put(request, response.clone());
+   * const stored = await halo.cache.match(request);
+   */
+  get cache(): ResponseCache {
+    return {
+      match: async (...given) => (await responses()).match(this.core, ...given),
+      put: async (...given) => (await responses()).put(this.core, ...given),
+      delete: async (...given) => (await responses()).remove(this.core, ...given),
+    };
+  }
+
+  /**
+   * Like `fetch`, through a shared cache (RFC 9111). Of all callers that miss together, one asks the origin. If Halo
+   * fails, the origin answers. The header `Cache-Status` says what has happened.
+   *
+   * @example
+   * const response = await halo.fetch("https://api.example.com/prices", { ttlSeconds: 60, tags: ["prices"] });
+   */
+  async fetch(...given: [request: RequestLike, init?: RequestInit & FetchOptions]): Promise<Response> {
+    return (await responses()).cachedFetch(this.core, ...given);
   }
 
   /**

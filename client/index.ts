@@ -49,6 +49,8 @@ export type {
   ServiceBinding,
   TransportOptions,
 } from "./options.ts";
+export type { FetchOptions, MatchOptions, ResponseCache } from "./response-options.ts";
+export type { ResponsePolicy } from "./response-policy.ts";
 export type { RetryOptions } from "./retry.ts";
 export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./transport.ts";
 export type {

@@ -16,6 +16,7 @@ const LIBRARY = {
   index: "client/index.ts",
   signing: "client/signing.ts",
   testing: "testing/index.ts",
+  hono: "adapters/hono.ts",
   keyv: "adapters/keyv.ts",
   unstorage: "adapters/unstorage.ts",
   bentocache: "adapters/bentocache.ts",

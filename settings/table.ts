@@ -24,6 +24,7 @@ import {
 } from "./cluster.ts";
 import { choice, decimal, type Kind, matching, optional, whole } from "./kinds.ts";
 import { namespaceSettings } from "./namespaces.ts";
+import { hostList, originUrl, proxyRules } from "./proxy.ts";
 import { collectorUrl, headerPairs, secureUrl } from "./telemetry.ts";
 
 export interface Setting<T = unknown> {
@@ -192,6 +193,31 @@ export const SETTINGS = {
     usual: "",
     reader: "both",
     help: "Lifetimes, limits and quotas of namespaces by name.",
+  },
+  HALO_ORIGIN: {
+    kind: optional(originUrl),
+    usual: "",
+    reader: "edge",
+    help: "Makes the Worker a public caching proxy for this server; empty: it is none.",
+  },
+  HALO_ORIGIN_HOSTS: {
+    kind: hostList,
+    usual: "",
+    reader: "edge",
+    help: "Hosts on which the proxy has all paths, while Halo has the other hosts; empty: they share every host.",
+  },
+  HALO_ORIGIN_RULES: {
+    kind: optional(proxyRules),
+    usual: "",
+    reader: "edge",
+    help: "Lifetimes, tags and headers of the proxy by path; the first rule that matches applies.",
+  },
+  HALO_ORIGIN_TIMEOUT_MS: {
+    kind: whole({ unit: "milliseconds", min: 100, max: 300_000 }),
+    // Shorter than the right to load a response, so that the waiting callers learn of the failure.
+    usual: "20000",
+    reader: "edge",
+    help: "How long the proxy waits for the headers of the origin's response.",
   },
   HALO_L1_MS: {
     kind: whole({ unit: "milliseconds", min: 0, max: COPY_MS_MAX }),

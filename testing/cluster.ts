@@ -19,9 +19,10 @@ import { answerBinding } from "../worker/entrypoint.ts";
 import type { SkippingClock } from "./clock.ts";
 import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
 
-// Loads these routes in advance. The edge would load them at their first use, which takes real time, and a test with
+// Loads these modules in advance. They would be loaded at their first use, which takes real time, and a test with
 // fake timers would not wait for it.
 await import("../worker/other-routes.ts");
+await import("../responses/client.ts");
 
 /** The most bytes of log that the replica keeps in memory: more than it can have proposed and not applied yet. */
 const LOG_BYTES_MAX = 16 * 1_048_576;

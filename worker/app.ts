@@ -28,6 +28,7 @@ import { answerOrigin } from "./middleware/cross-origin.ts";
 import { createGate } from "./middleware/gate.ts";
 import { replyAfterBody } from "./middleware/unread-body.ts";
 import { pathIn } from "./path-in.ts";
+import { withProxy } from "./proxy/with-proxy.ts";
 import type { CreateRouteGroup, RouteGroup, Serve } from "./route-group.ts";
 import { EVENT_STREAMS, OpenStreams, TRANSFERS } from "./routes/admin/open-streams.ts";
 import type { TopologyAdmin } from "./routes/admin/topology.ts";
@@ -106,7 +107,8 @@ export function createApp(deps: AppDeps): Hono {
     audit: auditLog.append,
     auditLog,
   };
-  const gate = createGate({ ...createRecognition(config, deps.now), limits: tokenLimits(deps, shards), edge });
+  const recognition = createRecognition(config, deps.now);
+  const gate = createGate({ ...recognition, limits: tokenLimits(deps, shards), edge });
   const { HALO_CORS_ORIGINS: corsOrigins } = settings;
   const onError = (error: Error) => {
     deps.onInternalError(error.name);
@@ -118,7 +120,7 @@ export function createApp(deps: AppDeps): Hono {
     const isShared = corsOrigins !== undefined && !route.path.startsWith(ADMIN_PATH);
     return isShared ? answerOrigin(corsOrigins, route, request, admitted) : admitted();
   };
-  return createRouter(deps, telemetry, loaded, serve, onError);
+  return withProxy(createRouter(deps, telemetry, loaded, serve, onError), edge, recognition.authenticate);
 }
 
 /** The routes that this isolate has loaded. A group is absent until the first request for one of its routes. */

@@ -131,6 +131,8 @@ export interface HaloOptions {
   readonly directory: string;
   readonly shards?: number;
   readonly token?: string;
+  /** Settings by name. */
+  readonly vars?: Readonly<Record<string, string>>;
   readonly isInspectable?: boolean;
 }
 
@@ -139,8 +141,8 @@ export async function startHalo({ name, directory, shards = 1, ...options }: Hal
   const persistTo = path.join(directory, name);
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
-  const { token = newToken(), isInspectable } = options;
-  const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable });
+  const { token = newToken(), isInspectable, vars } = options;
+  const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable, vars });
   return {
     name,
     url: cluster.url,

@@ -8,6 +8,7 @@
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/store/command.ts";
 import { type KeyName, parseKey } from "../../durable/store/keyspace.ts";
 import type { BatchAnswer, BatchOperation, Forbidden, ShardClient, Wanted } from "../clients/operations.ts";
+import { RESPONSE_PREFIX } from "../http/response-keys.ts";
 import type { Principal, Scope } from "./principal.ts";
 
 /**
@@ -86,7 +87,9 @@ export function purgeRefusal(principal: Judged, scopes: readonly PurgeScope[]): 
 export function keyRefusal(principal: Judged, scope: Scope, stored: string): Forbidden | undefined {
   const name = parseKey(stored);
   const isAllowed = name !== undefined && !HALOS_OWN.has(name.kind) && principal.allows(name.namespace, name.key);
-  return scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
+  const refusal = scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
+  const writesResponse = scope === "write" && name?.key.startsWith(RESPONSE_PREFIX) === true;
+  return refusal ?? (writesResponse ? scopeRefusal(principal, "responses") : undefined);
 }
 
 function scopeRefusal({ scopes }: Judged, scope: Scope): Forbidden | undefined {

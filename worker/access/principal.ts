@@ -4,9 +4,9 @@
 /**
  * The kinds of rights that a token can have. `admin` and `observe` cover the whole cluster, so they cannot be limited
  * to namespaces or prefixes. `observe` reads the state and the logs of the cluster, which contain names of keys, but no
- * values.
+ * values. `responses` lets a token with `write` store whole responses, which browsers run as pages.
  */
-export const SCOPES = ["read", "write", "purge", "observe", "admin"] as const;
+export const SCOPES = ["read", "write", "purge", "responses", "observe", "admin"] as const;
 export type Scope = (typeof SCOPES)[number];
 
 /** The scopes for routes that observers may use. Either one is enough. */

@@ -14,13 +14,16 @@ export function tagsOf(members: readonly string[]): readonly string[] | undefine
   return tags.size === 0 ? undefined : [...tags];
 }
 
+export function areTagsValid(tags: readonly string[]): boolean {
+  return tags.length <= TAGS_MAX && tags.every((tag) => tag.length <= TAG_CHARS_MAX && TAG_MEMBER.test(tag));
+}
+
 /** Parses the header. `header` is null if the request has none. */
 export function parseTags(header: string | null): Parsed<readonly string[] | undefined> {
   if (header === null) return parsed(undefined);
   const tags = tagsOf(header.split(",").map((member) => member.trim()));
   if (tags === undefined) return parsed(undefined);
-  if (tags.length <= TAGS_MAX && tags.every((tag) => tag.length <= TAG_CHARS_MAX && TAG_MEMBER.test(tag)))
-    return parsed(tags);
+  if (areTagsValid(tags)) return parsed(tags);
   return refused(
     "malformed-tags",
     `Cache-Tag: expected at most ${TAGS_MAX} tags between commas, each of 1 to ${TAG_CHARS_MAX} visible ASCII characters`,

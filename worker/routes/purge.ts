@@ -14,6 +14,7 @@ import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import { problem } from "../http/problem.ts";
+import { PROXY_NAMESPACE, PROXY_PURGE_WAIT_MS } from "../http/response-keys.ts";
 import { tagsOf } from "../http/tags.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
 import { problemOfOutcome } from "./outcomes.ts";
@@ -67,6 +68,9 @@ export async function handlePurge(
   const record = (purged: Purged) => audited(deps, namespace.value, keys.length, scopes, soft === true, purged);
   waitUntil(purge.then(record, () => undefined));
   const purged = await purge;
+  // Race: followers and copies at other edges answer the proxy until its bound has passed.
+  if (namespace.value === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
+    await new Promise<void>((resolve) => deps.timers.after(PROXY_PURGE_WAIT_MS, resolve));
   const { shards, failedKeys } = purged;
   if (isWhole(purged)) return jsonReply({ shards }, {});
   const wanting = shards.filter(({ status }) => status !== "done");

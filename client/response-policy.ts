@@ -1,0 +1,16 @@
+// Pure. The rules that the middleware, the proxy and `halo.fetch` share (docs/use/responses.md, "Options").
+
+export interface ResponsePolicy {
+  /** The lifetime of a response that names none. Default: a tenth of the time since its `Last-Modified`, or none. */
+  readonly ttlSeconds?: number | undefined;
+  /** `stale-while-revalidate` of a response that has none. Default: 0. */
+  readonly staleWhileRevalidateSeconds?: number | undefined;
+  /** `stale-if-error` of a response that has none. Default: 0. */
+  readonly staleIfErrorSeconds?: number | undefined;
+  /** Request headers that the origin gets, with a stored response for each value. Most headers are such by default. */
+  readonly keyHeaders?: readonly string[] | undefined;
+  /** Request headers that the origin does not get if its response may be stored. */
+  readonly ignoreHeaders?: readonly string[] | undefined;
+  /** Request headers that the origin gets, and that select a stored response only if its `Vary` names them. */
+  readonly trustHeaders?: readonly string[] | undefined;
+}

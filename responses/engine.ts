@@ -1,0 +1,112 @@
+// The shared cache (RFC 9111) behind `halo.fetch`, the middleware and the proxy.
+//
+//   request ─▶ other method, cookie, no-store ───▶ origin; a change invalidates its URL
+//           ─▶ find ─▶ fresh ────────────────────▶ reply
+//                   ─▶ stale, but may be served ─▶ reply; the caller with the right loads in the background
+//                   ─▶ marker ───────────────────▶ origin, without waiting for other callers
+//                   ─▶ missing or stale ─────────▶ load.ts
+//                   ─▶ Halo fails ───────────────▶ origin
+
+import { type Entry, findEntry } from "./entry.ts";
+import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
+import { Load, UNFORESEEN } from "./load.ts";
+import { keyOf } from "./record.ts";
+import { discard, headOf, ownReply, relayed, storedReply } from "./reply.ts";
+import { bypassReason } from "./rules/forwarding.ts";
+import { mayReuse, ttlSeconds } from "./rules/reuse.ts";
+
+/** Methods that change nothing (RFC 9110 section 9.2.1). */
+const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY"];
+const REDIRECTS = [301, 302, 303, 307, 308];
+
+/** Answers a request. Rejects with the error of `send` if no stored response may replace the origin's. */
+export async function respond(exchange: Exchange): Promise<Response> {
+  const { method, fields, policy, wishes } = exchange;
+  if (method !== "GET" && method !== "HEAD") return await writeThrough(exchange);
+  const reason = wishes.has("no-store") ? "no-store" : bypassReason(fields, policy);
+  if (reason !== undefined) return await bypass(exchange, reason);
+  // Race: a large body may be evicted after its record was read. The first attempt then removes the record.
+  return (await attempt(exchange)) ?? (await attempt(exchange)) ?? (await bypass(exchange, "halo-unavailable"));
+}
+
+/** Leaves the request to the origin, and stores nothing. */
+export async function bypass(exchange: Exchange, reason: string): Promise<Response> {
+  if (exchange.wishes.has("only-if-cached")) return ownReply(504, "detail=only-if-cached");
+  return relayed(await sendUnshared(exchange), `fwd=bypass; detail=${reason}`);
+}
+
+/** Undefined: the stored response has lost its body. */
+async function attempt(exchange: Exchange): Promise<Response | undefined> {
+  const isCacheOnly = exchange.wishes.has("only-if-cached");
+  let entry: Entry;
+  try {
+    entry = await findEntry(exchange.store, exchange, isCacheOnly ? "read" : "fill");
+    const { response } = entry;
+    if (response !== undefined && isHit(exchange, entry)) {
+      const reply = await storedReply(exchange.store, exchange, response, `hit; ttl=${ttlSeconds(response)}`);
+      if (reply === undefined) await entry.remove();
+      else if (entry.hasRight) void inBackground(exchange, new Load(exchange, entry).run().then(discard));
+      return reply;
+    }
+  } catch (error) {
+    exchange.signal?.throwIfAborted();
+    const { slug = "" } = Object(error) as { readonly slug?: string };
+    return await bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);
+  }
+  const isFutile = exchange.method === "HEAD" && entry.response === undefined;
+  if (isCacheOnly || isFutile || isUnwantedRedirect(exchange, entry)) {
+    await inBackground(exchange, entry.release());
+    return await bypass(exchange, isFutile ? "head" : "redirected");
+  }
+  const pass = entry.place.value?.record.pass;
+  if (pass !== undefined && !entry.hasRight) return await passMarker(exchange, entry, pass);
+  const loaded = new Load(exchange, entry).run();
+  // Other callers wait for this load, so it must go on if this caller disconnects.
+  void inBackground(exchange, loaded);
+  return await loaded;
+}
+
+function isHit(exchange: Exchange, entry: Entry): boolean {
+  const { waitUntil, fetchesOnce } = exchange.policy;
+  if (entry.response === undefined || isUnwantedRedirect(exchange, entry)) return false;
+  // This caller must refresh the response, and cannot do that after its reply.
+  if (entry.hasRight && (waitUntil === undefined || fetchesOnce === true)) return false;
+  return mayReuse(entry.response, exchange.wishes, entry.staleSeconds);
+}
+
+function isUnwantedRedirect({ takesRedirects }: Exchange, { response }: Entry): boolean {
+  return !takesRedirects && REDIRECTS.includes(response?.status ?? 0);
+}
+
+/** Asks the origin at once. A storable response removes the marker, so that one error does not disable the cache. */
+async function passMarker(exchange: Exchange, entry: Entry, reason: string): Promise<Response> {
+  const requestMs = Date.now();
+  const response = await sendUnshared(exchange);
+  const verdict = verdictOn(exchange, response, headOf(response), requestMs);
+  if (typeof verdict !== "string" && !UNFORESEEN.includes(reason)) await inBackground(exchange, entry.remove());
+  return relayed(response, `fwd=bypass; detail=${reason}`);
+}
+
+/** Forwards another method. A successful change invalidates its URL, and those that it names (section 4.4). */
+async function writeThrough(exchange: Exchange): Promise<Response> {
+  const { method, url, store } = exchange;
+  const invalidate = async (response: Response) => {
+    if (SAFE_METHODS.includes(method) || (response.status >= 400 && !response.redirected)) return "";
+    const named = ["location", "content-location"].flatMap((name) => sameOrigin(response.headers.get(name), url));
+    const deleted = [...new Set([url, ...named, ...sameOrigin(response.url, url)])].map(async (changed) =>
+      store.delete(await keyOf(changed)),
+    );
+    return (await Promise.all(deleted).catch(ignore)) === undefined ? "; detail=not-invalidated" : "";
+  };
+  const replied = sendUnshared(exchange).then(async (got) => relayed(got, `fwd=method${await invalidate(got)}`));
+  // The origin makes the change even if the caller disconnects.
+  void inBackground(exchange, replied);
+  return await replied;
+}
+
+/** Resolves a reference. A response must not invalidate URLs of another origin. */
+function sameOrigin(reference: string | null, base: string): string[] {
+  if (!reference || !URL.canParse(reference, base)) return [];
+  const { origin, href } = new URL(reference, base);
+  return origin === new URL(base).origin ? [href] : [];
+}

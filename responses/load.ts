@@ -1,0 +1,198 @@
+// Asks the origin for a response that is missing or stale, answers the caller, and stores what others may use.
+//
+// Invariant: a caller with the right to load ends it by a write that lets all waiting callers go on: the response, the
+// stale response, or a marker. Releasing the right would send them to the origin one after another.
+
+import type { Entry } from "./entry.ts";
+import { type Exchange, ignore, inBackground, sendShared, sendUnshared, verdictOn } from "./exchange.ts";
+import type { StoredResponse } from "./record.ts";
+import { BODY_FAILURES, Recording } from "./recording.ts";
+import { discard, headOf, notModified, ownReply, relayed, storedReply } from "./reply.ts";
+import { type Head, hopByHop, without } from "./rules/fields.ts";
+import { ERROR_STATUSES, mayReplaceFailure, ttlSeconds } from "./rules/reuse.ts";
+import { type Storable, wholeSeconds } from "./rules/storing.ts";
+import { conditionsFor, confirms, isNotModified, merged } from "./rules/validation.ts";
+import { LEASE_MS } from "./store.ts";
+
+/** The time in which the whole body must arrive. The rest of the lease is for storing it. */
+export const LOAD_MS = LEASE_MS - 5_000;
+/** Reasons against storing that the head of the next response cannot refute. */
+export const UNFORESEEN: readonly string[] = [...BODY_FAILURES, "encoded", "store-refused"];
+/** Codings that some runtimes decode and encode by themselves, so the meaning of the bytes is unknown. */
+const RUNTIME_CODINGS = /\b(?:gzip|br|deflate|zstd)\b/i;
+
+export class Load {
+  readonly #exchange: Exchange;
+  readonly #entry: Entry;
+  readonly #requestMs = Date.now();
+  /** The parameters of Cache-Status so far. */
+  #note: string;
+
+  constructor(exchange: Exchange, entry: Entry) {
+    this.#exchange = exchange;
+    this.#entry = entry;
+    const { response, isFirst } = entry;
+    if (response === undefined) this.#note = isFirst ? "fwd=uri-miss" : "fwd=vary-miss";
+    else this.#note = ttlSeconds(response) > 0 ? "fwd=request" : "fwd=stale";
+  }
+
+  async run(): Promise<Response> {
+    const [exchange, entry] = [this.#exchange, this.#entry];
+    try {
+      return await this.#answer(await sendShared(exchange, await this.#conditions()));
+    } catch (error) {
+      // A caller that gives up says nothing about the origin.
+      const isAborted = exchange.signal?.aborted === true;
+      const stale = isAborted ? undefined : await this.#replaceFailure("ifDownSeconds");
+      if (stale !== undefined) return stale;
+      await inBackground(exchange, isAborted ? entry.release() : this.#noteFailure("ifDownSeconds", "origin-error"));
+      throw error;
+    }
+  }
+
+  async #conditions() {
+    const { response } = this.#entry;
+    const { store, policy } = this.#exchange;
+    if (typeof response?.body !== "string" || policy.fetchesOnce !== true) return response && conditionsFor(response);
+    // If the large body is gone, a 304 is useless, and this origin cannot be asked again.
+    const probe = await store.open(response.body, { first: 0, last: 0 }).catch(ignore);
+    if (probe instanceof ReadableStream) await probe.cancel();
+    return probe && conditionsFor(response);
+  }
+
+  async #answer(response: Response): Promise<Response> {
+    const [exchange, entry] = [this.#exchange, this.#entry];
+    const head = headOf(response);
+    const stored = entry.response;
+    this.#note += `; fwd-status=${head.status}`;
+    if (stored !== undefined && ERROR_STATUSES.includes(head.status)) {
+      const stale = await this.#replaceFailure("ifErrorSeconds");
+      if (stale === undefined) await inBackground(exchange, this.#noteFailure("ifErrorSeconds", "status"));
+      else discard(response);
+      return stale ?? this.#relay(response, head, "status");
+    }
+    if (head.status === 304 || exchange.method === "HEAD") {
+      const isConfirmed = stored !== undefined && !response.redirected && confirms(head, stored);
+      const reply = isConfirmed ? await this.#freshen(response, head, stored) : undefined;
+      if (reply !== undefined) return reply;
+      await inBackground(exchange, stored === undefined ? entry.markPass("status") : entry.remove());
+      return head.status === 304 ? await this.#askAgain("unusable-304") : this.#relay(response, head, "head");
+    }
+    const isEncoded = !response.redirected && RUNTIME_CODINGS.test(head.fields.get("content-encoding") ?? "");
+    const verdict = isEncoded ? "encoded" : verdictOn(exchange, response, head, this.#requestMs);
+    if (typeof verdict === "string") {
+      await inBackground(exchange, entry.markPass(verdict));
+      if (verdict !== "too-large" || !exchange.fields.has("range") || exchange.policy.fetchesOnce === true)
+        return this.#relay(response, head, verdict);
+      discard(response);
+      return await this.#askAgain(verdict);
+    }
+    if (entry.hasRight) return await this.#keep(response, verdict);
+    // Without the right, this caller can only make room for the next one.
+    if (stored !== undefined && Math.max(ttlSeconds(stored), ttlSeconds(verdict)) > 0)
+      await inBackground(exchange, entry.remove());
+    return this.#relay(response, head, "not-loader");
+  }
+
+  /** Streams the response to the caller, and stores it when it is complete. */
+  async #keep(response: Response, storable: Storable): Promise<Response> {
+    const [exchange, entry] = [this.#exchange, this.#entry];
+    const [note, arrivedMs] = [`${this.#note}; stored`, Date.now()];
+    const hasBody = response.body !== null;
+    const recording = new Recording(response);
+    let saved: Promise<void> | undefined;
+    const recorded = new Promise<StoredResponse | undefined>((resolve) => {
+      const work = recording.record(this.#requestMs + LOAD_MS - arrivedMs, async (body) => {
+        if (typeof body === "string") {
+          resolve(undefined);
+          return await (exchange.signal?.aborted ? entry.release() : this.#noteFailure("ifErrorSeconds", body));
+        }
+        const ageSeconds = storable.ageSeconds + wholeSeconds(Date.now() - arrivedMs);
+        const whole = { ...storable, ageSeconds, statusText: response.statusText, size: body.byteLength, body };
+        resolve(whole);
+        await this.#save(whole);
+      });
+      saved = inBackground(exchange, work);
+    });
+    let reply: Response | undefined;
+    if (isNotModified(exchange.fields, storable, arrivedMs)) reply = notModified(relayed(response, note, null).headers);
+    else if (!hasBody) reply = relayed(response, note);
+    else if (exchange.fields.has("range")) {
+      const whole = await recorded;
+      reply = whole && (await this.#replyWith(whole, response, note));
+    }
+    if (reply === undefined) return relayed(response, note, recording.stream(saved));
+    recording.skip();
+    await saved;
+    return reply;
+  }
+
+  /** Updates the stored response (RFC 9111 sections 4.3.4 and 4.3.5). Undefined: its body is gone. */
+  async #freshen(response: Response, newer: Head, stored: StoredResponse): Promise<Response | undefined> {
+    const [exchange, entry] = [this.#exchange, this.#entry];
+    const head = merged(stored, newer);
+    const verdict = verdictOn(exchange, response, head, this.#requestMs);
+    const isRefused = typeof verdict === "string";
+    const fields = without(head.fields, [...hopByHop(head.fields.get("connection")), "age", "set-cookie"]);
+    const shown = { ...stored, fields, bornMs: Date.now(), ageSeconds: isRefused ? 0 : verdict.ageSeconds };
+    const reply = await this.#replyWith(shown, response, isRefused ? `${this.#note}; detail=${verdict}` : this.#note);
+    if (reply === undefined) return undefined;
+    if (isRefused) await inBackground(exchange, entry.hasRight ? entry.markPass(verdict) : entry.remove());
+    else if (entry.hasRight) {
+      // The body stays, so it keeps its tags, even if this caller names others.
+      const tags = [...new Set([...stored.tags, ...verdict.tags])];
+      await inBackground(exchange, this.#save({ ...stored, ...verdict, tags, graceSeconds: undefined }));
+    } else if (ttlSeconds(stored) <= 0 && ttlSeconds(verdict) > 0 && entry.place.value?.stale === undefined)
+      await inBackground(exchange, entry.remove());
+    return reply;
+  }
+
+  /** Answers with a stored body, and with the cookies that the origin has sent to this caller. */
+  async #replyWith(stored: StoredResponse, response: Response, note: string): Promise<Response | undefined> {
+    const reply = await storedReply(this.#exchange.store, this.#exchange, stored, note).catch(ignore);
+    for (const [name, value] of response.headers) if (name === "set-cookie") reply?.headers.append(name, value);
+    return reply;
+  }
+
+  async #save(response: StoredResponse): Promise<void> {
+    await this.#entry.save(response, true).catch(() => this.#entry.markPass("store-refused", true));
+  }
+
+  /** Answers with the stored response if it may replace the failure. */
+  async #replaceFailure(staleTime: StaleTime): Promise<Response | undefined> {
+    const exchange = this.#exchange;
+    const { response } = this.#entry;
+    if (response === undefined || !mayReplaceFailure(response, exchange.wishes, response[staleTime])) return undefined;
+    const note = `${this.#note}; ttl=${ttlSeconds(response)}; detail=origin-error`;
+    const reply = await storedReply(exchange.store, exchange, response, note).catch(ignore);
+    if (reply !== undefined) await inBackground(exchange, this.#noteFailure(staleTime, "origin-error"));
+    return reply;
+  }
+
+  /** Ends the right after a failure. The stale response stays if other callers may use it, whatever this one wishes. */
+  #noteFailure(staleTime: StaleTime, reason: string): Promise<void> {
+    const entry = this.#entry;
+    const { response } = entry;
+    const isUsable =
+      response !== undefined && -ttlSeconds(response) < Math.max(response[staleTime], entry.staleSeconds);
+    return isUsable && reason !== "large-body"
+      ? entry.grantGrace(response, response[staleTime])
+      : entry.markPass(reason);
+  }
+
+  /** Passes on a response that is not stored. The origin has not seen the caller's conditions, so this evaluates them. */
+  #relay(response: Response, head: Head, reason: string): Response {
+    const reply = relayed(response, `${this.#note}; detail=${reason}`);
+    if (!isNotModified(this.#exchange.fields, head, Date.now())) return reply;
+    discard(reply);
+    return notModified(reply.headers);
+  }
+
+  async #askAgain(reason: string): Promise<Response> {
+    const note = `fwd=bypass; detail=${reason}`;
+    return this.#exchange.policy.fetchesOnce ? ownReply(502, note) : relayed(await sendUnshared(this.#exchange), note);
+  }
+}
+
+/** The stale time that applies to a kind of failure. */
+type StaleTime = "ifErrorSeconds" | "ifDownSeconds";

@@ -1,0 +1,133 @@
+// Reads a body for the cache while its caller reads it too. The recording runs at the origin's speed, so a slow caller
+// delays no other. When it reaches a limit, it ends, and the caller gets the rest at its own speed.
+
+import type { ByteStream, Bytes } from "../client/transport.ts";
+import { concat, INLINE_BYTES_MAX } from "./record.ts";
+import { BODY_BYTES_MAX } from "./rules/storing.ts";
+
+/** The most bytes of large bodies that one isolate holds. Small bodies do not count, so large ones cannot displace them. */
+export const RECORDED_BYTES_MAX = 24 * 1024 * 1024;
+/** The estimated memory of a chunk beside its bytes. */
+const CHUNK_OVERHEAD_BYTES = 256;
+/** How long a body counts at most. The platform ends requests without running their cleanup. */
+const RESERVATION_MS = 120_000;
+
+/** Why a body was not recorded. */
+export const BODY_FAILURES = ["broken-body", "large-body", "slow-body", "no-memory"] as const;
+export type BodyFailure = (typeof BODY_FAILURES)[number];
+
+interface Reservation {
+  bytes: number;
+  readonly untilMs: number;
+}
+
+const reservations = new Set<Reservation>();
+
+export class Recording {
+  readonly #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+  readonly #reservation: Reservation = { bytes: 0, untilMs: Date.now() + RESERVATION_MS };
+  /** The length that the response announces. */
+  readonly #length: number | undefined;
+  /** The chunks for the cache, and those that the caller has not read yet. Undefined: that side has finished. */
+  #recorded: Uint8Array[] | undefined = [];
+  #unread: Uint8Array[] | undefined = [];
+  #size = 0;
+  #isEnded = false;
+  #reading: Promise<void> | undefined;
+  /** The two sides, as long as they hold chunks. */
+  #holders = 2;
+
+  constructor({ body, headers }: Response) {
+    this.#reader = body?.getReader();
+    // `fetch` decodes a body, and leaves the length of the encoded one in the headers.
+    const length = headers.has("content-encoding") ? null : headers.get("content-length");
+    this.#length = length === null ? undefined : Number(length);
+  }
+
+  /** Reads the body for at most `withinMs`, and passes it to `use`. Its memory counts until `use` has ended. */
+  async record(withinMs: number, use: (body: Bytes | BodyFailure) => Promise<void>): Promise<void> {
+    let timer!: ReturnType<typeof setTimeout>;
+    const late = new Promise<BodyFailure>((resolve) => {
+      timer = setTimeout(() => resolve("slow-body"), Math.max(0, withinMs));
+    });
+    const body = await Promise.race([this.#readAll().catch(() => "broken-body" as const), late]);
+    clearTimeout(timer);
+    this.#recorded = undefined;
+    await use(body).finally(() => this.#leave());
+  }
+
+  /** Returns the body for the caller. `last`: the body ends only after this promise. Absent: it ends with its last byte. */
+  stream(last?: Promise<void>): ByteStream {
+    const source = {
+      // A field of workerd, which gives the reply a Content-Length.
+      expectedLength: last === undefined ? this.#length : undefined,
+      pull: async (controller: ReadableStreamDefaultController<Uint8Array>) => {
+        let chunk: Uint8Array | undefined;
+        try {
+          while (this.#unread?.length === 0 && !this.#isEnded) await this.#read();
+          chunk = this.#unread?.shift();
+        } finally {
+          if (chunk === undefined) await source.cancel();
+        }
+        // The caller gets a copy, because it may change the bytes.
+        if (chunk === undefined) controller.close();
+        else controller.enqueue(new Uint8Array(chunk));
+      },
+      cancel: async () => {
+        this.skip();
+        await last;
+      },
+    };
+    return new ReadableStream(source, { highWaterMark: 0 });
+  }
+
+  /** Says that the caller reads no more. The recording goes on. */
+  skip(): void {
+    if (this.#unread === undefined) return;
+    this.#unread = undefined;
+    this.#leave();
+  }
+
+  async #readAll(): Promise<Bytes | BodyFailure> {
+    while (this.#recorded !== undefined) {
+      if (this.#size > BODY_BYTES_MAX) return "large-body";
+      if (this.#isEnded) return (this.#length ?? this.#size) === this.#size ? concat(this.#recorded) : "broken-body";
+      if (!maybeReserve(this.#reservation, this.#size + this.#recorded.length * CHUNK_OVERHEAD_BYTES))
+        return "no-memory";
+      await this.#read();
+    }
+    return "slow-body";
+  }
+
+  /** Reads one chunk for both sides. After a failure, every call rejects. */
+  #read(): Promise<void> {
+    this.#reading ??= Promise.resolve(this.#reader?.read()).then((read) => {
+      this.#reading = undefined;
+      this.#isEnded = read?.done ?? true;
+      if (read?.value === undefined) return;
+      this.#size += read.value.byteLength;
+      this.#recorded?.push(read.value);
+      this.#unread?.push(read.value);
+    });
+    return this.#reading;
+  }
+
+  #leave(): void {
+    if (--this.#holders > 0) return;
+    reservations.delete(this.#reservation);
+    this.#reader?.cancel().catch(() => undefined);
+  }
+}
+
+function maybeReserve(own: Reservation, bytes: number): boolean {
+  if (bytes <= INLINE_BYTES_MAX) return true;
+  own.bytes = bytes;
+  reservations.add(own);
+  const nowMs = Date.now();
+  let total = 0;
+  for (const reservation of reservations) {
+    if (nowMs < reservation.untilMs) total += reservation.bytes;
+    else reservations.delete(reservation);
+  }
+  return total <= RECORDED_BYTES_MAX;
+}

@@ -1,0 +1,51 @@
+// Pure. Decides whether a stored response may answer a request. Sections are those of RFC 9111.
+
+import { type Directives, deltaSeconds, NO_DIRECTIVES, parseCacheControl } from "./directives.ts";
+import { type Fields, namesIn } from "./fields.ts";
+import type { Freshness, Storable } from "./storing.ts";
+
+export interface Aged extends Freshness {
+  /** The current age (section 4.2.3). */
+  readonly ageSeconds: number;
+}
+
+/** Statuses that count as errors for stale-if-error (RFC 5861 section 4). */
+export const ERROR_STATUSES = [500, 502, 503, 504];
+
+/** Returns the directives of a request. Pragma counts only without Cache-Control (section 5.4). */
+export function wishesOf(fields: Fields): Directives {
+  const pragma = namesIn(fields.get("pragma")).includes("no-cache") ? "no-cache" : undefined;
+  return parseCacheControl(fields.get("cache-control") ?? pragma) ?? NO_DIRECTIVES;
+}
+
+/** Seconds until the response is stale (section 4.2). Zero or less: it is stale. */
+export function ttlSeconds({ lifetimeSeconds, ageSeconds }: Aged): number {
+  return lifetimeSeconds - ageSeconds;
+}
+
+/**
+ * Returns the value of Age (section 5.1). The shard counts from its write, which ends a moment after the response has
+ * arrived. The callers' clocks add that moment, but at most a second, because they may be wrong.
+ */
+export function shownAge({ ageSeconds, bornMs }: Storable, nowMs: number): number {
+  return nowMs - bornMs >= (ageSeconds + 1) * 1_000 ? ageSeconds + 1 : ageSeconds;
+}
+
+/** Whether the response may be served without validation. `staleSeconds`: the stale time that applies now. */
+export function mayReuse(stored: Aged, wishes: Directives, staleSeconds: number): boolean {
+  const ttl = ttlSeconds(stored);
+  // Section 5.2.1.
+  if (wishes.has("no-cache") || ttl < (deltaSeconds(wishes.get("min-fresh")) ?? ttl)) return false;
+  const maxAge = deltaSeconds(wishes.get("max-age"));
+  // A reload does not validate a fresh response that is immutable (RFC 8246 section 2.1).
+  if (maxAge !== undefined && stored.ageSeconds >= maxAge && !(stored.isImmutable && ttl > 0)) return false;
+  const maxStale = stored.mustRevalidate ? undefined : wishes.get("max-stale");
+  return maxStale === "" || -ttl < Math.max(staleSeconds, deltaSeconds(maxStale) ?? 0);
+}
+
+/** Whether the response may replace a failure (RFC 5861 section 4). `staleSeconds`: its stale time for this failure. */
+export function mayReplaceFailure(stored: Aged, wishes: Directives, staleSeconds: number): boolean {
+  const wished = stored.mustRevalidate ? undefined : deltaSeconds(wishes.get("stale-if-error"));
+  if (wishes.has("no-cache") && wished === undefined) return false;
+  return -ttlSeconds(stored) < Math.max(staleSeconds, wished ?? 0);
+}

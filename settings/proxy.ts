@@ -1,0 +1,49 @@
+// Pure. Settings of the caching proxy (docs/use/responses.md, "In front of an origin").
+
+import * as z from "zod";
+import type { ResponsePolicy } from "../client/response-policy.ts";
+import { TTL_SECONDS_MAX } from "../worker/http/cache-control.ts";
+import { areTagsValid } from "../worker/http/tags.ts";
+import { json, type Kind, list, matching, normalizedUrl } from "./kinds.ts";
+
+/** The most rules. Each request is compared with them in turn. */
+const RULES_MAX = 64;
+
+export interface ProxyRule extends ResponsePolicy {
+  /** The path, or its beginning followed by `*`. */
+  readonly path: string;
+  /** Leaves these paths to the origin. */
+  readonly bypass?: boolean | undefined;
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** Accepts no path, because a request could leave it in ways that only the origin understands. */
+export const originUrl: Kind<string> = {
+  expected: "an https or http URL without user, path and query",
+  read: (text) => {
+    const value = /^(https?:\/\/[^/?#@]+)\/$/.exec(normalizedUrl(text) ?? "")?.[1];
+    return value === undefined ? { ok: false } : { ok: true, value };
+  },
+};
+
+export const hostList = list(
+  matching(/^[a-z0-9-]+(?:\.[a-z0-9-]+)*$/, "a host name in lower case"),
+  "host names in lower case, without ports, between commas",
+);
+
+export const proxyRules: Kind<readonly ProxyRule[]> = json(() => {
+  const seconds = z.int().min(0).max(TTL_SECONDS_MAX).optional();
+  const names = z.array(z.string().regex(/^[\w-]+$/, "expected the name of a header")).optional();
+  const rule = z.strictObject({
+    path: z.string().regex(/^\/[!-)+->@-~]*\*?$/, 'expected a percent-encoded path like "/about" or "/assets/*"'),
+    bypass: z.boolean().optional(),
+    ttlSeconds: seconds,
+    staleWhileRevalidateSeconds: seconds,
+    staleIfErrorSeconds: seconds,
+    tags: z.array(z.string()).refine(areTagsValid, "expected tags as in Cache-Tag").optional(),
+    keyHeaders: names,
+    ignoreHeaders: names,
+    trustHeaders: names,
+  });
+  return z.array(rule).max(RULES_MAX);
+}, 'a JSON array like [{"path": "/assets/*", "ttlSeconds": 3600}]');

@@ -1,0 +1,202 @@
+// The caching proxy in workerd, between real sockets.
+
+import { createHash, randomBytes } from "node:crypto";
+import { mkdtemp, rm } from "node:fs/promises";
+import { type IncomingMessage, type RequestListener, request } from "node:http";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { text } from "node:stream/consumers";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { Halo, op } from "../../client/index.ts";
+import { type LocalCluster, startLocal } from "../../cluster/local.ts";
+import { type Origin, startOrigin } from "../../cluster/origin.ts";
+import { untilAllAnswer } from "../../cluster/status.ts";
+import { newToken } from "../../cluster/token.ts";
+
+const tokenOf = (id: string) => `halo_${id}_${"s".repeat(32)}`;
+const entryOf = (id: string, ...more: string[]) => {
+  return { id, sha256: createHash("sha256").update(tokenOf(id)).digest("hex"), scopes: ["read", "write", ...more] };
+};
+
+let directory: string;
+let origin: Origin;
+let cluster: LocalCluster;
+let asked: IncomingMessage[];
+let answer: RequestListener;
+
+beforeAll(async () => {
+  directory = await mkdtemp(path.join(tmpdir(), "halo-proxy-"));
+  origin = await startOrigin((got, response) => {
+    asked.push(got);
+    answer(got, response.setHeader("Cache-Control", "max-age=3600"));
+  });
+  const vars = {
+    HALO_ORIGIN: origin.url,
+    HALO_ORIGIN_RULES: JSON.stringify([{ path: "/assets/*", ignoreHeaders: ["Cookie"], tags: ["assets"] }]),
+    HALO_TOKENS: JSON.stringify([entryOf("values"), entryOf("pages", "responses")]),
+    HALO_HOT_KEY_PER_SECOND: "1",
+    HALO_DEADLINE_MS: "30000",
+    // After an election, a second caller may load. A busy machine must not cause one.
+    HALO_REPLICAS: "1",
+  };
+  cluster = await startLocal({ shards: 1, persistTo: directory, token: newToken(), vars });
+  await untilAllAnswer(cluster, 60_000);
+});
+
+beforeEach(() => {
+  asked = [];
+  answer = (_, response) => response.end(`${asked.length}`);
+});
+
+afterAll(async () => {
+  await cluster?.stop();
+  origin?.stop();
+  await rm(directory, { recursive: true, force: true });
+});
+
+const get = (target: string, init?: RequestInit) => fetch(`${cluster.url}${target}`, { redirect: "manual", ...init });
+const body = async (target: string, init?: RequestInit) => await (await get(target, init)).text();
+const clientOf = (token: string) => new Halo({ url: cluster.url, token, namespace: "proxy" });
+
+/** Sends what `fetch` would refuse or repair. Returns the beginning of the response. */
+async function raw(start: string, lines: readonly string[] = [], content = ""): Promise<string> {
+  const { hostname, port } = new URL(cluster.url);
+  const socket = connect(Number(port), hostname);
+  socket.write([`${start} HTTP/1.1`, "Host: evil.test", ...lines, "", content].join("\r\n"));
+  let received = "";
+  for await (const chunk of socket) {
+    received += chunk;
+    if (received.includes("\r\n\r\n")) break;
+  }
+  return received;
+}
+
+test("callers that miss together cause one request, and neither a purge nor a POST leaves a copy", async () => {
+  const visit = (_: unknown, user: number) =>
+    body("/assets/a", { headers: { Cookie: `u=${user}`, "User-Agent": `${user}` } });
+  const together = async () => [...new Set(await Promise.all(Array.from({ length: 50 }, visit)))];
+  for (let round = 0; round < 3; round++) expect(await together()).toEqual(["1"]);
+  expect(asked[0]?.headers.cookie).toBeUndefined();
+  await clientOf(cluster.token).purge({ tags: ["assets"] });
+  for (let round = 0; round < 3; round++) expect(await together()).toEqual(["2"]);
+  await body("/assets/a", { method: "POST", body: "change" });
+  expect(await together()).toEqual(["4"]);
+});
+
+test.for(["//evil.test/a", "/@evil.test/a", "/a%2Fb;c//d?z=%2f+&a&z"])(
+  "%s reaches the origin unchanged",
+  async (target) => {
+    await raw(`GET ${target}`);
+    expect(asked.map(({ url, headers }) => `http://${headers.host}${url}`)).toEqual([`${origin.url}${target}`]);
+  },
+);
+
+test("no host, forged header, hop-by-hop header or body of a GET reaches the origin", async () => {
+  const forged = ["X-Forwarded-Host", "X_Forwarded_For", "X-Original-URL", "Forwarded", "Proxy-Authorization", "TE"];
+  const lines = forged.map((name) => `${name}: evil`);
+  await raw("GET /forged", [...lines, "Content-Length: 4"], "evil");
+  await raw("GET /forged", [...lines, "Connection: X-Hop", "X-Hop: evil"]);
+  expect(asked.map(({ headers }) => headers["content-length"])).toEqual([undefined, undefined]);
+  await raw("GET http://evil.test/absolute");
+  expect(JSON.stringify(asked.map(({ url, headers }) => [url, headers]))).not.toContain("evil");
+});
+
+test("a request inside a body stays a body", async () => {
+  const bodies: string[] = [];
+  answer = async (got, response) => response.end(`${bodies.push(await text(got))}`);
+  const inner = "GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n";
+  await raw("POST /form", [`Content-Length: ${inner.length}`, "Connection: Content-Length"], inner);
+  expect(asked[0]?.headers["content-length"]).toBe(`${inner.length}`);
+  const chunked = `${inner.length.toString(16)}\r\n${inner}\r\n0\r\n\r\n`;
+  await raw("POST /form", ["Content-Length: 4", "Transfer-Encoding: chunked"], chunked);
+  expect(new Set(bodies)).toEqual(new Set([inner]));
+});
+
+test("Halo's tokens never reach the origin, but the origin's own do", async () => {
+  for (const token of [cluster.token, tokenOf("values")]) {
+    expect(await raw("GET /v2/kv/a", [`Authorization: Bearer ${token}`])).toContain(" 404 ");
+    expect(await raw("GET /v2/kv/a", [`Authorization: bearer ${token}`, "Authorization: b"])).toContain(" 404 ");
+  }
+  expect((await get("/console")).status).toBe(404);
+  await body("/me", { headers: { Authorization: "Bearer visitor" } });
+  expect(asked.map(({ headers }) => headers.authorization)).toEqual(["Bearer visitor"]);
+});
+
+test("only a token with the scope responses can write a page", async () => {
+  const url = `${origin.url}/planted`;
+  const values = clientOf(tokenOf("values"));
+  const write = op.set(`halo:response:${url}`, "evil");
+  await expect(values.cache.put(url, new Response("evil"))).rejects.toThrow("scope responses");
+  await expect(values.transaction({ onSuccess: [write] })).rejects.toThrow("scope responses");
+  expect(await values.batch([write])).toMatchObject([{ ok: false }]);
+  await clientOf(tokenOf("pages")).cache.put(url, new Response("good"));
+  expect(await body("/planted")).toBe("good");
+});
+
+test("a redirect is passed on with each caller's own host, and a loop of them fails as in fetch", async () => {
+  answer = (_, response) => response.writeHead(301, { Location: `${origin.url}/moved` }).end();
+  expect(await raw("GET /moved", ["Accept: */*", "Accept-Language: *"])).toContain("http://evil.test/moved");
+  expect((await get("/moved")).headers.get("location")).toBe(`${cluster.url}/moved`);
+  expect(asked).toHaveLength(1);
+  await expect(clientOf(cluster.token).fetch(`${origin.url}/moved`)).rejects.toThrow(TypeError);
+});
+
+test("an origin that leads back to the proxy gets 508", async () => {
+  answer = ({ url, headers }, response) =>
+    request(`${cluster.url}${url}`, { headers }, (got) =>
+      got.pipe(response.writeHead(got.statusCode ?? 0, got.headers)),
+    ).end();
+  const { status, headers } = await get("/loop");
+  expect([status, headers.get("cache-status")]).toEqual([508, expect.stringContaining("detail=loop")]);
+});
+
+test.for([{}, { "Content-Length": "99" }])("a body that breaks off fails, and is not kept: %o", async (headers) => {
+  const target = `/broken/${Object.keys(headers)}`;
+  answer = ({ socket }, response) => response.writeHead(200, headers).write("half", () => socket.destroy());
+  await expect(body(target)).rejects.toThrow();
+  answer = ({ socket }) => socket.destroy();
+  expect((await get(target)).status).toBe(502);
+});
+
+test("the load goes on if its caller disconnects", async () => {
+  const rest = Promise.withResolvers<string>();
+  answer = (_, response) => response.write("first ", async () => response.end(await rest.promise));
+  await raw("GET /left", ["Accept: */*", "Accept-Language: *"]);
+  await body("/healthz");
+  rest.resolve("last");
+  expect([await body("/left"), asked.length]).toEqual(["first last", 1]);
+});
+
+test("a body that the origin compresses arrives intact, stored or not", async () => {
+  answer = (_, response) => response.setHeader("Content-Encoding", "gzip").end(gzipSync("plain"));
+  for (const init of [{}, {}, { headers: { Cookie: "a=b" } }]) expect(await body("/zipped", init)).toBe("plain");
+  const fetched = async () => await (await clientOf(cluster.token).fetch(`${origin.url}/zipped?node`)).text();
+  expect([await fetched(), await fetched(), asked.length]).toEqual(["plain", "plain", 3]);
+});
+
+test("a large body is stored in parts, with its length and ranges", async () => {
+  const large = randomBytes(1_200_000).toString("hex");
+  answer = (_, response) => response.end(large);
+  for (const method of ["GET", "GET", "HEAD"]) {
+    const response = await get("/large", { method });
+    expect(response.headers.get("content-length")).toBe(`${large.length}`);
+    expect((await response.text()) === large).toBe(method === "GET");
+  }
+  expect(await body("/large", { headers: { Range: "bytes=1048570-1048579" } })).toBe(large.slice(1_048_570, 1_048_580));
+  expect(asked).toHaveLength(1);
+});
+
+test("a WebSocket passes", async () => {
+  answer = ({ headers, socket }) => {
+    // RFC 6455 section 4.2.2, and a text frame with two bytes.
+    const hash = createHash("sha1").update(`${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`);
+    const fields = `Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ${hash.digest("base64")}`;
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields}\r\n\r\n\x81\x02hi`, "latin1");
+  };
+  const socket = new WebSocket(`${cluster.url}/socket`);
+  const message = await new Promise((onmessage, onerror) => Object.assign(socket, { onmessage, onerror }));
+  expect((message as MessageEvent).data).toBe("hi");
+  socket.close();
+});

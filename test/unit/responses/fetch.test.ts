@@ -1,0 +1,271 @@
+// `halo.fetch` with the real edge and replica: callers that meet, races with purges, attacks, and bad bodies.
+
+import fc from "fast-check";
+import { describe, expect, test, vi } from "vitest";
+import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
+import { RECORDED_BYTES_MAX, Recording } from "../../../responses/recording.ts";
+import { BODY_BYTES_MAX } from "../../../responses/rules/storing.ts";
+import { FRESH, PAGE, Site, stopDate } from "./site.ts";
+
+stopDate();
+
+const CALLERS = 20;
+const MIB = 1024 * 1024;
+const TAGGED = { ...FRESH, ETag: '"a"', "Cache-Tag": "tea" };
+const CSV = { headers: { Accept: "text/csv" } };
+const together = (site: Site) => Promise.all(Array.from({ length: CALLERS }, () => site.visit()));
+const notModified = (headers: Record<string, string> = {}) => new Response(null, { status: 304, headers });
+const down = () => Promise.reject(new TypeError("fetch failed"));
+
+describe("callers that miss together", () => {
+  test("cause one request, and one validation", async () => {
+    const site = new Site(TAGGED);
+    await together(site);
+    site.skip(60);
+    site.origin = () => notModified({ "X-New": "yes" });
+    for (const { body, headers } of await together(site)) expect([body, headers.get("x-new")]).toEqual(["1", "yes"]);
+    expect(site.asked.map(({ headers }) => headers.get("if-none-match"))).toEqual([null, '"a"']);
+  });
+
+  test.for(["private", "no-cache"])("all ask the origin at once after %s, before its body ends", async (directive) => {
+    const site = new Site();
+    const all = Promise.withResolvers<void>();
+    site.origin = async () => {
+      if (site.asked.length === CALLERS) all.resolve();
+      if (site.asked.length > 1) await all.promise;
+      const body = new ReadableStream({ pull: (controller) => all.promise.then(() => controller.close()) });
+      return new Response(body, { headers: { "Cache-Control": directive } });
+    };
+    await together(site);
+    site.skip(119);
+    expect((await site.visit()).note).toContain("fwd=bypass");
+    site.skip(1);
+    expect((await site.visit()).note).toContain("fwd=uri-miss");
+  });
+
+  test("share one failure if a stale response replaces it, and the origin is asked again later", async () => {
+    const site = new Site();
+    const { origin } = site;
+    await site.visit();
+    site.skip(60);
+    site.origin = down;
+    for (const { body } of await together(site)) expect(body).toBe("1");
+    site.origin = origin;
+    site.skip(5);
+    await site.visit();
+    expect((await site.visit()).body).toBe("3");
+  });
+
+  test("do not wait for a first caller that never reads its body", async () => {
+    const site = new Site();
+    await site.fetch();
+    expect((await site.visit()).body).toBe("1");
+  });
+
+  test("get the right of a caller that gives up", async () => {
+    const site = new Site();
+    const controller = new AbortController();
+    const fetch = () => Promise.reject(controller.abort() ?? controller.signal.reason);
+    await expect(site.fetch({ signal: controller.signal, fetch })).rejects.toThrow("aborted");
+    expect((await site.visit()).note).toContain("stored");
+  });
+});
+
+describe("invalidation", () => {
+  const changes = {
+    "a purge": ({ halo }: Site) => halo.purge({ tags: ["tea"] }),
+    "a soft purge": ({ halo }: Site) => halo.purge({ tags: ["tea"], soft: true }),
+    "a delete": ({ halo }: Site) => halo.cache.delete(PAGE),
+    "a POST": ({ halo }: Site) => halo.fetch(PAGE, { method: "POST", fetch: () => new Response() }),
+    "a Location": ({ halo }: Site) => halo.fetch(`${PAGE}s`, { method: "PUT", fetch: () => Response.redirect(PAGE) }),
+  };
+
+  test.for(Object.entries(changes))("%s reaches every variant", async ([, change]) => {
+    const site = new Site({ ...FRESH, "Surrogate-Key": "milk Tea" });
+    for (const init of [{}, CSV, {}, CSV]) expect((await site.visit(init)).headers.has("surrogate-key")).toBe(false);
+    await change(site);
+    expect([(await site.visit(CSV)).body, (await site.visit()).body]).toEqual(["3", "4"]);
+  });
+
+  test.for(Object.entries(changes))("race: a response that was fetched before %s is not kept", async ([, change]) => {
+    for (const isFirstVariant of [true, false]) {
+      const site = new Site();
+      if (!isFirstVariant) await site.visit(CSV);
+      await site.visit({ fetch: () => change(site).then(() => new Response("old", { headers: TAGGED })) });
+      expect((await site.visit()).body).not.toBe("old");
+    }
+  });
+
+  test("neither a refused change nor another origin invalidates", async () => {
+    const site = new Site();
+    await site.visit();
+    await site.visit({ method: "POST", fetch: () => new Response(null, { status: 403 }) });
+    await site.visit({ method: "POST", fetch: () => Response.redirect(PAGE) }, "https://other.test/");
+    expect((await site.visit()).body).toBe("1");
+  });
+
+  test("a HEAD freshens the response, or removes it if it has changed", async () => {
+    const site = new Site(TAGGED);
+    await site.visit();
+    site.skip(60);
+    await site.visit({ method: "HEAD" });
+    expect(await site.visit()).toMatchObject({ body: "1", note: "Halo; hit; ttl=60" });
+    site.skip(60);
+    await site.visit({ method: "HEAD", fetch: () => new Response(null, { headers: { ...FRESH, ETag: '"b"' } }) });
+    expect((await site.visit()).note).toContain("uri-miss");
+  });
+
+  test("a stale first variant survives a caller of another", async () => {
+    const site = new Site();
+    await site.visit();
+    site.skip(60);
+    await site.visit(CSV);
+    expect((await site.visit({ fetch: down })).body).toBe("1");
+  });
+});
+
+describe("attacks", () => {
+  test("whatever an origin reflects, a caller gets what it would have got alone", async () => {
+    const names = ["x-forwarded-host", "x-api-key", "cookie", "authorization", "origin", "sec-ch-ua", "connection"];
+    const requests = fc.dictionary(fc.constantFrom(...names), fc.constantFrom("", "a", "origin"), { maxKeys: 2 });
+    const site = new Site();
+    site.origin = ({ headers }) => Response.json([...headers], { headers: { "Cache-Control": "public, max-age=60" } });
+    let runs = 0;
+    const property = fc.asyncProperty(requests, async (headers) => {
+      const alone = await site.visit({ headers }, `${PAGE}/${runs++}`);
+      expect((await site.visit({ headers })).body).toBe(alone.body);
+    });
+    await fc.assert(property, { numRuns: 60 });
+  });
+
+  test("a trusted header selects as soon as one response varies by it", async () => {
+    const site = new Site();
+    const visit = (theme: string) => site.visit({ trustHeaders: ["Theme"], headers: { ...CSV.headers, theme } });
+    await site.visit();
+    site.origin = ({ headers }) => new Response(headers.get("theme"), { headers: { ...FRESH, Vary: "Theme" } });
+    for (const theme of ["a", "b", "a", "b", "a"]) expect((await visit(theme)).body).toBe(theme);
+    expect(site.asked).toHaveLength(4);
+  });
+
+  test("URLs that differ have different responses, however long or odd", async () => {
+    const site = new Site();
+    const long = "x".repeat(2_000);
+    const ends = [
+      "/a/b",
+      "/a%2Fb",
+      "/a//b",
+      "/A/b",
+      "?a&b",
+      "?b&a",
+      "?/../a",
+      "?/../b",
+      "?{a}",
+      `/${long}a`,
+      `/${long}b`,
+    ];
+    for (const end of [...ends, ...ends])
+      expect((await site.visit({}, PAGE + end)).body).toBe(`${ends.indexOf(end) + 1}`);
+  });
+
+  test("one provoked error does not disable the cache", async () => {
+    const site = new Site();
+    await site.visit({ fetch: () => new Response(null, { status: 400 }) });
+    await site.visit();
+    expect((await site.visit()).note).toContain("stored");
+  });
+
+  test("the cookie in a 304 reaches its caller alone", async () => {
+    const site = new Site(TAGGED);
+    await site.visit();
+    site.skip(60);
+    const own = await site.visit({ fetch: () => notModified({ "Set-Cookie": "a=b" }) });
+    expect([own.body, own.headers.getSetCookie()]).toEqual(["1", ["a=b"]]);
+    expect((await site.visit()).headers.has("set-cookie")).toBe(false);
+  });
+
+  test("a 304 about another response freshens nothing", async () => {
+    const site = new Site(TAGGED);
+    await site.visit();
+    site.skip(60);
+    site.origin = ({ headers }) => (headers.has("if-none-match") ? notModified({ ETag: '"b"' }) : new Response("new"));
+    expect((await site.visit()).body).toBe("new");
+  });
+});
+
+describe("bodies", () => {
+  test("the first bytes arrive before the last, and a body that then breaks is not kept", async () => {
+    const site = new Site();
+    const { readable, writable } = new TransformStream();
+    const writer = writable.getWriter();
+    const reader = (await site.fetch({ fetch: () => new Response(readable, { headers: FRESH }) })).body?.getReader();
+    await writer.write(Uint8Array.of(7));
+    expect((await reader?.read())?.value).toEqual(Uint8Array.of(7));
+    await writer.abort(new Error("reset"));
+    await expect(reader?.read()).rejects.toThrow("reset");
+    expect((await site.visit()).note).toContain("broken-body");
+  });
+
+  test("an endless body is passed on, and ends with its caller", async () => {
+    const site = new Site();
+    const cancel = vi.fn();
+    const endless = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(MIB)), cancel });
+    const response = await site.fetch({ fetch: () => new Response(endless, { headers: FRESH }) });
+    expect((await site.visit()).note).toContain("large-body");
+    let bytes = 0;
+    for await (const chunk of response.body ?? []) {
+      bytes += chunk.length;
+      if (bytes > 2 * BODY_BYTES_MAX) break;
+    }
+    expect(cancel).toHaveBeenCalled();
+  });
+
+  test("a recording ends when the origin stalls, or when slow callers hold the memory", async () => {
+    const outcomes: unknown[] = [];
+    const record = async (body: Uint8Array | ReadableStream, withinMs = 60_000) => {
+      const recording = new Recording(new Response(body));
+      await recording.record(withinMs, async (got) => void outcomes.push(typeof got === "string" ? got : "whole"));
+      return recording;
+    };
+    await record(new ReadableStream(), 0);
+    const large = new Uint8Array(RECORDED_BYTES_MAX / 2);
+    for (const held of [await record(large), await record(large), await record(new Uint8Array(1))]) held.skip();
+    (await record(large)).skip();
+    expect(outcomes).toEqual(["slow-body", "whole", "no-memory", "whole", "whole"]);
+  });
+
+  test.for([INLINE_BYTES_MAX, MIB])(
+    "a body of over %i bytes has ranges, and is loaded again if evicted",
+    async (size) => {
+      const site = new Site();
+      const text = `${"x".repeat(size)}end`;
+      site.origin = ({ headers }) =>
+        headers.has("if-none-match") ? notModified() : new Response(text, { headers: TAGGED });
+      for (const seconds of [0, 0, 3_000, 3_000]) {
+        site.skip(seconds);
+        expect(await site.visit({ headers: { Range: "bytes=-4" } })).toMatchObject({ status: 206, body: "xend" });
+      }
+      expect(site.asked).toHaveLength(3);
+      await site.halo.purge({ prefixes: [`halo:response:${PAGE} `] });
+      expect(await site.visit()).toMatchObject({ body: text, note: expect.stringContaining("stored") });
+    },
+  );
+});
+
+test("without waitUntil, a response is stored when its body ends, and the test clock ages it", async () => {
+  const site = new Site({});
+  await site.visit({ waitUntil: undefined, ttlSeconds: 60 });
+  site.halo.clock.advance(59_000);
+  expect((await site.halo.cache.match(PAGE))?.headers.get("age")).toBe("59");
+  site.halo.clock.advance(1_000);
+  expect(await site.halo.cache.match(PAGE)).toBeUndefined();
+});
+
+test("if Halo fails or has something else under the key, the origin answers", async () => {
+  const site = new Site();
+  await site.halo.set(`halo:response:${PAGE}`, "no response");
+  expect(await site.visit()).toMatchObject({ body: "1", note: "Halo; fwd=bypass; detail=unreadable" });
+  site.halo.binding.request = down;
+  expect(await site.visit()).toMatchObject({ body: "2", note: "Halo; fwd=bypass; detail=halo-network" });
+  expect((await site.visit({ method: "POST" })).note).toContain("not-invalidated");
+  await expect(site.fetch({ ttlSeconds: 0.5 })).rejects.toMatchObject({ slug: "malformed-ttl" });
+});

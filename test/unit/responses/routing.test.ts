@@ -1,0 +1,24 @@
+// Which requests the proxy takes, and under which rule.
+
+import { expect, test } from "vitest";
+import { ownerOf, ruleFor } from "../../../worker/proxy/routing.ts";
+import { ADMIN_ROUTES } from "../../../worker/routes/admin/admin-routes.ts";
+import { CLIENT_ROUTES } from "../../../worker/routes/route-table.ts";
+
+test("on a shared host, every route stays Halo's, and the console is closed", () => {
+  for (const { path } of [...ADMIN_ROUTES, ...CLIENT_ROUTES]) expect(ownerOf("a.test", path, [])).toBe("halo");
+  for (const path of ["/", "/admin/", "/v10", "/consoles"]) expect(ownerOf("a.test", path, [])).toBe("origin");
+  expect(ownerOf("a.test", "/console/app.js", [])).toBe("closed");
+});
+
+test.for(["/", "/v1/kv/a", "/console"])("with HALO_ORIGIN_HOSTS, the host alone decides about %s", (path) => {
+  expect(["a.test", "b.test"].map((host) => ownerOf(host, path, ["a.test"]))).toEqual(["origin", "halo"]);
+});
+
+test("the first rule that matches applies, unless the origin may read another path", () => {
+  const rules = [{ path: "/a/b" }, { path: "/a/*" }];
+  const found = ["/a/b", "/a/bc", "/a/[...slug].js", "/b"].map((path) => ruleFor(path, rules));
+  expect(found).toEqual([rules[0], rules[1], rules[1], { path: "/*" }]);
+  for (const path of ["/a/..%2Fme", "/a/%2e%2E%5cme", "/a/..;/me", "/a/%252e%252e/me"])
+    expect(ruleFor(path, rules).bypass).toBe(true);
+});

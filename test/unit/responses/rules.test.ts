@@ -1,0 +1,142 @@
+// The rules of the response cache, each as two requests. `vitest run -u` writes their table in docs/use/responses.md.
+
+import { readFileSync } from "node:fs";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { projectRoot } from "../../../cluster/project.ts";
+import { markdownTable } from "../../../scripts/markdown-table.ts";
+import { Site, stopDate } from "./site.ts";
+
+stopDate();
+
+/**
+ * A message is written as its lines, joined by " + ". It may begin with a status or a method. A line without a name is
+ * Cache-Control. `then`: the origin's second answer, if it differs.
+ */
+type Rule = readonly [
+  source: string,
+  response: string,
+  seconds: number,
+  request: string,
+  outcome: string,
+  then?: string,
+];
+
+const EARLIER = "Thu, 01 Jan 2026 11:00:00 GMT";
+const LATER = "Thu, 01 Jan 2026 13:00:00 GMT";
+const TAGGED = 'max-age=60 + ETag: "a"';
+const RELOADED = "200 fwd=stale; fwd-status=200; stored";
+const VALIDATED = "200 fwd=stale; fwd-status=304";
+const passed = (reason: string, status = 200) => `${status} fwd=bypass; detail=${reason}`;
+
+const RULES: readonly Rule[] = [
+  ["9111 §4.2", "max-age=60", 59, "", "200 hit; ttl=1"],
+  ["9111 §4.2", "max-age=60", 60, "", RELOADED],
+  ["9111 §4.2.1", "max-age=1, s-maxage=60", 10, "", "200 hit; ttl=50"],
+  ["9111 §4.2.1", `Expires: ${LATER}`, 0, "", "200 hit; ttl=3600"],
+  ["9111 §4.2.1", "max-age=60, max-age=9", 0, "", passed("no-lifetime")],
+  ["9111 §5.3", "Expires: 2050", 0, "", passed("no-lifetime")],
+  ["9111 §4.2.2", `Last-Modified: ${EARLIER}`, 0, "", "200 hit; ttl=360"],
+  ["9111 §4.2.2", `403 + Last-Modified: ${EARLIER}`, 0, "", passed("status", 403)],
+  ["9111 §4.2.3", "max-age=60 + Age: 50", 5, "", "200 hit; ttl=5"],
+  ["9111 §4.2.3", `max-age=3660 + Date: ${EARLIER}`, 0, "", "200 hit; ttl=60"],
+  ["9111 §3", "404 + max-age=60", 0, "", "404 hit; ttl=60"],
+  ["9111 §3", "204 + max-age=60", 0, "", "204 hit; ttl=60"],
+  ["9111 §3", "max-age=60, no-store", 0, "", passed("no-store")],
+  ["9111 §3", "max-age=60, private", 0, "", passed("private")],
+  ["9111 §3.3", "206 + max-age=60", 0, "", passed("status", 206)],
+  ["9111 §3.5", "max-age=60", 0, "Authorization: a", "200 fwd=vary-miss; fwd-status=200; detail=authorization"],
+  ["9111 §3.5", "max-age=60, public", 0, "Authorization: a", "200 fwd=vary-miss; fwd-status=200; stored"],
+  ["9111 §4.1", "max-age=60 + Vary: Accept", 0, "Accept: text/csv", "200 fwd=vary-miss; fwd-status=200; stored"],
+  ["9111 §4.1", "max-age=60 + Vary: *", 0, "", passed("vary")],
+  ["9111 §4.3.1", TAGGED, 60, "", VALIDATED, "304"],
+  ["9111 §4.3.2", TAGGED, 0, 'If-None-Match: W/"a"', "304 hit; ttl=60"],
+  ["9111 §4.3.2", "max-age=60", 0, `If-Modified-Since: ${LATER}`, "304 hit; ttl=60"],
+  ["9111 §4.3.2", TAGGED, 0, 'If-Match: "a"', passed("condition")],
+  ["9111 §4.3.5", TAGGED, 60, "HEAD", "200 fwd=stale; fwd-status=200"],
+  ["9111 §5.2", 'max-age=60, a="b, private', 0, "", passed("malformed")],
+  ["9111 §5.2.1.1", TAGGED, 10, "max-age=5", "200 fwd=request; fwd-status=304", "304"],
+  ["9111 §5.2.1.2", "max-age=60", 70, "max-stale=20", "200 hit; ttl=-10"],
+  ["9111 §5.2.1.3", TAGGED, 50, "min-fresh=20", "200 fwd=request; fwd-status=304", "304"],
+  ["9111 §5.2.1.4", TAGGED, 0, "no-cache", "200 fwd=request; fwd-status=304", "304"],
+  ["9111 §5.2.1.5", "max-age=60", 0, "no-store", passed("no-store")],
+  ["9111 §5.2.1.7", "max-age=60", 60, "only-if-cached", "504 detail=only-if-cached"],
+  ["9111 §5.2.2.2", "max-age=60, must-revalidate", 70, "max-stale", RELOADED],
+  ["9111 §5.2.2.2", "max-age=60, must-revalidate", 70, "", "error", "down"],
+  ["9111 §5.2.2.3", "max-age=60, no-store, must-understand", 0, "", "200 hit; ttl=60"],
+  ["9111 §5.2.2.4", 'no-cache + ETag: "a"', 0, "", VALIDATED, "304"],
+  ["9111 §5.2.2.7", 'max-age=60, private="Set-Cookie" + Set-Cookie: a=b', 0, "", "200 hit; ttl=60"],
+  ["9111 §5.2.2.7", 'max-age=60, private="A", private', 0, "", passed("private")],
+  ["9111 §4.2.4", "max-age=60", 70, "", "200 fwd=stale; ttl=-10; detail=origin-error", "down"],
+  ["9110 §14.2", "max-age=60", 0, "Range: bytes=1-2", "206 hit; ttl=60"],
+  ["9110 §14.2", "max-age=60", 0, "Range: bytes=99-", "416 hit; ttl=60"],
+  ["9110 §13.1.5", TAGGED, 0, 'Range: bytes=1-2 + If-Range: "b"', "200 hit; ttl=60"],
+  ["5861 §3", "max-age=60, stale-while-revalidate=30", 89, "", "200 hit; ttl=-29"],
+  ["5861 §3", "max-age=60, stale-while-revalidate=30", 90, "", RELOADED],
+  [
+    "5861 §4",
+    "max-age=60, stale-if-error=30",
+    89,
+    "",
+    "200 fwd=stale; fwd-status=503; ttl=-29; detail=origin-error",
+    "503",
+  ],
+  ["5861 §4", "max-age=60, stale-if-error=30", 90, "", "503 fwd=stale; fwd-status=503; detail=status", "503"],
+  ["8246 §2.1", "max-age=60, immutable", 10, "max-age=0", "200 hit; ttl=50"],
+  ["9213 §2.2", "no-store + CDN-Cache-Control: max-age=60", 0, "", "200 hit; ttl=60"],
+  ["9213 §2.1", 'no-store + CDN-Cache-Control: max-age="60"', 0, "", passed("no-store")],
+  ["9112 §6.3", "max-age=60 + Content-Length: 4, 5", 0, "", passed("malformed")],
+  ["9112 §8", "max-age=60 + Content-Length: 99", 0, "", passed("broken-body")],
+  ["Halo", "max-age=60 + Set-Cookie: a=b", 0, "", passed("set-cookie")],
+  ["Halo", "max-age=60", 0, "Cookie: a=b", passed("cookie")],
+  ["Halo", "max-age=60 + Cache-Tag: a b", 0, "", passed("tags")],
+  ["Halo", "max-age=60 + Content-Type: text/event-stream", 0, "", passed("stream")],
+];
+
+const linesOf = (message: string) => message.split(" + ").filter((line) => line !== "");
+
+function parse(message: string): { start: string | undefined; headers: [string, string][] } {
+  const lines = linesOf(message);
+  const start = /^[A-Z\d]+$/.test(lines[0] ?? "") ? lines.shift() : undefined;
+  const named = lines.map((line) => (line.includes(": ") ? line : `Cache-Control: ${line}`));
+  return { start, headers: named.map((line) => line.split(": ") as [string, string]) };
+}
+
+function responseOf(message: string): Response {
+  if (message === "down") throw new TypeError("fetch failed");
+  const { start = "200", headers } = parse(message);
+  return new Response(/[23]04/.test(start) ? null : "body", { status: Number(start), headers });
+}
+
+test.for(RULES)("%s: %s, after %i s, %s: %s", async ([, response, seconds, request, outcome, then = response]) => {
+  const site = new Site();
+  site.origin = () => responseOf(site.asked.length === 1 ? response : then);
+  await site.visit();
+  site.skip(seconds);
+  const { start: method, headers } = parse(request);
+  const got = await site.visit({ method, headers }).catch(() => undefined);
+  expect(got === undefined ? "error" : `${got.status} ${got.note?.replace("Halo; ", "")}`).toBe(outcome);
+  expect(site.asked).toHaveLength(/hit; ttl=\d|only-if-cached/.test(outcome) ? 1 : 2);
+  if (got?.status === 200) expect(got.body).toBe(method === "HEAD" ? "" : "body");
+  if (outcome.includes("hit")) expect(got?.headers.has("set-cookie")).toBe(false);
+});
+
+test("the documentation has these rules", async () => {
+  const page = path.join(projectRoot, "docs/use/responses.md");
+  const code = (message: string) => linesOf(message).map((line) => `\`${line}\``);
+  const rows = RULES.map(([source, response, seconds, request, outcome, then]) => {
+    const second = [
+      ...(seconds > 0 ? [`after ${seconds} s`] : []),
+      ...code(request),
+      ...(then ? [`origin: ${then}`] : []),
+    ];
+    return [source, code(response).join(", "), second.join(", "), `\`${outcome}\``];
+  });
+  const table = markdownTable(["RFC", "first response", "second request", "its status and Cache-Status"], rows);
+  const written = readFileSync(page, "utf8").replace(
+    /(?<=<!-- rules: written.*-->\n)[\s\S]*(?=<!-- rules: end)/,
+    `\n${table}\n\n`,
+  );
+  expect(written).toContain(table);
+  await expect(written).toMatchFileSnapshot(page);
+});

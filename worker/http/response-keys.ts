@@ -1,0 +1,11 @@
+// Pure. Where whole responses are stored (docs/use/responses.md).
+
+/** The beginning of their keys, in every namespace. Writing such a key takes the scope `responses`. */
+export const RESPONSE_PREFIX = "halo:response:";
+
+/** The namespace of the proxy. */
+export const PROXY_NAMESPACE = "proxy";
+/** The proxy's reads see every change that was acknowledged this long before. */
+export const PROXY_BOUND_MS = 700;
+/** How long the reply to a purge in that namespace waits: the bound, and 5 % for the rates of clocks. */
+export const PROXY_PURGE_WAIT_MS = 735;

@@ -1,0 +1,125 @@
+// The caching reverse proxy in front of HALO_ORIGIN. An edge without this setting never loads it.
+//
+// Invariant: the origin's address comes from the setting alone. A request adds only its path and query, and the same text
+// is the key of the response. Redirects are passed on, never followed.
+
+import { bypass, respond } from "../../responses/engine.ts";
+import { type Exchange, fetchUncached } from "../../responses/exchange.ts";
+import { fieldsOf, ownReply } from "../../responses/reply.ts";
+import type { Fields } from "../../responses/rules/fields.ts";
+import { sharedFields } from "../../responses/rules/forwarding.ts";
+import { wishesOf } from "../../responses/rules/reuse.ts";
+import { SCOPED_TOKEN } from "../access/scoped-tokens.ts";
+import { clusterTag } from "../http/bookmark.ts";
+import { problem } from "../http/problem.ts";
+import type { Authenticator } from "../middleware/authenticator.ts";
+import { replyAfterBody } from "../middleware/unread-body.ts";
+import type { KvDeps, WaitUntil } from "../routes/kv-context.ts";
+import { problemReply } from "../routes/replies.ts";
+import { ownerOf, ruleFor } from "./routing.ts";
+import { ShardStore } from "./shard-store.ts";
+
+/**
+ * Fields that an origin believes because they come from its proxy, and Halo's own. A visitor must not set them. Some
+ * servers read `_` in a name as `-`.
+ */
+const FORGED = /^(?:forwarded$|proxy$|halo.|true.client.ip$|x.(?:forwarded.|original.|rewrite.url$|real.ip$|host$))/;
+/** The most words of Authorization that are compared with Halo's tokens. */
+const CREDENTIAL_WORDS_MAX = 8;
+/** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
+const UPLOAD_MS = 300_000;
+
+const MISDIRECTED = problem("unknown-path", "this path is the origin's, which must not get a token of Halo");
+const NO_CONSOLE = problem("unknown-path", "the console needs a host that is not the proxy's: set HALO_ORIGIN_HOSTS");
+
+class OriginTimeout extends Error {}
+
+export class CachingProxy {
+  readonly #deps: KvDeps;
+  readonly #origin: string;
+  readonly #authenticate: Authenticator;
+  readonly #store: ShardStore;
+  /** This proxy's member of Via (RFC 9110 section 7.6.3), by which it recognises its own requests. */
+  readonly #via: string;
+
+  constructor(deps: KvDeps, origin: string, authenticate: Authenticator) {
+    this.#deps = deps;
+    this.#origin = origin;
+    this.#authenticate = authenticate;
+    this.#store = new ShardStore(deps);
+    this.#via = `1.1 halo-${clusterTag(origin)}`;
+  }
+
+  /** Answers a request. Undefined: it is for Halo itself. */
+  serve(request: Request, waitUntil: WaitUntil): Response | Promise<Response> | undefined {
+    const { settings, timers } = this.#deps;
+    const url = new URL(request.url);
+    const owner = ownerOf(url.hostname, url.pathname, settings.HALO_ORIGIN_HOSTS);
+    if (owner === "halo") return undefined;
+    const reply = owner === "closed" ? problemReply(NO_CONSOLE) : this.#answer(request, url, waitUntil);
+    return replyAfterBody(timers, request, reply);
+  }
+
+  async #answer(request: Request, asked: URL, waitUntil: WaitUntil): Promise<Response> {
+    const { pathname, search } = asked;
+    if (!pathname.startsWith("/")) return ownReply(400, "detail=malformed");
+    const fields = fieldsOf(request);
+    for (const name of fields.keys()) if (FORGED.test(name)) fields.delete(name);
+    if (fields.get("via")?.includes(this.#via)) return ownReply(508, "detail=loop");
+    const authorization = fields.get("authorization");
+    if (authorization !== undefined && (await this.#hasOwnToken(authorization))) return problemReply(MISDIRECTED);
+    const rule = ruleFor(pathname, this.#deps.settings.HALO_ORIGIN_RULES);
+    const url = `${this.#origin}${pathname}${search}`;
+    const exchange: Exchange = {
+      url,
+      method: request.method,
+      fields,
+      shared: sharedFields(fields, rule),
+      wishes: wishesOf(fields),
+      policy: { ...rule, waitUntil },
+      store: this.#store,
+      takesRedirects: true,
+      send: (sent) => this.#send(request, url, sent),
+    };
+    try {
+      return this.#relocated(await (rule.bypass === true ? bypass(exchange, "rule") : respond(exchange)), asked);
+    } catch (error) {
+      if (error instanceof OriginTimeout) return ownReply(504, "fwd=miss; detail=origin-timeout");
+      return ownReply(502, "fwd=miss; detail=origin-error");
+    }
+  }
+
+  async #hasOwnToken(authorization: string): Promise<boolean> {
+    const words = authorization.split(/\s+/, CREDENTIAL_WORDS_MAX);
+    // Repeated lines of the field are joined by a comma and a space.
+    for (const word of new Set(words.flatMap((each) => [each, each.replace(/,$/, "")]))) {
+      if (SCOPED_TOKEN.test(word) || (await this.#authenticate(`Bearer ${word}`)).ok) return true;
+    }
+    return false;
+  }
+
+  async #send({ method, body }: Request, url: string, fields: Fields): Promise<Response> {
+    // The body of a GET is in no key, so it must not reach the origin.
+    const sent = method === "GET" || method === "HEAD" ? null : body;
+    const headers: [string, string][] = [...fields, ["via", this.#via]];
+    const controller = new AbortController();
+    const { signal } = controller;
+    const { HALO_ORIGIN_TIMEOUT_MS: timeoutMs } = this.#deps.settings;
+    const timer = setTimeout(() => controller.abort(), sent === null ? timeoutMs : UPLOAD_MS + timeoutMs);
+    try {
+      return await fetchUncached(new Request(url, { method, headers, body: sent, redirect: "manual", signal }));
+    } catch (error) {
+      throw signal.aborted ? new OriginTimeout() : error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Points a redirect to the origin at the proxy. This happens after storing, so one visitor's Host reaches no other. */
+  #relocated(reply: Response, asked: URL): Response {
+    const location = reply.status > 200 && reply.status < 400 ? reply.headers.get("location") : null;
+    if (location !== null && `${location}/`.startsWith(`${this.#origin}/`))
+      reply.headers.set("location", `${asked.origin}${location.slice(this.#origin.length)}`);
+    return reply;
+  }
+}

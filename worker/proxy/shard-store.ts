@@ -1,0 +1,157 @@
+// The store of responses inside the edge.
+//
+// A key that this isolate has seen fresh is read from L1 or the nearest replica. Any other key is asked of the leader at
+// once, which answers with the value or with the right to load it. So a miss takes one round trip to the home.
+
+import { LRUCache } from "lru-cache";
+import type { Bytes } from "../../client/transport.ts";
+import type { KeyMutation, Outcome } from "../../durable/store/command.ts";
+import { type CacheRecord, decodeRecord } from "../../responses/record.ts";
+import { wholeSeconds } from "../../responses/rules/storing.ts";
+import { type Guard, LEASE_MS, type Look, type Retention, type Store } from "../../responses/store.ts";
+import type { ClientRead, ReadResult } from "../clients/operations.ts";
+import { writePatiently } from "../clients/patient-write.ts";
+import { type KeyTarget, targetIn } from "../http/key-target.ts";
+import type { ByteRange } from "../http/range.ts";
+import { PROXY_BOUND_MS, PROXY_NAMESPACE } from "../http/response-keys.ts";
+import type { KvDeps } from "../routes/kv-context.ts";
+import { DEFAULT_CONTENT_TYPE } from "../routes/kv-write.ts";
+import { streamParts, Upload } from "../routes/large-value.ts";
+
+/** The most memory for keys that were seen fresh, and the estimate for each beside its characters. */
+const SEEN_BYTES_MAX = 8 * 1024 * 1024;
+const SEEN_OVERHEAD_BYTES = 2_048;
+/** The largest record that is kept with its key. Replicas then only confirm its version. */
+const SEEN_RECORD_BYTES_MAX = 16 * 1024;
+/** Visitors of the proxy use one share of the shards' tables, so they cannot displace the callers with tokens. */
+const OWNER = "proxy";
+
+const NEAR = { level: "bounded", boundMs: PROXY_BOUND_MS } as const;
+const HOWEVER_STALE = { level: "strong", maxStaleMs: Number.MAX_SAFE_INTEGER } as const;
+
+interface Seen {
+  readonly read: ClientRead;
+  readonly version: number;
+  readonly record: CacheRecord | undefined;
+  /** When the value is stale, by the shard's clock. */
+  readonly untilMs: number;
+}
+
+export class ShardStore implements Store {
+  readonly #deps: KvDeps;
+  readonly #seen = new LRUCache<string, Seen>({ maxSize: SEEN_BYTES_MAX });
+
+  constructor(deps: KvDeps) {
+    this.#deps = deps;
+  }
+
+  async read(key: string): Promise<Look> {
+    return lookOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
+  }
+
+  async fill(key: string): Promise<Look> {
+    const { client } = this.#deps;
+    const seen = this.#seen.get(key);
+    if (seen !== undefined && Date.now() < seen.untilMs) {
+      const near = accepted(await client.read(seen.read));
+      // Race: a follower may still have the response that a change through this isolate has invalidated.
+      if (near.entry?.version === seen.version && near.entry.stale === undefined) return lookOf(near, seen.record);
+    }
+    this.#seen.delete(key);
+    const target = targetOf(key);
+    const wish = { leaseMs: LEASE_MS, waitMs: LEASE_MS, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
+    const answer = accepted(await client.fill({ ...target, ...wish }));
+    const { entry, fill } = answer;
+    const { value } = lookOf(answer);
+    if (entry !== undefined && entry.stale === undefined) {
+      const untilMs = entry.extras?.staleMs ?? entry.expiresMs ?? 0;
+      const record = entry.size <= SEEN_RECORD_BYTES_MAX ? value?.record : undefined;
+      const read = { ...target, ...NEAR, omitValueOfVersions: record && [entry.version] };
+      const size = 2 * (key.length + (record === undefined ? 0 : entry.size)) + SEEN_OVERHEAD_BYTES;
+      this.#seen.set(key, { read, record, version: entry.version, untilMs }, { size });
+    }
+    return { value, token: fill?.state === "granted" ? fill.token : undefined };
+  }
+
+  async open(key: string, range: ByteRange) {
+    const { client } = this.#deps;
+    const target = targetOf(key);
+    const entry =
+      accepted(await client.read({ ...target, ...NEAR })).entry ??
+      accepted(await client.read({ ...target, ...HOWEVER_STALE })).entry;
+    const parts = entry?.extras?.parts;
+    if (parts === undefined) return entry?.value?.subarray(range.first, range.last + 1) as Bytes | undefined;
+    const body = await streamParts(client, target, parts, range);
+    return body === undefined || body instanceof ReadableStream ? body : accepted(body);
+  }
+
+  async put(key: string, bytes: Bytes, retention: Retention, { token, version }: Guard = {}): Promise<boolean> {
+    const { ttlSeconds, staleWhileRevalidateSeconds = 0, staleIfErrorSeconds = 0, tags = [] } = retention;
+    const target = targetOf(key);
+    let outcome: Outcome["kind"] | undefined;
+    try {
+      const upload = new Upload(this.#deps, target, false);
+      const received = (await upload.add(bytes)) === undefined ? await upload.finish() : undefined;
+      if (received?.ok !== true) throw new Error("the shard has refused a part");
+      outcome = await this.#write(key, {
+        kind: "put",
+        ...target,
+        value: received.value.value,
+        parts: received.value.parts,
+        contentType: DEFAULT_CONTENT_TYPE,
+        ttlMs: ttlSeconds * 1_000,
+        staleWhileRevalidateMs: staleWhileRevalidateSeconds * 1_000,
+        staleIfErrorMs: staleIfErrorSeconds * 1_000,
+        tags: tags.length === 0 ? undefined : tags,
+        fillToken: token,
+        ifMatch: version === undefined ? undefined : [version],
+      });
+    } finally {
+      if (outcome !== "stored" && token !== undefined) await this.release(key, token);
+    }
+    if (outcome === "fill_refused" || outcome === "precondition_failed") return false;
+    if (outcome !== "stored") throw new Error(`the shard has answered ${outcome}`);
+    return true;
+  }
+
+  async release(key: string, token: number): Promise<void> {
+    await this.#write(key, { kind: "release_fill", ...targetOf(key), token });
+  }
+
+  async touch(key: string, ttlSeconds: number): Promise<void> {
+    await this.#write(key, { kind: "touch", ...targetOf(key), ttlMs: ttlSeconds * 1_000 });
+  }
+
+  async delete(key: string, version?: number): Promise<void> {
+    await this.#write(key, {
+      kind: "delete",
+      ...targetOf(key),
+      ifMatch: version === undefined ? undefined : [version],
+    });
+  }
+
+  async #write(key: string, mutation: KeyMutation): Promise<Outcome["kind"]> {
+    const result = await writePatiently(this.#deps, mutation);
+    this.#seen.delete(key);
+    return accepted(result).outcome.kind;
+  }
+}
+
+/** `known`: the record of the answer's version, which the answer then need not contain. */
+function lookOf(result: ReadResult, known?: CacheRecord): Look {
+  const { entry, clockMs, copyAgeMs = 0 } = accepted(result);
+  if (entry === undefined) return { value: undefined };
+  const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
+  const record = known ?? decodeRecord(value as Bytes);
+  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + copyAgeMs - modifiedMs) } };
+}
+
+function targetOf(key: string): KeyTarget {
+  return targetIn(PROXY_NAMESPACE, key);
+}
+
+/** Throws if the shard has refused. `slug` names the refusal in Cache-Status. */
+function accepted<Result extends { readonly status: string }>(result: Result): Extract<Result, { status: "ok" }> {
+  if (result.status === "ok") return result as Extract<Result, { status: "ok" }>;
+  throw Object.assign(new Error(`the shard has answered ${result.status}`), { slug: result.status });
+}

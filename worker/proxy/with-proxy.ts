@@ -1,0 +1,25 @@
+// Puts the proxy in front of Halo's routes if HALO_ORIGIN is set. The first request loads its code.
+
+import type { Hono } from "hono";
+import { isFromInside } from "../access/insiders.ts";
+import type { Authenticator } from "../middleware/authenticator.ts";
+import type { KvDeps } from "../routes/kv-context.ts";
+import type { CachingProxy } from "./proxy.ts";
+
+export function withProxy(app: Hono, deps: KvDeps, authenticate: Authenticator): Hono {
+  const { HALO_ORIGIN: origin } = deps.settings;
+  if (origin === undefined) return app;
+  const serveOwn = app.fetch;
+  let proxy: CachingProxy | undefined;
+  app.fetch = (request, env, context) => {
+    if (isFromInside(request)) return serveOwn(request, env, context);
+    if (proxy !== undefined)
+      return proxy.serve(request, (work) => context?.waitUntil(work)) ?? serveOwn(request, env, context);
+    return import("./proxy.ts").then(({ CachingProxy }) => {
+      // Race: another request may have created the proxy in the meantime.
+      proxy ??= new CachingProxy(deps, origin, authenticate);
+      return app.fetch(request, env, context);
+    });
+  };
+  return app;
+}
