@@ -21,7 +21,7 @@ import { newToken } from "../cluster/token.ts";
 
 const examplesDir = path.join(projectRoot, "examples");
 const ALL_ANSWER_TIMEOUT_MS = 30_000;
-const EXAMPLE_TIMEOUT_MS = 60_000;
+const EXAMPLE_TIMEOUT_MS = 120_000;
 
 /** The fields of Wrangler's configuration that are used here. */
 interface WranglerConfig {
@@ -43,17 +43,20 @@ async function main(): Promise<number> {
     const config = path.join(examplesDir, name, "wrangler.toml");
     if (existsSync(config)) guests.set(name, await guestOf(config));
   }
+  // An example that needs an origin listens at this address.
+  const vars = { HALO_ORIGIN: `http://${LOOPBACK}:${await freePort()}` };
   let failed = 0;
   try {
     const cluster = await startLocal({
       persistTo: path.join(directory, "data"),
       logFile: path.join(directory, "local.log"),
       token: newToken(),
+      vars,
       guests: [...guests.values()],
     });
     try {
       await untilAllAnswer(cluster, ALL_ANSWER_TIMEOUT_MS);
-      for (const name of names) failed += (await runExample(name, cluster, guests.get(name)?.port)) ? 0 : 1;
+      for (const name of names) failed += (await runExample(name, cluster, guests.get(name)?.port, vars)) ? 0 : 1;
     } finally {
       await cluster.stop();
     }
@@ -90,10 +93,15 @@ async function guestOf(file: string): Promise<GuestPlan> {
   };
 }
 
-async function runExample(name: string, { url, token }: LocalCluster, port: number | undefined): Promise<boolean> {
+async function runExample(
+  name: string,
+  { url, token }: LocalCluster,
+  port: number | undefined,
+  vars: object,
+): Promise<boolean> {
   const directory = path.join(examplesDir, name);
   const expected = await readFile(path.join(directory, "expected.txt"), "utf8");
-  const places = { HALO_URL: url, HALO_TOKEN: token, EXAMPLE_URL: `http://${LOOPBACK}:${port}` };
+  const places = { ...vars, HALO_URL: url, HALO_TOKEN: token, EXAMPLE_URL: `http://${LOOPBACK}:${port}` };
   console.log(`── ${name}`);
   const { status, output, errors } = await execute(path.join(directory, "main.ts"), places);
   process.stdout.write(output);

@@ -9,8 +9,11 @@ import { BODY_BYTES_MAX } from "./rules/storing.ts";
 export const RECORDED_BYTES_MAX = 24 * 1024 * 1024;
 /** The estimated memory of a chunk beside its bytes. */
 const CHUNK_OVERHEAD_BYTES = 256;
-/** How long a body counts at most. The platform ends requests without running their cleanup. */
-const RESERVATION_MS = 120_000;
+/**
+ * After this time, a body that its caller has not read gives way to new ones. The caller may be gone: the platform ends
+ * requests without running their cleanup.
+ */
+export const RESERVATION_MS = 120_000;
 
 /** Why a body was not recorded. */
 export const BODY_FAILURES = ["broken-body", "large-body", "slow-body", "no-memory"] as const;
@@ -19,13 +22,22 @@ export type BodyFailure = (typeof BODY_FAILURES)[number];
 interface Reservation {
   bytes: number;
   readonly untilMs: number;
+  /** Frees the bytes. The body then fails for its caller. */
+  evict(): void;
 }
 
 const reservations = new Set<Reservation>();
 
 export class Recording {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
-  readonly #reservation: Reservation = { bytes: 0, untilMs: Date.now() + RESERVATION_MS };
+  readonly #reservation: Reservation = {
+    bytes: 0,
+    untilMs: Date.now() + RESERVATION_MS,
+    evict: () => {
+      this.#isEvicted = true;
+      this.#unread?.splice(0);
+    },
+  };
   /** The length that the response announces. */
   readonly #length: number | undefined;
   /** The chunks for the cache, and those that the caller has not read yet. Undefined: that side has finished. */
@@ -33,6 +45,7 @@ export class Recording {
   #unread: Uint8Array[] | undefined = [];
   #size = 0;
   #isEnded = false;
+  #isEvicted = false;
   #reading: Promise<void> | undefined;
   /** The two sides, as long as they hold chunks. */
   #holders = 2;
@@ -64,8 +77,10 @@ export class Recording {
       pull: async (controller: ReadableStreamDefaultController<Uint8Array>) => {
         let chunk: Uint8Array | undefined;
         try {
+          if (this.#isEvicted) throw new Error("the body was read too slowly, and the cache needed its memory");
           while (this.#unread?.length === 0 && !this.#isEnded) await this.#read();
           chunk = this.#unread?.shift();
+          if (this.#holders === 1 && this.#unread?.length === 0) reservations.delete(this.#reservation);
         } finally {
           if (chunk === undefined) await source.cancel();
         }
@@ -123,11 +138,13 @@ function maybeReserve(own: Reservation, bytes: number): boolean {
   if (bytes <= INLINE_BYTES_MAX) return true;
   own.bytes = bytes;
   reservations.add(own);
-  const nowMs = Date.now();
   let total = 0;
+  for (const reservation of reservations) total += reservation.bytes;
   for (const reservation of reservations) {
-    if (nowMs < reservation.untilMs) total += reservation.bytes;
-    else reservations.delete(reservation);
+    if (total <= RECORDED_BYTES_MAX || Date.now() < reservation.untilMs) break;
+    total -= reservation.bytes;
+    reservations.delete(reservation);
+    reservation.evict();
   }
   return total <= RECORDED_BYTES_MAX;
 }

@@ -28,7 +28,7 @@ import { answerOrigin } from "./middleware/cross-origin.ts";
 import { createGate } from "./middleware/gate.ts";
 import { replyAfterBody } from "./middleware/unread-body.ts";
 import { pathIn } from "./path-in.ts";
-import { withProxy } from "./proxy/with-proxy.ts";
+import { type ProxyLoader, withProxy } from "./proxy/with-proxy.ts";
 import type { CreateRouteGroup, RouteGroup, Serve } from "./route-group.ts";
 import { EVENT_STREAMS, OpenStreams, TRANSFERS } from "./routes/admin/open-streams.ts";
 import type { TopologyAdmin } from "./routes/admin/topology.ts";
@@ -37,7 +37,7 @@ import { problemReply } from "./routes/replies.ts";
 import type { EdgeDeps } from "./routes/route.ts";
 import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
 
-export interface AppDeps extends Omit<ShardClientDeps, "options"> {
+export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
   readonly admin: TopologyAdmin;
   readonly replicas: AdminPort;
   readonly config: EdgeConfig;
@@ -120,7 +120,7 @@ export function createApp(deps: AppDeps): Hono {
     const isShared = corsOrigins !== undefined && !route.path.startsWith(ADMIN_PATH);
     return isShared ? answerOrigin(corsOrigins, route, request, admitted) : admitted();
   };
-  return withProxy(createRouter(deps, telemetry, loaded, serve, onError), edge, recognition.authenticate);
+  return withProxy(createRouter(deps, telemetry, loaded, serve, onError), deps, edge, recognition.authenticate);
 }
 
 /** The routes that this isolate has loaded. A group is absent until the first request for one of its routes. */

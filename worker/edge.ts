@@ -81,15 +81,19 @@ let founded: Founded | undefined;
 
 /** Loads the routes for operators. Undefined until a request comes through a handler that has them. */
 let operatorRoutes: AppDeps["operatorRoutes"];
+/** Loads the proxy. Undefined for as long. */
+let loadProxy: AppDeps["loadProxy"];
 
-/** `routes`: loads the routes for operators. Absent: the request came through a binding, which does not reach them. */
+/** `routes` and `proxy` load those parts. Absent: the request came through a binding, which does not reach them. */
 export function serve(
   request: Request,
   env: Env,
   context: ExecutionContext,
   routes?: AppDeps["operatorRoutes"],
+  proxy?: AppDeps["loadProxy"],
 ): Response | Promise<Response> {
   operatorRoutes ??= routes;
+  loadProxy ??= proxy;
   const found =
     region === undefined && request.cf !== undefined
       ? regionNear(request.cf as IncomingRequestCfProperties)
@@ -177,6 +181,9 @@ function createEdge(env: Env): Edge {
     // A getter, because a request through a binding may create the edge before the first handler brings the routes.
     get operatorRoutes() {
       return operatorRoutes;
+    },
+    get loadProxy() {
+      return loadProxy;
     },
     onAuditRecord: (record) => console.log(JSON.stringify({ event: "audit", ...record })),
     onAuditUnwritten: (total) => console.error(JSON.stringify({ event: "audit_unwritten", total })),

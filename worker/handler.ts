@@ -23,6 +23,7 @@ export const clientHandler = {
 };
 
 const operatorRoutes = async () => (await import("./operators.ts")).createOperatorRoutes;
+const proxy = () => import("./proxy/proxy.ts");
 
 /**
  * Creates the handler. `scheduled` runs the sweep that replaces dead replicas; it needs a cron trigger.
@@ -43,7 +44,7 @@ export function createHandler({ basePath = "" }: HandlerOptions = {}) {
       const url = base === "" ? request.url : urlBelow(base, request.url);
       if (url === undefined) return new Response(`expected a path below ${base}/\n`, { status: 404 });
       edge ??= await import("./edge.ts");
-      return await edge.serve(base === "" ? request : new Request(url, request), env, context, operatorRoutes);
+      return await edge.serve(base === "" ? request : new Request(url, request), env, context, operatorRoutes, proxy);
     },
 
     async scheduled(_controller: ScheduledController, env: object): Promise<void> {

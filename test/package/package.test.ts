@@ -56,6 +56,12 @@ test("an existing Hono Worker caches, keeps its data over a restart, and serves 
   const first = await project.serve();
   expect((await fetch(`${first.url}/prices/tea`, { method: "PUT", body: "250" })).status).toBe(204);
   expect(await (await fetch(`${first.url}/cache/console`)).text()).toContain("console/app.js");
+  const page = async (at: string) => await (await fetch(`${first.url}${at}`)).text();
+  for (const at of ["/pages/random", "/fetched"]) {
+    const random = await page(at);
+    expect([random.length, await page(at)]).toEqual([36, random]);
+  }
+  expect(await page("/copied")).toBe("300000 true");
   // Without a token, nothing but the binding reaches the data.
   expect((await fetch(`${first.url}/cache/v1/kv/price:tea`)).status).toBe(503);
   await first.stop();
@@ -100,5 +106,5 @@ test("a Worker beside Halo reaches it through a service binding", async () => {
 test("a Vitest project tests its own code without a cluster", async () => {
   const project = await create("vitest", ["vitest", "typescript", "@types/node"]);
   await project.checkTypes(["node"]);
-  expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
+  expect(await project.run("npx", "vitest", "run")).toMatch(/2 passed/);
 });

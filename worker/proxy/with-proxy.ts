@@ -6,16 +6,21 @@ import type { Authenticator } from "../middleware/authenticator.ts";
 import type { KvDeps } from "../routes/kv-context.ts";
 import type { CachingProxy } from "./proxy.ts";
 
-export function withProxy(app: Hono, deps: KvDeps, authenticate: Authenticator): Hono {
+export interface ProxyLoader {
+  /** Absent: only bindings reach this edge, so its Worker is built without the proxy. */
+  readonly loadProxy?: (() => Promise<{ readonly CachingProxy: typeof CachingProxy }>) | undefined;
+}
+
+export function withProxy(app: Hono, loader: ProxyLoader, deps: KvDeps, authenticate: Authenticator): Hono {
   const { HALO_ORIGIN: origin } = deps.settings;
   if (origin === undefined) return app;
   const serveOwn = app.fetch;
   let proxy: CachingProxy | undefined;
   app.fetch = (request, env, context) => {
-    if (isFromInside(request)) return serveOwn(request, env, context);
+    if (loader.loadProxy === undefined || isFromInside(request)) return serveOwn(request, env, context);
     if (proxy !== undefined)
       return proxy.serve(request, (work) => context?.waitUntil(work)) ?? serveOwn(request, env, context);
-    return import("./proxy.ts").then(({ CachingProxy }) => {
+    return loader.loadProxy().then(({ CachingProxy }) => {
       // Race: another request may have created the proxy in the meantime.
       proxy ??= new CachingProxy(deps, origin, authenticate);
       return app.fetch(request, env, context);

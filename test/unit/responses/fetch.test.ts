@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
-import { RECORDED_BYTES_MAX, Recording } from "../../../responses/recording.ts";
+import { RECORDED_BYTES_MAX, RESERVATION_MS, Recording } from "../../../responses/recording.ts";
 import { BODY_BYTES_MAX } from "../../../responses/rules/storing.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
@@ -229,8 +229,11 @@ describe("bodies", () => {
     await record(new ReadableStream(), 0);
     const large = new Uint8Array(RECORDED_BYTES_MAX / 2);
     for (const held of [await record(large), await record(large), await record(new Uint8Array(1))]) held.skip();
+    const slow = await record(large);
+    vi.setSystemTime(Date.now() + RESERVATION_MS);
     (await record(large)).skip();
-    expect(outcomes).toEqual(["slow-body", "whole", "no-memory", "whole", "whole"]);
+    await expect(slow.stream().getReader().read()).rejects.toThrow("too slowly");
+    expect(outcomes).toEqual(["slow-body", "whole", "no-memory", "whole", "whole", "whole"]);
   });
 
   test.for([INLINE_BYTES_MAX, MIB])(

@@ -20,8 +20,14 @@ test("the bundle of such a Worker has the routes for clients, but neither those 
   const { bundled } = await modulesOf({ contents: classes, resolveDir: projectRoot });
   expect(bundled).toContain("worker/routes/batch.ts");
   expect(
-    bundled.filter((file) => /^worker\/(?:operator|console|transfer|routes\/admin\/admin-routes)/.test(file)),
+    bundled.filter((file) =>
+      /^worker\/(?:operator|console|proxy\/proxy|transfer|routes\/admin\/admin-routes)/.test(file),
+    ),
   ).toEqual([]);
+});
+
+test.for(["worker/edge.ts", "client/index.ts"])("%s evaluates no code for whole responses", async (entry) => {
+  expect((await modulesOf(entry)).evaluated.filter((file) => file.startsWith("responses/"))).toEqual([]);
 });
 
 test("the first request evaluates the route of a single key, but no schemas and no other routes", async () => {

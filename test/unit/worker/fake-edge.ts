@@ -28,7 +28,9 @@ export type Body = string | Uint8Array | ReadableStream<Uint8Array>;
 
 export function setUp(
   variables: Record<string, string> = {},
-  deps: Pick<Partial<AppDeps>, "readHealth" | "telemetry" | "l1" | "readTopology"> & { consoleFiles?: string } = {},
+  deps: Pick<Partial<AppDeps>, "readHealth" | "telemetry" | "l1" | "readTopology" | "loadProxy"> & {
+    consoleFiles?: string;
+  } = {},
 ) {
   const world = createWorld();
   const read = readSettings({ ...VARIABLES, ...variables });

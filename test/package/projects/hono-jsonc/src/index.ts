@@ -1,6 +1,7 @@
 import { Halo } from "halo-cache";
+import { cache as cacheResponses } from "halo-cache/hono";
 import { createHandler } from "halo-cache/worker";
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
 
@@ -17,6 +18,19 @@ app.get("/prices/:name", async (c) => {
   const halo = new Halo({ binding: c.executionCtx.exports.HaloEntrypoint, cf: c.req.raw.cf });
   const price = await halo.get<number>(`price:${c.req.param("name")}`);
   return c.json({ price: price?.value, currency: c.env.CURRENCY });
+});
+
+const haloOf = (c: Context) => new Halo({ binding: c.executionCtx.exports.HaloEntrypoint });
+
+app.use("/pages/*", cacheResponses({ halo: haloOf, ttlSeconds: 600, tags: (c) => [c.req.path] }));
+app.get("/pages/random", (c) => c.text(crypto.randomUUID()));
+app.get("/random", (c) => c.text(crypto.randomUUID()));
+app.get("/fetched", (c) => haloOf(c).fetch(new URL("/random", c.req.url), { ttlSeconds: 600 }));
+app.get("/copied", async (c) => {
+  const halo = haloOf(c);
+  await halo.cache.put(c.req.raw, new Response("x".repeat(300_000)));
+  const text = await (await halo.cache.match(c.req.raw))?.text();
+  return c.text(`${text?.length} ${await halo.cache.delete(c.req.raw)}`);
 });
 
 app.all("/cache/*", (c) => cache.fetch(c.req.raw, c.env, c.executionCtx as ExecutionContext));

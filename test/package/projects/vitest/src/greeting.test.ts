@@ -8,3 +8,12 @@ test("a value expires", async () => {
   halo.clock.advance(61_000);
   expect(await halo.get("greeting")).toBeUndefined();
 });
+
+test("a response expires", async () => {
+  const halo = createTestHalo();
+  const response = await halo.fetch("https://shop.test/", { ttlSeconds: 600, fetch: () => new Response("Hello") });
+  expect(await response.text()).toBe("Hello");
+  expect(await halo.cache.match("https://shop.test/")).toBeDefined();
+  halo.clock.advance(600_000);
+  expect(await halo.cache.match("https://shop.test/")).toBeUndefined();
+});
