@@ -19,10 +19,8 @@ function proxyEdge() {
     { loadProxy: async () => proxy },
   );
   const text = async (method = "GET") => await (await edge.app.request("/page", { method })).text();
-  const reads = () =>
-    edge.port.calls.flatMap(({ kind, request }) =>
-      "mutation" in request ? [] : ["leaseMs" in request ? "fill" : kind],
-    );
+  const fill = vi.spyOn(edge.port, "fill");
+  const reads = () => ({ leader: fill.mock.calls.length, near: edge.port.asked("read").length });
   return { ...edge, text, reads };
 }
 
@@ -43,7 +41,7 @@ async function page(version: number) {
 test("a miss takes one call, and its body does not wait for the write", async () => {
   const { port, text, reads } = proxyEdge();
   port.onFill = () => GRANTED;
-  expect([await text(), reads()]).toEqual(["origin", ["fill"]]);
+  expect([await text(), reads()]).toEqual(["origin", { leader: 1, near: 0 }]);
 });
 
 test("race: after a change through this edge, a follower's old response is not served", async () => {
@@ -51,8 +49,8 @@ test("race: after a change through this edge, a follower's old response is not s
   const [old, next] = [await page(1), await page(2)];
   port.onFill = port.onRead = () => old;
   port.onWrite = () => stored(from(0));
-  expect([await text(), await text(), reads()]).toEqual(["1", "1", ["fill", "read"]]);
-  expect(port.calls[1]?.request).toMatchObject({ level: "bounded", boundMs: PROXY_BOUND_MS });
+  expect([await text(), await text(), reads()]).toEqual(["1", "1", { leader: 1, near: 1 }]);
+  expect(port.calls[0]?.request).toMatchObject({ level: "bounded", boundMs: PROXY_BOUND_MS });
   await text("POST");
   port.onFill = () => next;
   expect([await text(), await text()]).toEqual(["2", "2"]);

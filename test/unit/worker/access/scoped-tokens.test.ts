@@ -174,7 +174,11 @@ describe("HALO_TOKENS", () => {
     ["no JSON", "[", /^HALO_TOKENS: it is not JSON; expected a JSON list of tokens/],
     ["no list", "{}", /HALO_TOKENS/],
     ["a token in place of its hash", [{ ...entry, sha256: "halo_a_secret" }], /0\.sha256: expected 64/],
-    ["an unknown scope", [{ ...entry, scopes: ["root"] }], /0\.scopes\.0: expected read, write, purge, observe, admin/],
+    [
+      "an unknown scope",
+      [{ ...entry, scopes: ["root"] }],
+      /0\.scopes\.0: expected read, write, purge, responses, observe, admin/,
+    ],
     ["no scope", [{ ...entry, scopes: [] }], /0\.scopes/],
     ["no namespace at all", [{ ...entry, namespaces: [] }], /0\.namespaces/],
     ["a namespace that cannot be", [{ ...entry, namespaces: ["A"] }], /0\.namespaces\.0/],

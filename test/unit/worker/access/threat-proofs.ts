@@ -188,4 +188,12 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
       "keeps the path of its URL, asks no cache on the way and sends no token after a redirect",
     ],
   },
+  36: { "test/cluster/proxy.test.ts": ["only a token with the scope responses can write a page"] },
+  37: {
+    "test/unit/responses/fetch.test.ts": ["whatever an origin reflects, a caller gets what it would have got alone"],
+  },
+  38: {
+    "test/cluster/proxy.test.ts": ["no host, forged header, hop-by-hop header or body of a GET reaches the origin"],
+  },
+  39: { "test/cluster/proxy.test.ts": ["Halo's tokens never reach the origin, but the origin's own do"] },
 };

@@ -29,7 +29,7 @@ test("the deployment accepts the command's token by the command's entry, and eac
 
 test("the command refuses the same entries as the deployment, in one line", async () => {
   for (const [args, expected] of [
-    [["app", "--scope", "root"], /expected read, write, purge, observe, admin\n$/],
+    [["app", "--scope", "root"], /expected read, write, purge, responses, observe, admin\n$/],
     [["app", "--scope", "observe", "--prefix", "a/"], /the whole cluster.*\n$/],
     [["My_App", "--scope", "read"], /id: expected 1 to 32 of a-z, 0-9 and '-'\n$/],
     [[], /^halo: .*missing required argument 'id'\n$/],
