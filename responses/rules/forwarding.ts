@@ -35,7 +35,7 @@ export function bypassReason(fields: Fields, policy: ResponsePolicy): string | u
   // Only the origin evaluates these conditions (RFC 9111 section 4.3.2).
   if (fields.has("if-match") || fields.has("if-unmodified-since")) return "condition";
   if (isWebSocket(fields)) return "upgrade";
-  // A field that ends here is in no key, but an earlier middleware may have used it, as with `Connection: Authorization`.
+  // The origin must not get a field that Connection names. Yet a middleware may have used it, so no key may lack it.
   const isHiding = namesIn(fields.get("connection")).some((name) => fields.has(name) && !HOP_BY_HOP.includes(name));
   return isHiding ? "connection" : undefined;
 }

@@ -85,6 +85,7 @@ const RULES: readonly Rule[] = [
   ["8246 §2.1", "max-age=60, immutable", 10, "max-age=0", "200 hit; ttl=50"],
   ["9213 §2.2", "no-store + CDN-Cache-Control: max-age=60", 0, "", "200 hit; ttl=60"],
   ["9213 §2.1", 'no-store + CDN-Cache-Control: max-age="60"', 0, "", passed("no-store")],
+  ["9110 §7.6.1", "max-age=60", 0, "Connection: A + A: b", passed("connection")],
   ["9112 §6.3", "max-age=60 + Content-Length: 4, 5", 0, "", passed("malformed")],
   ["9112 §8", "max-age=60 + Content-Length: 99", 0, "", passed("broken-body")],
   ["Halo", "max-age=60 + Set-Cookie: a=b", 0, "", passed("set-cookie")],
