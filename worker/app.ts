@@ -28,6 +28,7 @@ import { answerOrigin } from "./middleware/cross-origin.ts";
 import { createGate } from "./middleware/gate.ts";
 import { replyAfterBody } from "./middleware/unread-body.ts";
 import { pathIn } from "./path-in.ts";
+import { type ProxyLoader, withProxy } from "./proxy/with-proxy.ts";
 import type { CreateRouteGroup, RouteGroup, Serve } from "./route-group.ts";
 import { EVENT_STREAMS, OpenStreams, TRANSFERS } from "./routes/admin/open-streams.ts";
 import type { TopologyAdmin } from "./routes/admin/topology.ts";
@@ -36,7 +37,7 @@ import { problemReply } from "./routes/replies.ts";
 import type { EdgeDeps } from "./routes/route.ts";
 import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
 
-export interface AppDeps extends Omit<ShardClientDeps, "options"> {
+export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
   readonly admin: TopologyAdmin;
   readonly replicas: AdminPort;
   readonly config: EdgeConfig;
@@ -108,7 +109,8 @@ export function createApp(deps: AppDeps): Hono {
     audit: auditLog.append,
     auditLog,
   };
-  const gate = createGate({ ...createRecognition(config, deps.now), limits: tokenLimits(deps, shards), edge });
+  const recognition = createRecognition(config, deps.now);
+  const gate = createGate({ ...recognition, limits: tokenLimits(deps, shards), edge });
   const { HALO_CORS_ORIGINS: corsOrigins } = settings;
   const onError = (error: Error) => {
     deps.onInternalError(error.name);
@@ -120,7 +122,7 @@ export function createApp(deps: AppDeps): Hono {
     const isShared = corsOrigins !== undefined && !route.path.startsWith(ADMIN_PATH);
     return isShared ? answerOrigin(corsOrigins, route, request, admitted) : admitted();
   };
-  return createRouter(deps, telemetry, loaded, serve, onError);
+  return withProxy(createRouter(deps, telemetry, loaded, serve, onError), deps, edge, recognition.authenticate);
 }
 
 /** The routes that this isolate has loaded. A group is absent until the first request for one of its routes. */

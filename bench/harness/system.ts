@@ -131,6 +131,8 @@ export interface HaloOptions {
   readonly directory: string;
   readonly shards?: number;
   readonly token?: string;
+  /** Settings by name. */
+  readonly vars?: Readonly<Record<string, string>>;
   readonly isInspectable?: boolean;
   readonly vars?: Readonly<Record<string, string>>;
 }
