@@ -77,6 +77,7 @@ export default defineConfig({
           // itty-durable is a CommonJS package that requires ESM files, so it must be bundled to run here.
           deps: { optimizer: { ssr: { enabled: true, include: ["itty-durable", "js-xxhash"] } } },
           testTimeout: 30_000,
+          hookTimeout: 30_000,
         },
       },
       {
