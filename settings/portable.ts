@@ -4,7 +4,7 @@
 import { SETTING_NAMES, type SettingName, textOf, type Variables } from "./read.ts";
 import { SETTINGS, type Setting } from "./table.ts";
 
-/** A cluster's shape, its places, the timing of its network, and its collector. */
+/** A cluster's shape, its places, the timing of its network, its collector, and the origin that it makes public. */
 const OF_THE_DEPLOYMENT: readonly SettingName[] = [
   "HALO_CLUSTER",
   "HALO_SHARDS",
@@ -23,6 +23,8 @@ const OF_THE_DEPLOYMENT: readonly SettingName[] = [
   "HALO_HEARTBEAT_MS",
   "HALO_OTLP_URL",
   "HALO_COLO_URL",
+  "HALO_ORIGIN",
+  "HALO_ORIGIN_HOSTS",
 ];
 
 /** Texts of one line, by the name of their setting. */
