@@ -111,7 +111,8 @@ function tooLong(): HaloTimeoutError {
  * Begins a run. Returns its context, and a function that ends it and returns whether its reads were valid.
  *
  * `hidden`: reads miss some stale values that comparisons still find. Such a key would fail every validation. So a
- * failed validation fetches the keys that were missed, and later runs use these results in place of a miss.
+ * failed validation fetches the keys that two runs have missed, and later runs use these results in place of a miss.
+ * After a single miss, the key was more likely written meanwhile, and its value may be too large for the reply.
  */
 function begin(
   core: Core,
@@ -157,9 +158,10 @@ function begin(
     const compare = [...reads].map(([key, { version }]) =>
       version ? { key, ifVersion: version } : { key, ifAbsent: true },
     );
-    const lists = [compare, [...writes.values()], missed.map((key) => op.get(key).wire)] as const;
+    const fetched = missed.filter((key) => hidden.has(key));
+    const lists = [compare, [...writes.values()], fetched.map((key) => op.get(key).wire)] as const;
     const { succeeded, results } = await commit(core, lists, timeLeft(), writes.size > 0 ? "keyed" : "read");
-    if (!succeeded) for (const [at, key] of missed.entries()) hidden.set(key, results[at]);
+    if (!succeeded) for (const key of missed) hidden.set(key, results[fetched.indexOf(key)]);
     return succeeded;
   };
   return [tx, end];

@@ -78,3 +78,13 @@ test("a transaction takes the client's codec, but neither its consistency level 
   expect(request.mock.calls[0]?.[0].headers).toMatchObject({ "Halo-Consistency": "strong" });
   expect(await halo.get("a")).toMatchObject({ value: "plain", lifetimeSeconds: undefined });
 });
+
+test("a function runs again if the keys that it has missed get values too large for one reply", async () => {
+  const halo = createTestHalo();
+  const length = await halo.transaction(async (tx) => {
+    const [{ value }] = await tx.getMany(["a", "b"], text);
+    if (value === undefined) for (const key of ["a", "b"]) await halo.set(key, "x".repeat(600_000), text);
+    return value?.length;
+  });
+  expect(length).toBe(600_000);
+});
