@@ -11,6 +11,7 @@
 // the value from before it.
 
 import { LRUCache } from "lru-cache";
+import { operationsOf } from "../../durable/store/commands/transaction.ts";
 import type { HotHint, ReadOk } from "../../durable/wire/protocol.ts";
 import { AnswerTimer } from "../../routing/answer-timer.ts";
 import type { BalancePolicy } from "../../routing/balance-policy.ts";
@@ -97,8 +98,10 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
     read: (read) => (read.level === "strong" ? client.read(read) : near.read(read)),
     write(mutation, options) {
       const written = client.write(mutation, options);
-      // For a transaction, all copies are dropped: it may write several keys, and `key` is only the first.
-      return written.finally(() => (mutation.kind === "transaction" ? near.dropAll() : near.drop(mutation.key)));
+      const operations = mutation.kind === "transaction" ? operationsOf(mutation) : [mutation];
+      return written.finally(() => {
+        for (const { kind, key } of operations) if (kind !== "get") near.drop(key);
+      });
     },
     batch(operations, wanted) {
       const written = operations.flatMap(({ kind, key }) => (kind === "get" ? [] : [key]));

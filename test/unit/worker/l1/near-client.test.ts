@@ -202,7 +202,7 @@ describe("a write", () => {
     expect(textOf(await world.near.read(want()))).toBe("v2");
   });
 
-  test("of many keys drops each, and a purge or a transaction drops all", async () => {
+  test("of many keys drops each, and a purge drops all", async () => {
     const world = new Cluster();
     const { near, clock } = world;
     const isAnswered = async (): Promise<boolean> => {
@@ -213,11 +213,23 @@ describe("a write", () => {
     world.port.onBatch = () => ({ status: "ok", items: [], level: "strong", clockMs: 0, from: from(0) });
     world.port.onPurge = () => ({ status: "ok", outcomes: [], from: from(0) });
     const header = { slot: slotOf("k"), key: "k" };
+    const other = { slot: slotOf("other"), key: "other" };
+    const transact = (kind: "get" | "delete", branch: "onSuccess" | "onFailure") =>
+      near.write({
+        kind: "transaction",
+        ...other,
+        compare: [other],
+        onSuccess: [],
+        onFailure: [],
+        [branch]: [{ kind, ...header }],
+      });
     for (const [write, drops] of [
       [() => near.batch([{ kind: "get", ...header }], { level: "strong" }), false],
       [() => near.batch([{ kind: "delete", ...header }], { level: "strong" }), true],
       [() => near.purge([{ kind: "tag", namespace: "", tag: "t" }], false), true],
-      [() => near.write({ kind: "transaction", ...header, compare: [], onSuccess: [], onFailure: [] }), true],
+      [() => transact("delete", "onSuccess"), true],
+      [() => transact("delete", "onFailure"), true],
+      [() => transact("get", "onSuccess"), false],
       [() => near.write({ kind: "delete", slot: slotOf("other"), key: "other" }), false],
     ] as const) {
       await world.warm();
