@@ -15,6 +15,7 @@ import type {
   StoreState,
 } from "../store/entry.ts";
 import type { KeyRange } from "../store/keyspace.ts";
+import { VALUE_BYTES_MAX } from "../store/limits.ts";
 import { groupOf } from "../store/outcome-numbers.ts";
 import { RangeHashes } from "../store/range-hashes.ts";
 import { entryBytes, idempotencyRecordBytes, markBytes } from "../store/sizes.ts";
@@ -209,7 +210,9 @@ export class Checkpoint implements CheckpointReader {
     let bytes = 0;
     let next: Uint8Array | undefined;
     for (const row of this.#tree.scan(from)) {
-      if (bytes >= this.#limits.snapshotPartBytes) {
+      // A chunk has room for the largest value at its end. An intent may be larger, and then begins the next chunk.
+      const needsOwnChunk = bytes > 0 && (row.value?.length ?? 0) > VALUE_BYTES_MAX;
+      if (bytes >= this.#limits.snapshotPartBytes || needsOwnChunk) {
         next = new Uint8Array(row.key);
         break;
       }

@@ -80,6 +80,7 @@ export class Participant {
 
   async #prepare(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const admitted = this.#context.admission.admit(step.transaction);
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
     if (admitted.status !== "admitted") return admitted;
     const latch = await latchPart(this.#context, step.transaction, step.hasElse, mayWait ? deadlineMs : 0);
     if (latch === undefined) return this.#answer(CONFLICT);

@@ -323,7 +323,7 @@ export class Housekeeper {
   }
 
   #victims(alive: readonly EntryHead[]): readonly EntryHead[] {
-    const { admission, eviction, store } = this.#context;
+    const { admission, eviction, locks, store } = this.#context;
     // Evicts nothing until all rows were seen. Before that, it is unknown how much room the deletion of orphans will
     // free, and living rows would be evicted needlessly.
     if (!this.#isEvicting || !this.#hasSeenAll) return [];
@@ -331,17 +331,12 @@ export class Housekeeper {
     eviction.fit(usage.keys);
     const state = { revision, keys: usage.keys };
     const excess = this.#excessBytes();
-    const chosen = new Set(
-      excess === 0
-        ? []
-        : eviction.victims(
-            alive.filter(({ key }) => admission.isEvictable(key)),
-            state,
-            excess,
-          ),
-    );
+    // The store evicts no locked value. If the lock lasts, every pass would choose the same value in vain.
+    const isStuck = (key: string) => store.marks.transactions.locks.has(key) && locks.isStuck;
+    const evictable = alive.filter(({ key }) => admission.isEvictable(key) && !isStuck(key));
+    const chosen = new Set(excess === 0 ? [] : eviction.victims(evictable, state, excess));
     for (const { namespace, bytes } of admission.excesses(true)) {
-      const rows = alive.filter(({ key }) => admission.isEvictable(key) && namespaceOf(key) === namespace);
+      const rows = evictable.filter(({ key }) => namespaceOf(key) === namespace);
       const { keys } = usage.of(namespace);
       for (const row of eviction.victims(rows, { revision, keys }, bytes)) chosen.add(row);
     }

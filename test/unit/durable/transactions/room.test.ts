@@ -1,0 +1,111 @@
+// Transactions over several shards where room is short: in a quota, and in a row of the database.
+
+import { expect, test } from "vitest";
+import { SqlReplicaStorage } from "../../../../durable/adapters/sql-storage.ts";
+import type { PutMutation } from "../../../../durable/store/command.ts";
+import { NAMESPACE_CHARS_MAX } from "../../../../durable/store/keyspace.ts";
+import {
+  INTENT_BYTES_MAX,
+  INTENT_PATIENCE_MS,
+  NAMESPACES_MAX,
+  OWNER_CHARS_MAX,
+  VALUE_BYTES_MAX,
+} from "../../../../durable/store/limits.ts";
+import { decodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../../durable/store/snapshot-codec.ts";
+import { Store } from "../../../../durable/store/store.ts";
+import { getOf, target, transactionOf } from "../../../simulation/transactions/requests.ts";
+import { SqliteDisk } from "../../../support/sqlite-disk.ts";
+import { MEMBERS } from "../sql-replica.ts";
+import { add, Shards } from "./shards.ts";
+
+function put(key: string, bytes: number): PutMutation {
+  return { kind: "put", ...target(key), value: new Uint8Array(bytes), contentType: "" };
+}
+
+/** Two shards with a quota of about 10 kB each. In shard 1, `old` and a few smaller values use 8 kB. */
+async function scene() {
+  const shards = new Shards(2, { storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 20_000 }]]) });
+  const [a, b, old] = [shards.keyIn(0), shards.keyIn(1), shards.keyIn(1, "old")];
+  await shards.values(a, b);
+  await shards.run({ onSuccess: [put(old, 4_000)] });
+  for (const name of "pqrstuvw") await shards.run({ onSuccess: [put(shards.keyIn(1, name), 430)] });
+  return { shards, clock: shards.clock, a, b, old };
+}
+
+test.each(["coordinator", "participant"])("a sleeping %s makes room for the part that it has refused", async (role) => {
+  const { shards, clock, a, b } = await scene();
+  await clock.pass(120_000);
+  const onSuccess = role === "coordinator" ? [put(b, 3_000), add(a)] : [add(a), put(b, 3_000)];
+  expect((await shards.run({ onSuccess })).status).toBe("overloaded");
+  await clock.pass(2_000);
+  expect((await shards.run({ onSuccess })).status).toBe("ok");
+});
+
+test("eviction takes other values while its first choice stays locked", async () => {
+  const { shards, clock, a, b, old } = await scene();
+  shards.lost = ["abort", "finish"];
+  await shards.run({ onSuccess: [add(a), getOf(old)] });
+  await clock.pass(INTENT_PATIENCE_MS);
+  const write = async () => (await shards.run({ onSuccess: [put(b, 3_000)] })).status;
+  expect(await write()).toBe("overloaded");
+  await clock.pass(3_000);
+  expect(await write()).toBe("ok");
+});
+
+test("intents and outcomes of the largest size survive a checkpoint, a snapshot and a restart", () => {
+  const open = (disk: SqliteDisk) => new SqlReplicaStorage(disk.open(), MEMBERS);
+  const disks = [new SqliteDisk(), new SqliteDisk()] as const;
+  const [sender, receiver] = [open(disks[0]), open(disks[1])];
+  const store = new Store(sender, sender.checkpointState);
+  const ids = ["a", "b", "c"];
+  const read = (id: string) => ({ ...transactionOf({ onSuccess: [getOf(id)] }), idempotency: { id, fingerprint: id } });
+  for (const id of ids) {
+    const large = put(id, VALUE_BYTES_MAX);
+    const [attempt, transaction] = [{ id, slot: 0, since: 0 }, transactionOf({ onSuccess: [large] })];
+    store.apply({
+      stampMs: 1,
+      mutations: [large, read(id), { kind: "prepare", attempt, transaction, hasElse: false }],
+    });
+  }
+  sender.stageRows(store.checkpointDelta());
+  sender.saveCheckpoint(store.state, 1);
+  receiver.beginImport();
+  for (let chunk = sender.exportChunk(undefined); ; chunk = sender.exportChunk(chunk.next)) {
+    receiver.importChunk(chunk.bytes);
+    if (chunk.next === undefined) break;
+  }
+  receiver.finishImport({ index: 1, term: 1, membership: MEMBERS });
+  for (const storage of disks.map(open)) {
+    const restored = new Store(storage, storage.checkpointState);
+    expect([restored.stateHash(), [...restored.marks.transactions.locks.keys()]]).toEqual([store.stateHash(), ids]);
+    for (const id of ids) expect(restored.answerBefore(read(id))?.kind).toBe("transaction");
+  }
+});
+
+test("a snapshot has room for the largest intent after an almost full chunk, with the most namespaces", () => {
+  const storage = new SqlReplicaStorage(new SqliteDisk().open(), MEMBERS);
+  const store = new Store(storage, storage.checkpointState);
+  for (const [name, bytes] of Object.entries({ a: SNAPSHOT_CHUNK_BYTES_TARGET - 1_000, b: INTENT_BYTES_MAX })) {
+    const [attempt, onSuccess] = [{ id: name, slot: 0, since: 0 }, new Uint8Array(bytes)];
+    store.marks.transactions.set({
+      kind: "intent",
+      name,
+      attempt,
+      slot: 0,
+      stamp: 1,
+      preparedMs: 1,
+      keys: [],
+      onSuccess,
+    });
+  }
+  const usage = Array.from({ length: NAMESPACES_MAX }, (_, at) => {
+    const namespace = String(at).padStart(NAMESPACE_CHARS_MAX, "n");
+    return { namespace, keys: 1_000, bytes: 100_000, owner: "o".repeat(OWNER_CHARS_MAX) };
+  });
+  store.noteChange("key", 1);
+  storage.stageRows(store.checkpointDelta());
+  storage.saveCheckpoint({ ...store.state, usage }, 1);
+  const first = storage.exportChunk(undefined);
+  const marks = [first, storage.exportChunk(first.next)].flatMap(({ bytes }) => decodeSnapshotChunk(bytes).marks);
+  expect(marks.map(({ name }) => name)).toEqual(["a", "b"]);
+});
