@@ -13,6 +13,9 @@ export interface CacheOptions<E extends Env = Env> extends ResponsePolicy {
 
 /** Headers that decide about storing. They count even if an earlier middleware has set them. */
 const DECIDING = /^(?:(?:cdn-)?cache-control|expires|set-cookie|vary|cache-tag|surrogate-key)$/;
+/** Headers in which the handler's values join those of earlier middleware. In all others, they replace them. */
+const LISTS = /^(?:set-cookie|vary|cache-tag|surrogate-key|link|server-timing)$/;
+const TAGS = /^(?:cache-tag|surrogate-key)$/;
 
 /**
  * Creates the middleware. Put it after authentication: on a hit, nothing after it runs.
@@ -25,7 +28,7 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
     const { url, method, headers } = c.req.raw;
     // Headers of earlier middleware, such as a request's id, belong to this request alone.
     const earlier = [...c.res.headers];
-    let hasRun = false;
+    const deciding = earlier.filter(([name]) => DECIDING.test(name));
     const response = await (typeof halo === "function" ? halo(c) : halo).fetch(url, {
       ...policy,
       method,
@@ -36,26 +39,41 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
       waitUntil: waitUntilOf(c),
       fetchesOnce: true,
       fetch: async (request, isShared) => {
-        hasRun = true;
+        // Hono would overwrite the handler's headers with these, even its `private`.
+        for (const [name, value] of earlier) if (!forbidsStoring(name, value)) c.res.headers.delete(name);
         await (isShared ? runWith(c, request, next) : next());
         if (!c.finalized) throw new Error("the handler has returned no response");
-        if (!isShared) return c.res;
+        // Some runtimes cannot copy the response that opens a WebSocket.
+        if (c.res.status < 200) return c.res;
         const own = new Response(c.res.body, c.res);
-        for (const [name, value] of earlier) {
-          if (!DECIDING.test(name) && own.headers.get(name) === value) own.headers.delete(name);
-        }
+        addEarlier(own.headers, deciding);
         return own;
       },
     });
+    // Tags are for the cache alone.
+    addEarlier(
+      response.headers,
+      earlier.filter(([name]) => !TAGS.test(name)),
+    );
     if (response === c.res) return;
-    for (const [name, value] of earlier) {
-      const isMissing = name === "set-cookie" ? !hasRun : !response.headers.has(name);
-      if (isMissing) response.headers.append(name, value);
-    }
     // Without the first assignment, Hono would copy the headers of the handler's response into this one.
     c.res = undefined;
     c.res = response;
   };
+}
+
+function forbidsStoring(name: string, value: string): boolean {
+  return name.endsWith("cache-control") && /private(?!=)|no-store/i.test(value);
+}
+
+/** Adds the headers of earlier middleware that are missing. They come first, so the handler's cookie wins. */
+function addEarlier(headers: Headers, earlier: readonly (readonly [string, string])[]): void {
+  for (const [name, value] of [...earlier].reverse()) {
+    const own = [...headers].flatMap(([other, line]) => (other === name ? [line] : []));
+    if (own.some((line) => !LISTS.test(name) || `${line},`.startsWith(`${value},`))) continue;
+    headers.delete(name);
+    for (const line of [value, ...own]) headers.append(name, line);
+  }
 }
 
 /** Runs the handlers with the request that all callers of this variant have in common. */

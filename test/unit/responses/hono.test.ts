@@ -1,6 +1,6 @@
 // The middleware for Hono, beside other middleware.
 
-import { Hono } from "hono";
+import { type Handler, Hono } from "hono";
 import { cors } from "hono/cors";
 import { expect, test } from "vitest";
 import { cache } from "../../../adapters/hono.ts";
@@ -63,4 +63,35 @@ test.for<Record<string, string>>([
   const { text } = shop();
   await text({ headers });
   expect(await text()).toBe("run 1");
+});
+
+/** Returns the second of two responses. A middleware sets a header before the cache, with the request's number for `#`. */
+async function secondResponse(name: string, earlier: string, handler: Handler): Promise<Response> {
+  let requests = 0;
+  const app = new Hono();
+  app.use((c, next) => {
+    c.header(name, earlier.replace("#", `${++requests}`));
+    return next();
+  });
+  app.get("/", cache({ halo: createTestHalo(), ttlSeconds: 60 }), handler);
+  await (await app.request("/")).text();
+  return await app.request("/");
+}
+
+test.for([
+  ["Cache-Control", "max-age=60", "private", "private"],
+  ["Cache-Control", "private", "max-age=60", "private"],
+  ["Vary", "Origin", "*", "Origin, *"],
+  ["Set-Cookie", "a=#", "b=0", "a=2, b=0"],
+] as const)("an earlier %s: %s and the handler's %s prevent storing", async ([name, earlier, own, sent]) => {
+  const { headers } = await secondResponse(name, earlier, (c) => c.text("mine", 200, { [name]: own }));
+  expect([headers.get(name), headers.get("cache-status")]).toEqual([sent, expect.stringContaining("bypass")]);
+});
+
+test("an earlier header is not stored if the handler appends to it", async () => {
+  const { headers } = await secondResponse("Link", "</user/#>", (c) => {
+    c.header("Link", "</style>", { append: true });
+    return c.text("page");
+  });
+  expect(headers.get("link")).toBe("</user/2>, </style>");
 });
