@@ -41,7 +41,8 @@ export async function cachedFetch(
   const selector = selectorOf(request, policy);
   const { url, method, redirect, signal } = request;
   const wishes = new Map(wishesOf(selector.fields));
-  const mode = CACHE_MODES[request.cache ?? ""];
+  // Only the runtime's `fetch` checks a digest.
+  const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
   if (mode !== undefined) wishes.set(mode, "");
   const send = async (fields: Fields, isShared: boolean) => {
     const headers = [...fields];

@@ -74,6 +74,8 @@ export class Entry {
     const { value } = place;
     const stored = value?.record.response;
     if (value === undefined || stored === undefined) return;
+    // The writer of the record may have rights to fewer keys than this reader.
+    if (typeof stored.body === "string" && !stored.body.startsWith(`${place.urlKey} `)) return;
     const ageSeconds = stored.ageSeconds + value.residentSeconds;
     // A soft purge ends the lifetime early.
     const lifetimeSeconds = value.stale ? Math.min(stored.lifetimeSeconds, ageSeconds) : stored.lifetimeSeconds;
@@ -137,7 +139,8 @@ export class Entry {
     const { urlKey, index, token, value } = this.place;
     if (index === undefined) return;
     if (stale !== undefined && index.first !== undefined) {
-      // Race: a purge may precede this write. It has then removed the index too, so no caller finds the copy.
+      // Race: a purge may reach the shard of the copy before this write. The index keeps the tags, so the purge removes
+      // the index too, and no caller finds the copy.
       const retention = { ...retentionOf(stale), ttlSeconds: 1 };
       await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
     }
@@ -145,7 +148,7 @@ export class Entry {
     await this.#store.put(
       urlKey,
       encodeRecord(record),
-      { ttlSeconds: INDEX_SECONDS },
+      { ttlSeconds: INDEX_SECONDS, tags: stale?.tags },
       { token, version: value?.version },
     );
   }

@@ -172,9 +172,11 @@ export class Load {
   /** Ends the right after a failure. The stale response stays if other callers may use it, whatever this one wishes. */
   #noteFailure(staleTime: StaleTime, reason: string): Promise<void> {
     const entry = this.#entry;
-    const { response } = entry;
-    const isUsable =
-      response !== undefined && -ttlSeconds(response) < Math.max(response[staleTime], entry.staleSeconds);
+    if (entry.response === undefined) return entry.markPass(reason);
+    // The shard counts the age from the next write, so the wait for the origin must be added here.
+    const ageSeconds = entry.response.ageSeconds + wholeSeconds(Date.now() - this.#requestMs);
+    const response = { ...entry.response, ageSeconds };
+    const isUsable = -ttlSeconds(response) < Math.max(response[staleTime], entry.staleSeconds);
     return isUsable && reason !== "large-body"
       ? entry.grantGrace(response, response[staleTime])
       : entry.markPass(reason);

@@ -89,7 +89,7 @@ export function judge(head: Head, circumstances: Circumstances): Storable | stri
 
 /** Returns what forbids storing (section 3). */
 function prohibition({ status }: Head, directives: Directives, { hasCredentials }: Circumstances): string | undefined {
-  if (status < 200 || UNSTORED_STATUSES.includes(status)) return "status";
+  if (status < 200 || status > 599 || UNSTORED_STATUSES.includes(status)) return "status";
   // Section 5.2.2.3.
   if (directives.has("must-understand")) {
     if (!HEURISTIC_STATUSES.includes(status)) return "status";

@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
+import { text as textCodec } from "../../../client/index.ts";
 import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
 import { RECORDED_BYTES_MAX, RESERVATION_MS, Recording } from "../../../responses/recording.ts";
 import { BODY_BYTES_MAX } from "../../../responses/rules/storing.ts";
@@ -11,10 +12,12 @@ stopDate();
 
 const CALLERS = 20;
 const MIB = 1024 * 1024;
+const KEY = `halo:response:${PAGE}`;
 const TAGGED = { ...FRESH, ETag: '"a"', "Cache-Tag": "tea" };
 const CSV = { headers: { Accept: "text/csv" } };
 const together = (site: Site) => Promise.all(Array.from({ length: CALLERS }, () => site.visit()));
 const notModified = (headers: Record<string, string> = {}) => new Response(null, { status: 304, headers });
+const storedText = async ({ halo }: Site, key: string) => (await halo.get(key, textCodec))?.value ?? "";
 const down = () => Promise.reject(new TypeError("fetch failed"));
 
 describe("callers that miss together", () => {
@@ -115,6 +118,20 @@ describe("invalidation", () => {
     expect((await site.visit()).note).toContain("uri-miss");
   });
 
+  test("race: a first variant that moves to a shard which a purge has already reached is purged too", async () => {
+    const site = new Site({ ...TAGGED, "Cache-Control": "max-age=60, stale-while-revalidate=60" });
+    await site.visit();
+    const { index } = JSON.parse((await storedText(site, KEY)).split("\n")[0] ?? "");
+    site.skip(60);
+    await site.visit(CSV);
+    const movedKey = `${KEY} ${index.generation} ${index.first}`;
+    const moved = await storedText(site, movedKey);
+    // The shard of the index applies the purge after the move, and the shard of the copy before it.
+    await site.halo.purge({ tags: ["tea"] });
+    await site.halo.set(movedKey, moved, textCodec);
+    expect((await site.visit()).body).toBe("3");
+  });
+
   test("a stale first variant survives a caller of another", async () => {
     const site = new Site();
     await site.visit();
@@ -165,6 +182,26 @@ describe("attacks", () => {
     ];
     for (const end of [...ends, ...ends])
       expect((await site.visit({}, PAGE + end)).body).toBe(`${ends.indexOf(end) + 1}`);
+  });
+
+  test("a planted record cannot make the cache serve a value outside its URL's keys", async () => {
+    const site = new Site();
+    await site.visit();
+    await site.halo.set("secret", "s", textCodec);
+    await site.halo.set(KEY, (await storedText(site, KEY)).replace('"size":', '"body":"secret","size":'), textCodec);
+    expect((await site.visit()).body).toBe("2");
+  });
+
+  test("a request with `integrity` is left to the runtime, which checks it", async () => {
+    const site = new Site();
+    await site.visit();
+    await site.visit({ integrity: "sha256-a" });
+    expect(site.asked[1]?.integrity).toBe("sha256-a");
+  });
+
+  test("a status above 599 is passed on with its body", async () => {
+    const fetch = () => Object.defineProperty(new Response("odd", { headers: FRESH }), "status", { value: 999 });
+    expect(await new Site().visit({ fetch })).toMatchObject({ status: 999, body: "odd" });
   });
 
   test("one provoked error does not disable the cache", async () => {
@@ -252,6 +289,15 @@ describe("bodies", () => {
       expect(await site.visit()).toMatchObject({ body: text, note: expect.stringContaining("stored") });
     },
   );
+});
+
+test("a stale response ages while its origin is silent", async () => {
+  const site = new Site({ "Cache-Control": "max-age=60, stale-if-error=30" });
+  await site.visit();
+  site.skip(60);
+  await site.visit({ fetch: () => down().finally(() => site.skip(20)) });
+  site.skip(10);
+  await expect(site.visit({ fetch: down })).rejects.toThrow("fetch failed");
 });
 
 test("without waitUntil, a response is stored when its body ends, and the test clock ages it", async () => {
