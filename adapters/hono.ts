@@ -1,6 +1,6 @@
 // `halo-cache/hono`: a middleware that caches the responses of the handlers after it (docs/use/responses.md).
 
-import type { Context, Env, MiddlewareHandler, Next } from "hono";
+import type { Context, Env, MiddlewareHandler } from "hono";
 import type { Halo } from "../client/halo.ts";
 import type { ResponsePolicy } from "../client/response-policy.ts";
 
@@ -41,7 +41,9 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
       fetch: async (request, isShared) => {
         // Hono would overwrite the handler's headers with these, even its `private`.
         for (const [name, value] of earlier) if (!forbidsStoring(name, value)) c.res.headers.delete(name);
-        await (isShared ? runWith(c, request, next) : next());
+        // Race: a handler that streams reads the request after it has returned. So the caller's own never comes back.
+        if (isShared) c.req.raw = request;
+        await next();
         if (!c.finalized) throw new Error("the handler has returned no response");
         // Some runtimes cannot copy the response that opens a WebSocket.
         if (c.res.status < 200) return c.res;
@@ -73,17 +75,6 @@ function addEarlier(headers: Headers, earlier: readonly (readonly [string, strin
     if (own.some((line) => !LISTS.test(name) || `${line},`.startsWith(`${value},`))) continue;
     headers.delete(name);
     for (const line of [value, ...own]) headers.append(name, line);
-  }
-}
-
-/** Runs the handlers with the request that all callers of this variant have in common. */
-async function runWith(c: Context, shared: Request, next: Next): Promise<void> {
-  const { raw } = c.req;
-  c.req.raw = shared;
-  try {
-    await next();
-  } finally {
-    c.req.raw = raw;
   }
 }
 

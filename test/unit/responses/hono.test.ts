@@ -2,6 +2,7 @@
 
 import { type Handler, Hono } from "hono";
 import { cors } from "hono/cors";
+import { stream } from "hono/streaming";
 import { expect, test } from "vitest";
 import { cache } from "../../../adapters/hono.ts";
 import { createTestHalo } from "../../../testing/index.ts";
@@ -94,4 +95,18 @@ test("an earlier header is not stored if the handler appends to it", async () =>
     return c.text("page");
   });
   expect(headers.get("link")).toBe("</user/2>, </style>");
+});
+
+test("a handler that streams sees no unkeyed header after it has returned either", async () => {
+  const { app } = shop();
+  const answered = Promise.withResolvers<void>();
+  app.get("/api/late/page", (c) =>
+    stream(c, async (body) => {
+      await answered.promise;
+      await body.write(c.req.header("X-Forwarded-Host") ?? "shared");
+    }),
+  );
+  const first = await app.request("/api/late/page", { headers: { "X-Forwarded-Host": "evil" } });
+  answered.resolve();
+  expect(await first.text()).toBe("shared");
 });
