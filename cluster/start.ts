@@ -63,10 +63,11 @@ async function choosePort(wished: number | undefined): Promise<number> {
 
 function welcome(url: string, token: string, shape: string): string {
   const authorization = `-H 'Authorization: Bearer ${token}'`;
+  const isProxied = Boolean(process.env.HALO_ORIGIN) && !process.env.HALO_ORIGIN_HOSTS;
   return `Halo is running: ${shape}
 
   URL      ${url}
-  Console  ${url}/console
+  Console  ${isProxied ? "closed on a host that serves HALO_ORIGIN" : `${url}/console`}
   Token    ${token}
 
   curl -X PUT ${url}/v1/kv/greeting ${authorization} -H 'Content-Type: text/plain' --data 'Hello, Halo'

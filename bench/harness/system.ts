@@ -134,7 +134,6 @@ export interface HaloOptions {
   /** Settings by name. */
   readonly vars?: Readonly<Record<string, string>>;
   readonly isInspectable?: boolean;
-  readonly vars?: Readonly<Record<string, string>>;
 }
 
 /** Starts the edge and `shards` × 3 replicas in one workerd, without any keys. */

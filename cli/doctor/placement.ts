@@ -38,7 +38,7 @@ export function checkHome({ shards }: ClusterView, settings: PlacementSettings |
   return warn(
     name,
     `HALO_HOME says ${home}, but the voters live in ${places}`,
-    `\`halo home move ${home}\`, or put it back`,
+    `\`halo home move ${home}\`, or set HALO_HOME to ${homeOf(replicas)}`,
   );
 }
 

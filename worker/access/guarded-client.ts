@@ -3,7 +3,7 @@
 // itself, at no extra cost.
 //
 // Each operation of a batch is checked by itself, and a transaction as a whole. A write that returns the previous
-// value, or compares with a value, also needs the right to read it.
+// value also needs the right to read it.
 
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/store/command.ts";
 import { type KeyName, parseKey } from "../../durable/store/keyspace.ts";

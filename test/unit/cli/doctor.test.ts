@@ -156,7 +156,7 @@ describe("where the voters live", () => {
       ["weur", "weur", "weur"],
       { HALO_HOME: "enam" },
       /^HALO_HOME says enam, but the voters live in weur$/,
-      /`halo home move enam`, or put it back/,
+      /`halo home move enam`, or set HALO_HOME to weur/,
     ],
     [["weur", "enam", "apac"], {}, /spread over weur, enam, apac/, /`halo home move weur`/],
     [["weur", "weur", "weur"], { HALO_PLACEMENT: "spread" }, /says spread/, /`halo home move weur --spread`/],

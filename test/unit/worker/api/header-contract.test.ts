@@ -9,9 +9,9 @@ import { setUp, TOKEN } from "../fake-edge.ts";
 import { settle } from "../fake-world.ts";
 
 const ROOT = new URL("../../../../", import.meta.url);
-/** What serves clients. The console is a page, and the table of headers is what is compared. */
+/** What serves clients. The console is a page, the proxy serves the origin's paths, and the table is what is compared. */
 const SOURCES = ["worker/"];
-const LEFT_OUT = /^worker\/(console\/|routes\/(route-headers|key-route|route-table)|api\/openapi)/;
+const LEFT_OUT = /^worker\/(console\/|proxy\/|routes\/(route-headers|key-route|route-table)|api\/openapi)/;
 
 /** OpenAPI says these by other means: security, content, or not at all, since browsers and not clients deal with them. */
 const SAID_OTHERWISE = new Set([
