@@ -104,6 +104,8 @@ export function bytesReturned(outcome: Outcome): number {
       return outcome.found?.value.byteLength ?? 0;
     case "transaction":
       return outcome.results.reduce((sum, result) => sum + bytesReturned(result), 0);
+    case "vote":
+      return [...outcome.onSuccess, ...outcome.onFailure].reduce((sum, result) => sum + bytesReturned(result), 0);
     default:
       return 0;
   }

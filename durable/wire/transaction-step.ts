@@ -9,6 +9,8 @@ export interface StepRequest extends ShardHeader {
   readonly deadlineMs: number;
   /** Whether a `prepare` waits for locked keys. Absent: its outcome is `conflict` at once. */
   readonly mayWait?: boolean | undefined;
+  /** Maximum number of bytes of the values in a vote. A larger vote is withheld: the outcome is `too_large`, with its size. */
+  readonly voteBytesMax?: number | undefined;
   /** A replica that has not answered this step. If it is the leader, the receiver checks it. */
   readonly suspect?: Pick<SuspectRequest, "leader" | "evidence"> | undefined;
 }

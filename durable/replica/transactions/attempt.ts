@@ -7,6 +7,7 @@
 import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { mutationBytes } from "../../store/mutations.ts";
+import { bytesReturned } from "../../store/sizes.ts";
 import type { Attempt } from "../../store/transactions/marks.ts";
 import type { DecideMutation, Votes } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
@@ -24,12 +25,15 @@ export interface Plan {
   readonly others: readonly Part[];
   readonly deadlineMs: number;
   readonly urgency: number | undefined;
+  /** Maximum number of bytes of the values in all votes together. */
+  readonly voteBytesMax: number;
 }
 
 const TOO_LARGE: Refusal = {
   status: "invalid",
   code: "value_too_large",
-  reason: "the transaction writes and returns too many bytes; expected at most 1 MiB together; nothing was changed",
+  reason:
+    "the transaction writes and returns too many bytes; expected at most 1 MiB in both branches together; nothing was changed",
 };
 
 export class CommitAttempt {
@@ -44,6 +48,8 @@ export class CommitAttempt {
   #latch: Latch | undefined;
   /** Why a participant will not take its part. */
   #refusal: Refusal | undefined;
+  /** Number of bytes of the values in the votes so far, also in those that were withheld. */
+  voteBytes = 0;
 
   constructor(context: ReplicaContext, writes: WritePath, calls: ShardCalls, plan: Plan) {
     this.#context = context;
@@ -75,13 +81,15 @@ export class CommitAttempt {
     const { own, others } = this.#plan;
     if (!(await this.#latchOwn())) return;
     const highest = Math.max(own.shard, ...others.map(({ shard }) => shard));
-    await Promise.all(others.map((part) => this.#prepare(part, part.shard === highest)));
+    const bytesEach = Math.floor(this.#plan.voteBytesMax / others.length);
+    await Promise.all(others.map((part) => this.#prepare(part, part.shard === highest, bytesEach)));
   }
 
   async #prepareInOrder(): Promise<void> {
     const { own, others } = this.#plan;
     for (const part of [own, ...others].sort((one, other) => one.shard - other.shard)) {
-      if (!(await (part === own ? this.#latchOwn() : this.#prepare(part, true)))) return;
+      const bytesLeft = this.#plan.voteBytesMax - this.voteBytes;
+      if (!(await (part === own ? this.#latchOwn() : this.#prepare(part, true, bytesLeft)))) return;
     }
   }
 
@@ -93,17 +101,19 @@ export class CommitAttempt {
   }
 
   /** Returns whether further parts are worth preparing. */
-  async #prepare(part: Part, mayWait: boolean): Promise<boolean> {
+  async #prepare(part: Part, mayWait: boolean, voteBytesMax: number): Promise<boolean> {
     const { attempt, deadlineMs, urgency } = this.#plan;
     const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
     const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
-    const answer = await this.#calls.ask(part.shard, { step, mayWait, urgency }, untilMs);
+    const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
     // Race: whatever the answer, an earlier copy of the step may have made an intent.
     this.#prepared.add(part);
     // `shedFrom` would make the edge avoid this shard, which has room.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     else if (answer?.status !== "ok") this.#refusal ??= answer;
+    else if (answer.outcome.kind === "too_large") this.voteBytes += answer.outcome.bytes;
     else if (answer.outcome.kind === "vote") {
+      this.voteBytes += bytesReturned(answer.outcome);
       this.#ballots.push({ part, vote: answer.outcome, from: answer.from });
       if (answer.outcome.stamp !== undefined) return true;
       this.#prepared.delete(part);
@@ -122,6 +132,7 @@ export class CommitAttempt {
       this.#unlatch();
       return logged;
     }
+    if (this.voteBytes > BATCH_BYTES_MAX) return TOO_LARGE;
     if (this.#latch === undefined || this.#ballots.length < others.length) return undefined;
     // A purge that waits here may have passed the other shards before their intents were made.
     if (this.#context.locks.unwanted()(keysOf(own.transaction))) return undefined;

@@ -12,19 +12,26 @@ import { pause } from "../in-time.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WritePath } from "../requests/write-path.ts";
-import { CommitAttempt } from "./attempt.ts";
+import { BATCH_BYTES_MAX } from "../requests/write-queue.ts";
+import { CommitAttempt, type Plan } from "./attempt.ts";
 import { type Part, partsOf } from "./parts.ts";
 import { RESEND_MS, type ShardCalls } from "./shard-calls.ts";
 
 /** Maximum number of transactions that one replica coordinates at a time, and of their bytes. */
 export const COORDINATED_MAX = 1_024;
 const COORDINATED_BYTES_MAX = 4 * 1024 * 1024;
+/** Number of bytes of values that the votes of any attempt may have. More must be reserved, out of `VOTES_BYTES_MAX`. */
+const SMALL_VOTES_BYTES = 16 * 1024;
+const VOTES_BYTES_MAX = 4 * 1024 * 1024;
+
+const OVERLOADED: Refusal = { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
 
 export class Coordinator {
   readonly #context: ReplicaContext;
   readonly #writes: WritePath;
   readonly #calls: ShardCalls;
   readonly #shares = new Shares(COORDINATED_MAX, COORDINATED_BYTES_MAX);
+  readonly #voteShares = new Shares(COORDINATED_MAX, VOTES_BYTES_MAX);
   #attempts = 0;
   running = 0;
 
@@ -53,7 +60,7 @@ export class Coordinator {
     if (elsewhere !== undefined) return elsewhere;
     const { records } = this.#context.store.marks.transactions;
     if (!this.#shares.hasRoom(whole.owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
-      return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+      return OVERLOADED;
     }
     this.#shares.take(whole.owner, bytes);
     this.#context.locks.bytes += bytes;
@@ -70,6 +77,7 @@ export class Coordinator {
   /** The first attempt prepares all parts at once. Later ones queue at one shard after the other, so they cannot starve. */
   async #commit(request: WriteRequest, whole: TransactionMutation, deadlineMs: number): Promise<WriteReply> {
     const { admission, core, options, ports } = this.#context;
+    let voteBytesMax = SMALL_VOTES_BYTES;
     for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
       // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
       const known = this.#writes.firstAnswer(request) ?? this.#context.ownerRefusal(whole.slot);
@@ -85,13 +93,23 @@ export class Coordinator {
         const id = `${options.shard}.${core.term}.${++this.#attempts}`;
         const attempt = { id, slot: whole.slot, since: this.#context.store.revision };
         const own = { ...first, transaction: admitted.mutation };
-        const plan = { attempt, whole, own, others, deadlineMs, urgency: request.urgency };
-        const reply = await new CommitAttempt(this.#context, this.#writes, this.#calls, plan).run(failed === 0);
+        const plan = { attempt, whole, own, others, deadlineMs, urgency: request.urgency, voteBytesMax };
+        const commit = new CommitAttempt(this.#context, this.#writes, this.#calls, plan);
+        const reply = await this.#withRoomForVotes(plan, () => commit.run(failed === 0));
         if (reply !== undefined) return reply;
+        // Race: the values may grow before the next attempt. Doubling keeps the attempts few.
+        if (commit.voteBytes > voteBytesMax) voteBytesMax = Math.min(2 * commit.voteBytes, BATCH_BYTES_MAX);
       }
       if (failed > 0) await pause(Math.min(RESEND_MS * failed, deadlineMs - ports.timers.now()), ports.timers);
     }
     return this.#context.notApplied("the transaction did not get the keys of all its shards in time");
+  }
+
+  async #withRoomForVotes<T>({ whole, voteBytesMax }: Plan, run: () => Promise<T>): Promise<T | Refusal> {
+    if (voteBytesMax <= SMALL_VOTES_BYTES) return run();
+    if (!this.#voteShares.hasRoom(whole.owner, voteBytesMax)) return OVERLOADED;
+    this.#voteShares.take(whole.owner, voteBytesMax);
+    return run().finally(() => this.#voteShares.giveBack(whole.owner, voteBytesMax));
   }
 }
 

@@ -13,7 +13,7 @@ import type { Changes } from "../../store/workspace.ts";
 import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
 import type { ReplicaTimers } from "../ports.ts";
 
-/** Maximum number of requests that wait. Their bytes count towards the write queue's limit. */
+/** Maximum number of writers that wait, and of readers. Their bytes count towards the write queue's limit. */
 export const LOCK_WAITERS_MAX = 4_096;
 
 /** How long a strong read waits for a latch: a few commits. */
@@ -60,7 +60,9 @@ export class LockQueue {
   readonly #context: LockContext;
   /** By key: since when it is latched. */
   readonly #latched = new Map<string, number>();
-  readonly #shares = new Shares(LOCK_WAITERS_MAX);
+  readonly #writers = new Shares(LOCK_WAITERS_MAX);
+  /** Readers have no owner, so one token could take all their places. It must not take those of the writers. */
+  readonly #readers = new Shares(LOCK_WAITERS_MAX);
   #waiting: Waiter[] = [];
   /**
    * Decided intents whose end is on its way into the log, with what it will change. A mutation that is queued now comes
@@ -118,11 +120,11 @@ export class LockQueue {
   }
 
   wait(waiter: Waiter): void {
-    if (!this.#shares.hasRoom(waiter.owner)) {
+    if (!this.#sharesOf(waiter).hasRoom(waiter.owner)) {
       waiter.settle(false);
       return;
     }
-    this.#shares.take(waiter.owner);
+    this.#sharesOf(waiter).take(waiter.owner);
     this.bytes += waiter.bytes ?? 0;
     this.#waiting.push(waiter);
   }
@@ -148,10 +150,14 @@ export class LockQueue {
         if (this.#reserves(waiter)) earlier.add(waiter);
         continue;
       }
-      this.#shares.giveBack(waiter.owner);
+      this.#sharesOf(waiter).giveBack(waiter.owner);
       this.bytes -= waiter.bytes ?? 0;
       waiter.settle(!isOver);
     }
+  }
+
+  #sharesOf({ mode }: Claim): Shares {
+    return mode === "write" || mode === "latch" ? this.#writers : this.#readers;
   }
 
   #reserves({ keys }: Claim): boolean {

@@ -3,6 +3,7 @@
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import type { Outcome } from "../../store/mutation.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { bytesReturned } from "../../store/sizes.ts";
 import { CONFLICT, VOTE_NO } from "../../store/transactions/apply.ts";
 import type { PrepareMutation } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
@@ -45,7 +46,9 @@ export class Participant {
       : this.#context.awaitLeadership(deadlineMs));
     if (elsewhere !== undefined) return elsewhere;
     if (step.kind === "abort") return this.#writes.logStep(step, deadlineMs);
-    if (step.kind === "prepare") return this.#prepareOnce(step, request.mayWait === true, deadlineMs);
+    if (step.kind === "prepare") {
+      return withinBytes(await this.#prepareOnce(step, request.mayWait === true, deadlineMs), request.voteBytesMax);
+    }
     const preparing = this.#preparing.get(step.id);
     if (preparing !== undefined) preparing.isCancelled = true;
     // An abort is only a hint. If no intent exists or is on its way, it needs no log entry.
@@ -87,6 +90,12 @@ export class Participant {
     try {
       if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#answer(CONFLICT);
       if (latch.isFutile) return await this.#voteNo(step);
+      // An estimate. Race: steps that are not applied yet may take the room, so the store checks again.
+      if (!this.#context.store.marks.transactions.hasRoom(step.transaction.owner, mutationBytes(step))) {
+        // Abandoned intents are recovered only in turns.
+        this.#context.driver.backgroundTurn();
+        return this.#answer(CONFLICT);
+      }
       return await this.#writes.logStep({ ...step, transaction: admitted.mutation }, deadlineMs);
     } finally {
       latch.release();
@@ -107,4 +116,11 @@ export class Participant {
     const { clockMs } = this.#context.store;
     return { status: "ok", outcome, from: this.#context.provenance(0), clockMs };
   }
+}
+
+/** Replaces a vote for which the coordinator has no room by its size. The coordinator then aborts the attempt. */
+function withinBytes(reply: WriteReply, bytesMax = Number.POSITIVE_INFINITY): WriteReply {
+  if (reply.status !== "ok") return reply;
+  const bytes = bytesReturned(reply.outcome);
+  return bytes > bytesMax ? { ...reply, outcome: { kind: "too_large", bytes } } : reply;
 }

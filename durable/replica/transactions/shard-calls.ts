@@ -17,7 +17,7 @@ const CALLS_MAX = 12;
 /** A reply that another replica of the shard would give, too. */
 export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" }>;
 
-type Asked = Pick<StepRequest, "step" | "mayWait" | "urgency">;
+type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
 
 interface Heard {
   readonly from: ReplicaView;

@@ -17,6 +17,7 @@ import { asArray, asKey, decodeFrame, encodeFrame, keyToWire } from "../framing.
 import { INTENT_BYTES_MAX } from "../limits.ts";
 import type { Outcome } from "../mutation.ts";
 import { entryFromWire, entryToWire } from "../row-codec.ts";
+import { intentBytes } from "../sizes.ts";
 import { type Changes, Draft, type Workspace } from "../workspace.ts";
 import type { Intent } from "./marks.ts";
 import type { AbortMutation, DecideMutation, FinishMutation, ForgetMutation, PrepareMutation } from "./steps.ts";
@@ -51,7 +52,7 @@ export function prepare(work: Workspace, { attempt, transaction, hasElse }: Prep
     onFailure: failure.changes,
     owner: transaction.owner,
   };
-  if (!transactions.hasRoomFor(intent)) return CONFLICT;
+  if (!transactions.hasRoom(intent.owner, intentBytes(intent))) return CONFLICT;
   transactions.set(intent);
   return { kind: "vote", holds, onSuccess: success.results, onFailure: failure.results, stamp: intent.stamp };
 }

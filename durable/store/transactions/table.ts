@@ -67,8 +67,8 @@ export class TransactionTable {
     return false;
   }
 
-  hasRoomFor(intent: Intent): boolean {
-    return this.#shares.hasRoom(intent.owner, intentBytes(intent));
+  hasRoom(owner: string | undefined, bytes: number): boolean {
+    return this.#shares.hasRoom(owner, bytes);
   }
 
   set(mark: TransactionMark): void {

@@ -2,7 +2,6 @@
 
 import { expect, test } from "vitest";
 import { SqlReplicaStorage } from "../../../../durable/adapters/sql-storage.ts";
-import type { PutMutation } from "../../../../durable/store/command.ts";
 import { NAMESPACE_CHARS_MAX } from "../../../../durable/store/keyspace.ts";
 import {
   INTENT_BYTES_MAX,
@@ -13,14 +12,10 @@ import {
 } from "../../../../durable/store/limits.ts";
 import { decodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../../durable/store/snapshot-codec.ts";
 import { Store } from "../../../../durable/store/store.ts";
-import { getOf, target, transactionOf } from "../../../simulation/transactions/requests.ts";
+import { getOf, transactionOf } from "../../../simulation/transactions/requests.ts";
 import { SqliteDisk } from "../../../support/sqlite-disk.ts";
 import { MEMBERS } from "../sql-replica.ts";
-import { add, Shards } from "./shards.ts";
-
-function put(key: string, bytes: number): PutMutation {
-  return { kind: "put", ...target(key), value: new Uint8Array(bytes), contentType: "" };
-}
+import { add, put, Shards } from "./shards.ts";
 
 /** Two shards with a quota of about 10 kB each. In shard 1, `old` and a few smaller values use 8 kB. */
 async function scene() {

@@ -2,7 +2,7 @@
 
 import type { MovePort, ShardPort } from "../../../../durable/replica/ports.ts";
 import type { StorageOptions } from "../../../../durable/replica/requests/admission.ts";
-import type { IncrementMutation, TransactionMutation } from "../../../../durable/store/command.ts";
+import type { IncrementMutation, PutMutation, TransactionMutation } from "../../../../durable/store/command.ts";
 import { pack, unpack } from "../../../../durable/wire/codec.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../../durable/wire/protocol.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
@@ -13,6 +13,10 @@ import { type Host, ShardGroup, textIn } from "../shard-group.ts";
 
 export function add(key: string, more: Partial<IncrementMutation> = {}): IncrementMutation {
   return { kind: "increment", ...target(key), by: "1", ...more };
+}
+
+export function put(key: string, bytes: number): PutMutation {
+  return { kind: "put", ...target(key), value: new Uint8Array(bytes), contentType: "" };
 }
 
 export function headerFor({ name }: Host) {
