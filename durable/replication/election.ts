@@ -138,6 +138,8 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   // A sleeping leader wakes too, because the candidate lacks entries: it was out of reach when the group fell asleep.
   if (isNeeded && replica.asleep) wake(replica);
   if (isNeeded) maybeCampaignInstead(replica);
+  // Race: this leader has slept through a later term, and would refuse for ever. The replies to its appends depose it.
+  if (leads && replica.asleep && !isStranger && message.term > replica.term + 1) wake(replica);
   if (granted) maybeYield(replica, message, grantedMs);
   // Only the live instance may say that it leads.
   if (leads) replica.outbox.requireFenceCheck();

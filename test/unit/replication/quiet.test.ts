@@ -360,3 +360,15 @@ describe("two clients that wake a group at once", () => {
     expect(group.node("b").core).toMatchObject({ role: "leader", term: 2 });
   });
 });
+
+test("a leader that has slept through the next term does not block the election after it", () => {
+  const group = sleepingGroup();
+  group.cut("a");
+  const next = group.elect("b");
+  group.heal();
+  group.cut("c");
+  next.restart();
+  next.act((core, nowMs) => core.wake(nowMs));
+  group.pass(2 * T.electionMaxMs);
+  expect(next.core.role).toBe("leader");
+});
