@@ -7,12 +7,12 @@
 //             ├─ another request is fetching one: look again in a moment
 //             └─ otherwise fetch: the data centre's copy, or a replica, the less busy of two
 //
-// When a write through this isolate is acknowledged, the copies of its keys are dropped. Later reads here never return
-// the value from before it.
+// When a write through this isolate is acknowledged, the copies of its keys are dropped. No later copy here shows the
+// value from before it, although a follower may.
 
 import { LRUCache } from "lru-cache";
 import { operationsOf } from "../../durable/store/commands/transaction.ts";
-import type { HotHint, ReadOk } from "../../durable/wire/protocol.ts";
+import type { HotHint, Provenance, ReadOk } from "../../durable/wire/protocol.ts";
 import { AnswerTimer } from "../../routing/answer-timer.ts";
 import type { BalancePolicy } from "../../routing/balance-policy.ts";
 import type { ClientRead, ReadResult, ShardClient } from "../clients/operations.ts";
@@ -83,6 +83,8 @@ interface HotMark {
    * Copies from reads that began at this time or earlier are not served, because the key may have been written since.
    */
   droppedMs: number;
+  /** By shard: the log index of this isolate's last write when the copies were dropped. */
+  written: ReadonlyMap<number, number>;
   /** The number of reads that copies have answered since the last call to a replica. The next call reports it. */
   served: number;
   /** Whether the value is too large to keep, or not the same for all readers. */
@@ -97,7 +99,10 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
     ...client,
     read: (read) => (read.level === "strong" ? client.read(read) : near.read(read)),
     write(mutation, options) {
-      const written = client.write(mutation, options);
+      const written = client.write(mutation, options).then((result) => {
+        if (result.status === "ok") near.noteWritten(result.from);
+        return result;
+      });
       const operations = mutation.kind === "transaction" ? operationsOf(mutation) : [mutation];
       return written.finally(() => {
         for (const { kind, key } of operations) if (kind !== "get") near.drop(key);
@@ -107,11 +112,23 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
       const written = operations.flatMap(({ kind, key }) => (kind === "get" ? [] : [key]));
       const answer = client.batch(operations, wanted);
       if (written.length === 0) return answer;
-      return answer.finally(() => {
-        for (const key of written) near.drop(key);
-      });
+      return answer
+        .then((result) => {
+          for (const from of result.from) near.noteWritten(from);
+          return result;
+        })
+        .finally(() => {
+          for (const key of written) near.drop(key);
+        });
     },
-    purge: (scopes, isSoft, owner) => client.purge(scopes, isSoft, owner).finally(() => near.dropAll()),
+    purge: (scopes, isSoft, owner) =>
+      client
+        .purge(scopes, isSoft, owner)
+        .then((shards) => {
+          for (const { result } of shards) if (result.status === "ok") near.noteWritten(result.from);
+          return shards;
+        })
+        .finally(() => near.dropAll()),
   };
 }
 
@@ -123,6 +140,8 @@ class NearReads {
     sizeCalculation: ({ answer }, key) => (answer.entry?.size ?? 0) + 2 * key.length + COPY_OVERHEAD_BYTES,
   });
   readonly #marks = new LRUCache<string, HotMark>({ max: HOT_MARKS_MAX });
+  /** By shard: the log index of the write that was last acknowledged to this isolate. */
+  readonly #written = new Map<number, number>();
   /** How long replicas take to answer reads of hot keys. */
   readonly #answers = new AnswerTimer(JOIN_WAIT_MS, 0);
   /** Copies from reads that began at this time or earlier are not served, whatever their key. */
@@ -156,10 +175,15 @@ class NearReads {
     }
   }
 
+  noteWritten(from: Provenance): void {
+    this.#written.set(from.shard, from.index);
+  }
+
   drop(key: string): void {
     const mark = this.#marks.peek(key);
     if (mark === undefined) return;
     mark.droppedMs = this.#deps.now();
+    mark.written = new Map(this.#written);
     this.#copies.delete(key);
     const { shared } = this.#deps;
     if (shared !== undefined) this.#deps.background(shared.delete(key).catch(ignore));
@@ -168,6 +192,8 @@ class NearReads {
   dropAll(): void {
     this.#allDroppedMs = this.#deps.now();
     this.#copies.clear();
+    const written = new Map(this.#written);
+    for (const mark of this.#marks.values()) mark.written = written;
   }
 
   #fromCopy(read: ClientRead, mark: HotMark, beganMs: number, nowMs: number): ReadResult | undefined {
@@ -210,7 +236,11 @@ class NearReads {
 
   async #fetch(read: ClientRead, mark: HotMark, startedMs: number): Promise<ReadResult> {
     const shared = await this.#deps.shared?.get(read.key).catch(ignore);
-    if (shared !== undefined && shared.startedMs > this.#droppedMs(mark) + SHARED_SKEW_MS) {
+    if (
+      shared !== undefined &&
+      shared.startedMs > this.#droppedMs(mark) + SHARED_SKEW_MS &&
+      hasOwnWrites(shared, mark)
+    ) {
       const answer = this.#answerOf(shared, read, mark, startedMs, this.#deps.now());
       if (answer !== undefined) {
         this.#copies.set(read.key, shared);
@@ -265,6 +295,7 @@ class NearReads {
       // Race: a write may have been acknowledged during this read. `drop` could not note that, because the key had no
       // mark yet. So the answer to this read is not kept.
       droppedMs: this.#deps.now(),
+      written: new Map(this.#written),
       served: 0,
       isUncacheable: false,
       fetchingSinceMs: undefined,
@@ -274,7 +305,7 @@ class NearReads {
   }
 
   #keep(key: string, mark: HotMark, copy: Copy): void {
-    if (copy.startedMs <= this.#droppedMs(mark)) return;
+    if (copy.startedMs <= this.#droppedMs(mark) || !hasOwnWrites(copy, mark)) return;
     this.#copies.set(key, copy);
     const { shared } = this.#deps;
     if (shared !== undefined) this.#deps.background(shared.put(key, copy).catch(ignore));
@@ -283,6 +314,11 @@ class NearReads {
   #droppedMs(mark: HotMark): number {
     return Math.max(mark.droppedMs, this.#allDroppedMs);
   }
+}
+
+/** Race: a read that began after a write may still have reached a follower that lacks it. */
+function hasOwnWrites({ shard, index }: Copy, { written }: HotMark): boolean {
+  return index >= (written.get(shard) ?? 0);
 }
 
 /**

@@ -173,6 +173,17 @@ describe("a write", () => {
     expect(textOf(await world.near.read(want()))).toBe("v2");
   });
 
+  test("that a follower lacks keeps the follower's answer from becoming a copy", async () => {
+    const world = new Cluster();
+    await world.warm();
+    world.port.onWrite = () => stored({ ...from(0), index: 1_000 });
+    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    await world.clock.advance(1);
+    expect(textOf(await world.near.read(want()))).toBe("v1");
+    world.value = "v2";
+    expect(textOf(await world.near.read(want()))).toBe("v2");
+  });
+
   test("whose outcome is unknown drops it, too", async () => {
     const world = new Cluster();
     await world.warm();
