@@ -61,6 +61,8 @@ async function longestOf(work: { isOver: boolean; calls: number }, act: (at: num
 test("a cluster in use moves to another region, even if the command is stopped on the way", async () => {
   const halo = new Halo(cluster);
   await Promise.all(KEYS.map((key) => halo.set(key, key, text)));
+  // Followers may lack the newest writes, which the eventual reads below expect. This brings all to the same position.
+  await run(["verify"]);
   expect(await regionsOfShards()).toEqual(new Array(2).fill(["weur", "weur", "weur"]));
 
   const work = { isOver: false, calls: 0 };

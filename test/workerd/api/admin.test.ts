@@ -55,6 +55,8 @@ async function* eventsOf({ body }: Response) {
 describe("the cluster", () => {
   test("shows every replica of every shard, one leader each, and what they hold", async () => {
     await store(KEYS);
+    // If the write came alone, only this brings it to the third replica.
+    await ignore(await call("POST", "/admin/v1/verify"));
     const { shards, underReplicated, defaults, moves } = await until(cluster, (view) =>
       view.shards.every(
         // One that was deposed may not have heard of it yet.

@@ -118,10 +118,10 @@ describe("a hot key", () => {
 
   test("keeps its namespace: the same name elsewhere is another key", async () => {
     await put("k", "default's");
-    await put("k", "other's", { "Halo-Namespace": "other" });
+    const bookmark = await put("k", "other's", { "Halo-Namespace": "other" });
     await heat("k");
     const reply = await call("GET", "/v1/kv/k", {
-      headers: { "Halo-Consistency": "eventual", "Halo-Namespace": "other" },
+      headers: { "Halo-Consistency": "session", "Halo-Bookmark": bookmark, "Halo-Namespace": "other" },
     });
     expect(await reply.text()).toBe("other's");
     const denied = await call("GET", "/v1/kv/k", { headers: { Authorization: "Bearer wrong" } });
@@ -130,17 +130,17 @@ describe("a hot key", () => {
   });
 
   test("answers conditional reads and ranges from L1 as the shard would", async () => {
-    await put("k", "0123456789");
+    // If the copy has just expired, a follower that lacks the write must not answer instead.
+    const own = { "Halo-Consistency": "session", "Halo-Bookmark": await put("k", "0123456789") };
     await heat("k");
     const etag = (await call("GET", "/v1/kv/k")).headers.get("ETag") ?? "";
-    const ask = (headers: Record<string, string>) =>
-      call("GET", "/v1/kv/k", { headers: { "Halo-Consistency": "eventual", ...headers } });
+    const ask = (headers: Record<string, string>) => call("GET", "/v1/kv/k", { headers: { ...own, ...headers } });
     await heat("k");
     const same = await ask({ "If-None-Match": etag });
     expect([same.status, await same.text()]).toEqual([304, ""]);
     const part = await ask({ Range: "bytes=2-4" });
     expect([part.status, await part.text()]).toEqual([206, "234"]);
-    const head = await call("HEAD", "/v1/kv/k", { headers: { "Halo-Consistency": "eventual" } });
+    const head = await call("HEAD", "/v1/kv/k", { headers: own });
     await ignore(head);
     expect([head.status, head.headers.get("Content-Length")]).toEqual([200, "10"]);
   });
