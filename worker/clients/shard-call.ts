@@ -112,6 +112,9 @@ export class ShardCall<Result extends CallResult> {
     // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
     // return together.
     this.#resumeAtMs = nowMs + backoffMs * (0.5 + this.#context.random() / 2);
+    // Followers whose data is too old would only name the leader again, whose answer is not late yet.
+    const atLeader = this.#attempts.find(({ member }) => member === this.#round.group.leader);
+    if (this.#plan.boundMs !== undefined) this.#resumeAtMs = Math.max(this.#resumeAtMs, atLeader?.silentAtMs ?? nowMs);
     this.#arm(nowMs);
   }
 
