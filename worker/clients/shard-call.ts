@@ -307,6 +307,8 @@ export class ShardCall<Result extends CallResult> {
 
   #onDue(nowMs: number): void {
     if (nowMs >= this.#deadlineAtMs) {
+      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory knows better.
+      this.#context.onStranded();
       this.#giveUp(this.#lastReason);
       return;
     }
@@ -344,6 +346,7 @@ export class ShardCall<Result extends CallResult> {
     this.#attempts = this.#attempts.filter((attempt) => !isOver(attempt));
     const hasExpired = this.#attempts.length < before;
     if (hasExpired && isWrite(this.#plan)) this.#isFateOpen = true;
+    if (hasExpired) this.#context.onStranded();
     return hasExpired;
   }
 

@@ -207,3 +207,13 @@ describe("a read with a bound", () => {
     expect(port.asked("read").filter((replica) => replica === 0).length).toBeLessThanOrEqual(3);
   });
 });
+
+it("an edge whose writes meet only silence asks the Directory whether the replicas were replaced", async () => {
+  const world = createWorld();
+  let asked = 0;
+  const client = createShardClient({ ...world, readTopology: async () => void asked++ });
+  world.port.onWrite = () => "silence";
+  const written = client.write(DELETE);
+  await world.clock.advance(SHARD_CLIENT_DEFAULTS.deadlineMs);
+  expect([(await written).status, asked]).toEqual(["unknown", 1]);
+});
