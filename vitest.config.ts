@@ -39,7 +39,7 @@ export default defineConfig({
           // The files share their modules. Loading them anew for each file takes longer than most tests.
           isolate: false,
           // On a busy machine, a property test with hundreds of runs may take longer than vitest's default of 5 s.
-          testTimeout: 60_000,
+          testTimeout: 120_000,
         },
       },
       {
@@ -47,7 +47,7 @@ export default defineConfig({
           name: "simulation",
           include: ["test/simulation/**/*.test.ts"],
           environment: "node",
-          testTimeout: 120_000,
+          testTimeout: 300_000,
         },
       },
       {

@@ -4,9 +4,12 @@
 
 import { spawn } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { getPriority, setPriority, tmpdir } from "node:os";
 import path from "node:path";
 import { CHROMIUM_MISSING, hasChromium } from "../test/browser/support/chromium.ts";
+
+/** As for `nice`: about a quarter of a core that another process wants too. */
+const BACKGROUND_PRIORITY = 5;
 
 interface Counts {
   readonly passed: number;
@@ -26,11 +29,14 @@ const steps: readonly Step[] = [
   command("types: console", "tsc", ["-p", "tsconfig.console.json"]),
   command("types: Node", "tsc", ["-p", "tsconfig.node.json"]),
   command("types: tests in workerd", "tsc", ["-p", "tsconfig.workerd-tests.json"]),
-  vitest("unit", "simulation", "workerd"),
-  vitest("cluster"),
-  // Together, because both wait a lot.
-  vitest("package", ...(mayTestBrowser() ? ["browser"] : [])),
+  vitest(["workerd"]),
 ];
+
+/** Tests with real processes wait a lot. */
+const waiting: readonly Step[] = [vitest(["cluster"]), vitest(["package", ...(mayTestBrowser() ? ["browser"] : [])])];
+
+/** These tests only compute. They run meanwhile, in the processor time that the others leave. */
+const computing = vitest(["unit", "simulation"], { isBackground: true });
 
 /** `npm ci` installs a Chromium for Linux only. On other systems the browser tests are optional, but not in CI. */
 function mayTestBrowser(): boolean {
@@ -46,14 +52,15 @@ function command(name: string, program: string, args: readonly string[]): Step {
   };
 }
 
-function vitest(...projects: readonly string[]): Step {
+function vitest(projects: readonly string[], { isBackground = false } = {}): Step {
   return {
     name: `tests: ${projects.join(", ")}`,
     run: async (workDir) => {
       const report = path.join(workDir, `${projects.join("-")}.json`);
       const selected = projects.flatMap((project) => ["--project", project]);
       const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-      const status = await execute("vitest", ["run", ...selected, ...reporters]);
+      const workers = isBackground ? ["--maxWorkers=50%"] : [];
+      const status = await execute("vitest", ["run", ...selected, ...reporters, ...workers], isBackground);
       const counts = await readCounts(report);
       // A run can fail outside a test, for instance if a file does not load. Then it counts as one failure.
       return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts;
@@ -71,9 +78,10 @@ async function readCounts(report: string): Promise<Counts> {
 }
 
 /** Runs a program from node_modules/.bin, which npm puts on PATH. The folder also has the right version of Node. */
-function execute(program: string, args: readonly string[]): Promise<number> {
+function execute(program: string, args: readonly string[], isBackground = false): Promise<number> {
   return new Promise((resolve) => {
     const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"] });
+    if (isBackground && child.pid !== undefined) setPriority(child.pid, Math.max(getPriority(), BACKGROUND_PRIORITY));
     child.on("error", () => resolve(1));
     child.on("close", (status) => resolve(status ?? 1));
   });
@@ -85,16 +93,22 @@ process.env.NODE_COMPILE_CACHE = path.join(workDir, "compiled");
 let passed = 0;
 let failed = 0;
 const failedSteps: string[] = [];
-for (const step of steps) {
-  const startMs = performance.now();
-  console.log(`\n── ${step.name}`);
-  const counts = await step.run(workDir);
-  passed += counts.passed;
-  failed += counts.failed;
-  if (counts.failed > 0) failedSteps.push(step.name);
-  const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
-  console.log(`── ${step.name}: ${counts.passed} passed, ${counts.failed} failed (${seconds} s)`);
+
+async function runInOrder(chosen: readonly Step[]): Promise<void> {
+  for (const step of chosen) {
+    const startMs = performance.now();
+    console.log(`\n── ${step.name}`);
+    const counts = await step.run(workDir);
+    passed += counts.passed;
+    failed += counts.failed;
+    if (counts.failed > 0) failedSteps.push(step.name);
+    const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+    console.log(`── ${step.name}: ${counts.passed} passed, ${counts.failed} failed (${seconds} s)`);
+  }
 }
+
+await runInOrder(steps);
+await Promise.all([runInOrder(waiting), runInOrder([computing])]);
 await rm(workDir, { recursive: true, force: true });
 if (failedSteps.length > 0) console.log(`\nfailed: ${failedSteps.join("; ")}`);
 console.log(`\n${passed} passed, ${failed} failed`);
