@@ -2,7 +2,6 @@
 // default cluster, and gets a request a second or less. `bill.ts` applies the platform's price rules. Exit status 0:
 // every bar is met.
 
-import { DEFAULT_STORAGE_LIMITS } from "../../durable/adapters/sql-storage.ts";
 import { systemKey } from "../../durable/store/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
@@ -89,10 +88,7 @@ export const trickle = command("trickle", OPTIONS, async ({ seconds, json, table
 
 /** Figures for a day, measured for `seconds`. */
 async function measure(streams: readonly Stream[], seconds: number): Promise<Figures> {
-  const world = new World(
-    { ...healthy(["weur"], JITTER_MS, SHARDS), storageLimits: DEFAULT_STORAGE_LIMITS },
-    new Trace({ keepsText: false }),
-  );
+  const world = new World(healthy(["weur"], JITTER_MS, SHARDS), new Trace({ keepsText: false }));
   world.isStormy = false;
   world.network.isCalm = true;
   const { checks, loop, keys } = world;

@@ -2,6 +2,7 @@
 // and edge client run in virtual time, without faults. The simulator runs one planet at a time: call `end()` before you
 // create the next one.
 
+import { DEFAULT_STORAGE_LIMITS } from "../../durable/adapters/sql-storage.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
 import { DEFAULT_TIMING } from "../../durable/replication/config.ts";
 import type { Region } from "../../routing/region.ts";
@@ -238,6 +239,7 @@ export function healthy(voters: readonly Region[], jitterMs: number, shards = 1)
     clients: 0,
     keysPerShard: KEYS,
     storesInSqlite: true,
+    storageLimits: DEFAULT_STORAGE_LIMITS,
     hibernatesAfterMs: undefined,
     watchesHealth: true,
     gathersCalls: false,

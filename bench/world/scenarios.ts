@@ -14,7 +14,9 @@ export const PUTS_BESIDE_READS = 1;
 /** Long enough for read replicas to come into being, if the cluster has them. */
 const WARM_UP_SECONDS = 60;
 const READ_SECONDS = 30;
-const PUT_SECONDS = 150;
+/** Disk writes vary widely. With 2,400 PUTs from each region, their median is exact to about 0.2 ms. */
+const PUT_SECONDS = 1_200;
+const EVERYWHERE_PUT_SECONDS = 150;
 
 /** After this time without a request, a group sleeps. */
 const SILENT_SECONDS = 60;
@@ -103,7 +105,8 @@ async function measureAll(planet: Planet, leader: Region): Promise<Measured> {
   for (const kind of WRITES) {
     // A few reads, so that read replicas have the leases for which such a write waits.
     const reads = kind === "everywhere_put" ? fromAll(["everywhere_get"], 1) : [];
-    phases.push({ kind, ...(await planet.serve([...fromAll([kind], PUTS_PER_SECOND), ...reads], PUT_SECONDS)) });
+    const seconds = kind === "everywhere_put" ? EVERYWHERE_PUT_SECONDS : PUT_SECONDS;
+    phases.push({ kind, ...(await planet.serve([...fromAll([kind], PUTS_PER_SECOND), ...reads], seconds)) });
   }
   const replicaRegions = [...planet.replicaRegions];
   const before = planet.samples.length;
