@@ -83,6 +83,8 @@ export class CallRound<Result extends CallResult> {
     // policy might choose that leader again and again, and each write would be lost there. The same holds for a replica
     // whose breaker is open while others may be tried again.
     const others = ordered.filter((member) => member !== group.lastMissed);
+    // Such a write has one attempt, and by the next one each breaker allows a probe again. So the replicas take turns.
+    if (trusted.length === 0 && !this.#plan.isRepeatable) others.sort((one, other) => one.missedMs - other.missedMs);
     return others.find(({ breaker }) => breaker.isAllowed(nowMs)) ?? others[0] ?? ordered[0];
   }
 

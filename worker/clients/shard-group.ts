@@ -61,6 +61,8 @@ export interface GroupMember {
   /** How long the replica takes to answer writes, which need a majority of the group. */
   readonly writeTimer: AnswerTimer;
   readonly lag: FollowerLag;
+  /** When the replica last left a call unanswered. Negative infinity: never. */
+  missedMs: number;
   /**
    * Until this time, the replica sheds requests with an urgency value of `shedFrom` or higher (less urgent). The edge
    * keeps most of them back.
@@ -274,6 +276,7 @@ export class ShardGroup {
   onNoAnswer(member: GroupMember, call: FailedCall, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
     const { kind, startedMs } = call;
     member.breaker.onFailure(nowMs, kind, startedMs);
+    member.missedMs = nowMs;
     if (this.isDoubted(member, nowMs)) this.pingDueMs = Math.min(this.pingDueMs, nowMs + PING_DOUBTED_MS);
     const { replica } = member.address;
     if (this.#leader !== member && this.#suspicion?.replica !== replica) return;
@@ -320,6 +323,7 @@ function newMember(address: ReplicaAddress, regions: readonly Region[], from: Vi
     lag: new FollowerLag(from.nowMs),
     shedUntilMs: Number.NEGATIVE_INFINITY,
     shedFrom: 0,
+    missedMs: Number.NEGATIVE_INFINITY,
     health: new ReplicaHealth(),
   };
 }

@@ -217,3 +217,15 @@ it("an edge whose writes meet only silence asks the Directory whether the replic
   await world.clock.advance(SHARD_CLIENT_DEFAULTS.deadlineMs);
   expect([(await written).status, asked]).toEqual(["unknown", 1]);
 });
+
+it("an edge that has lost all replicas tries the followers in turn with writes that cannot be repeated", async () => {
+  const { port, clock, ...world } = createWorld();
+  const balancer = { ...world.balancer, order: <T>(all: readonly T[]) => all, retain() {} };
+  const client = createShardClient({ ...world, port, balancer });
+  port.onWrite = () => "silence";
+  for (let write = 0; write < 12; write++) {
+    void client.write(DELETE);
+    await clock.advance(3 * SHARD_CLIENT_DEFAULTS.deadlineMs);
+  }
+  expect(port.asked("write").slice(-6).join("")).toMatch(/^(121212|212121)$/);
+});
