@@ -23,7 +23,22 @@ export function ownerOf(host: string, path: string, hosts: readonly string[]): "
 /** Returns the first rule that matches. If the origin may read another path than the rules do, nothing is cached. */
 export function ruleFor(path: string, rules: readonly ProxyRule[] = []): ProxyRule {
   if (HIDDEN_DOT_SEGMENT.test(path)) return BYPASS;
-  const matches = (rule: ProxyRule) =>
-    rule.path.endsWith("*") ? path.startsWith(rule.path.slice(0, -1)) : path === rule.path;
-  return rules.find(matches) ?? NO_RULE;
+  if (rules.length === 0) return NO_RULE;
+  const rule = rules.find((each) => matches(each.path, path));
+  const loose = loosely(path);
+  return rule === rules.find((each) => matches(loosely(each.path), loose)) ? (rule ?? NO_RULE) : BYPASS;
+}
+
+function matches(pattern: string, path: string): boolean {
+  return pattern.endsWith("*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
+}
+
+/** Returns a path as a tolerant origin reads it: decoded, in lower case, without parameters and repeated slashes. */
+function loosely(path: string): string {
+  if (!/[%;A-Z]|\/\//.test(path)) return path;
+  return path
+    .replace(/%([0-7][0-9a-f])/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+    .replace(/;[^/]*/g, "")
+    .replace(/[/\\]+/g, "/")
+    .toLowerCase();
 }

@@ -22,3 +22,11 @@ test("the first rule that matches applies, unless the origin may read another pa
   for (const path of ["/a/..%2Fme", "/a/%2e%2E%5cme", "/a/..;/me", "/a/%252e%252e/me"])
     expect(ruleFor(path, rules).bypass).toBe(true);
 });
+
+test("another spelling of a path does not escape its rule", () => {
+  const rest = { path: "/*", ttlSeconds: 60 };
+  const rules = [{ path: "/account/*", bypass: true }, rest];
+  for (const path of ["/%61ccount/me", "//account/me", "/Account/me", "/account%2Fme", "/account;a=b/me"])
+    expect(ruleFor(path, rules).bypass, path).toBe(true);
+  expect(ruleFor("/News/a%20b", rules)).toBe(rest);
+});
