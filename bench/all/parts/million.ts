@@ -1,11 +1,13 @@
 // Compares the same path with many keys and with few, in two clusters of one shard each.
 
+import { until } from "../../../cluster/until.ts";
 import { bar, found } from "../../harness/bars.ts";
 import { interleave, p99, rps } from "../../harness/contender.ts";
 import { ZIPF_GET } from "../../mixes/catalogue.ts";
 import type { Part } from "../part.ts";
-import { FIRST_GET_MS_MAX, firstGetWithFullLogMs } from "./wake.ts";
+import { FIRST_GET_MS_MAX, firstGetWithFullLogMs, WITHOUT_STANDBY } from "./wake.ts";
 
+const MERGES_MS_MAX = 300_000;
 const FEW_KEYS = 10_000;
 const LOADED_PER_SECOND = 2_000;
 /** The p99 of a PUT to 100,000 keys if each value has a row of its own: 54 to 112 ms. */
@@ -24,8 +26,8 @@ export const million: Part = {
     90 + manyKeys / LOADED_PER_SECOND + 4 * rounds * (seconds + warmupSeconds),
   async run(stage, size) {
     const { manyKeys } = size;
-    const few = await stage.ownHalo("few-keys");
-    const many = await stage.ownHalo("many-keys");
+    const few = await stage.ownHalo("few-keys", WITHOUT_STANDBY);
+    const many = await stage.ownHalo("many-keys", WITHOUT_STANDBY);
     const contenders = [];
     for (const [operation, name] of [
       ["get", "strong GET"],
@@ -42,8 +44,12 @@ export const million: Part = {
         contenders.push(await stage.mix({ ...spec, draw: "uniform" }, system));
       }
     }
+    const loadedMs = performance.now();
+    const isMerged = async () => (await many.replicas()).every(({ isCheckpointing }) => !isCheckpointing);
+    await until("the merges of the load have ended", isMerged, { timeoutMs: MERGES_MS_MAX, everyMs: 500 });
+    const mergeSeconds = Math.round((performance.now() - loadedMs) / 1_000);
     const laps = await interleave(contenders, size, stage);
-    const note = `${manyKeys.toLocaleString("en")} keys`;
+    const note = `${manyKeys.toLocaleString("en")} keys, after the last ${mergeSeconds} s of the load's merges`;
     return {
       figures: { keys: manyKeys, paths: laps.summary() },
       findings: {

@@ -21,6 +21,8 @@ const PATH = "/v1/kv/wake";
 /** Time between writes that leave a group asleep. */
 const LONE_WRITE_MS = 150;
 export const FIRST_GET_MS_MAX = 25;
+/** The visit to a standby comes 50 s after a write. It would wake the group just before some of the requests. */
+export const WITHOUT_STANDBY = { vars: { HALO_STANDBY: "off" } };
 
 export const wake: Part = {
   id: "wake",
@@ -31,7 +33,7 @@ export const wake: Part = {
   ],
   estimate: ({ wakes }) => 10 + wakes * (ASLEEP_AFTER_MS / 1_000 + 1),
   async run(stage, size) {
-    const system = await stage.ownHalo("wake");
+    const system = await stage.ownHalo("wake", WITHOUT_STANDBY);
     const client = new HttpConnection(system.target);
     const timed = async (method: "GET" | "PUT", body?: string): Promise<number> => {
       const sentMs = performance.now();
