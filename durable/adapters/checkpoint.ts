@@ -193,9 +193,12 @@ export class Checkpoint implements CheckpointReader {
   /** Does a short part of merging and deleting. Returns whether more is due. */
   tidy(): boolean {
     return this.#storage.transactionSync(() => {
-      const progress = this.#tree.tidy();
-      if (progress === "changed") this.#store(this.#saved);
-      return progress !== "idle";
+      for (let steps = this.#tree.pace; steps > 0; steps--) {
+        const progress = this.#tree.tidy();
+        if (progress === "idle") return false;
+        if (progress === "changed") this.#store(this.#saved);
+      }
+      return true;
     });
   }
 

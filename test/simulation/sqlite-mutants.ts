@@ -128,8 +128,8 @@ export const SQLITE_MUTANTS: readonly Mutant[] = [
     name: "older-run-wins",
     mistake: "a merge takes the row of an older run instead of the newest",
     file: ROW,
-    find: "compareBytes(head.key, least.key) < 0)",
-    replace: "compareBytes(head.key, least.key) <= 0)",
+    find: "head.run - other.run",
+    replace: "other.run - head.run",
     workload,
   },
   {

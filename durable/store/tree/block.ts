@@ -45,6 +45,7 @@ export class Block {
   readonly count: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
+  #last: BlockRow | undefined;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -54,6 +55,12 @@ export class Block {
 
   get bytes(): number {
     return this.#bytes.byteLength;
+  }
+
+  /** The last row, which in an index is the filter. It is kept, because every read needs it of every run. */
+  get last(): BlockRow {
+    this.#last ??= this.row(this.count - 1);
+    return this.#last;
   }
 
   /** The row at this position. Its key and value are views of the block. */

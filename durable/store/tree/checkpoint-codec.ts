@@ -46,8 +46,12 @@ const CONTENT_TYPES: readonly string[] = [
 
 const POSITION_BYTES = 3;
 
+/** Room in which most keys are encoded. Allocating it for each key would cost more than the encoding. */
+const scratch = new Uint8Array(1_024);
+
 export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, key: string): Uint8Array {
-  const bytes = new Uint8Array(POSITION_BYTES + BYTES_PER_UNIT_MAX * key.length);
+  const bytesMax = POSITION_BYTES + BYTES_PER_UNIT_MAX * key.length;
+  const bytes = bytesMax <= scratch.length ? scratch : new Uint8Array(bytesMax);
   writePosition(bytes, table, slot);
   return bytes.slice(0, writeUtf8(key, bytes, POSITION_BYTES));
 }

@@ -34,17 +34,35 @@ export function successor(key: Uint8Array): Uint8Array {
  * returned.
  */
 export function* mergeRows(runs: readonly Iterator<Row, void>[]): Generator<Row, void> {
-  const heads = runs.map((run) => run.next().value);
-  for (;;) {
-    let least: Row | undefined;
-    for (const head of heads) {
-      if (head && (least === undefined || compareBytes(head.key, least.key) < 0)) least = head;
-    }
-    if (least === undefined) return;
-    for (let at = 0; at < heads.length; at++) {
-      const head = heads[at];
-      if (head && (head === least || compareBytes(head.key, least.key) === 0)) heads[at] = runs[at]?.next().value;
-    }
-    yield least;
+  /** The next row of each run, with the one that comes first at the end. */
+  const heads: Head[] = [];
+  const advance = (run: number): void => {
+    const row = runs[run]?.next().value;
+    if (row) insert(heads, { row, run });
+  };
+  for (const run of runs.keys()) advance(run);
+  let last: Row | undefined;
+  for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+    advance(head.run);
+    if (last !== undefined && compareBytes(last.key, head.row.key) === 0) continue;
+    last = head.row;
+    yield last;
   }
+}
+
+interface Head {
+  readonly row: Row;
+  /** Position of the row's run. 0 is the newest. */
+  readonly run: number;
+}
+
+/** Searches from the end, because most rows come from one large run. */
+function insert(heads: Head[], head: Head): void {
+  let at = heads.length;
+  for (; at > 0; at--) {
+    const other = heads[at - 1];
+    if (other === undefined || (compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0) break;
+    heads[at] = other;
+  }
+  heads[at] = head;
 }

@@ -37,7 +37,7 @@ export interface TreeLimits extends SegmentLimits {
    */
   readonly cacheBytes: number;
   readonly indexCacheBytes: number;
-  /** Number of rows, and size of the blocks, after which one turn's part of a merge ends. */
+  /** Number of rows, and size of the blocks, after which one step of a merge ends. */
   readonly mergeRows: number;
   readonly mergeBytes: number;
   /** Number of runs from which on they are merged. */
@@ -70,6 +70,11 @@ const SEGMENTS_MAX = 512;
 
 /** All runs are merged once this share of their rows are removals. Removals are too small to cause a merge by size. */
 const REMOVALS_SHARE = 1 / 3;
+
+/** Merges are behind once there are this many times `runsMerged` runs. Each further run adds two steps to a turn. */
+const BACKLOG_FACTOR = 2;
+/** The most steps of a merge in one turn. They take about 30 ms. */
+const PACE_MAX = 24;
 
 interface Merge {
   readonly rows: Iterator<Row, void>;
@@ -117,6 +122,16 @@ export class Tree {
     return this.#runs;
   }
 
+  /**
+   * How often a turn should call `tidy`. A bulk load leaves a merge one turn for a thousand new rows. At one step a turn,
+   * runs would pile up without limit, and every read would ask all of them. Longer turns slow the writers instead, like
+   * the write stalls of RocksDB.
+   */
+  get pace(): number {
+    const excess = Math.max(0, this.#runs.length - BACKLOG_FACTOR * this.#limits.runsMerged);
+    return Math.min(1 + 2 * excess, PACE_MAX);
+  }
+
   get(key: Uint8Array): Row | undefined {
     const hash = filterHash(key);
     const next = successor(key);
@@ -125,12 +140,12 @@ export class Tree {
       const segment = run.segments[segmentsBefore(run, next) - 1];
       if (segment === undefined) continue;
       const index = this.#index(segment);
-      if (!mayContain(index.row(index.count - 1).value ?? FIRST_KEY, hash)) continue;
+      if (!mayContain(index.last.value ?? FIRST_KEY, hash)) continue;
       const block = this.#block(placeIn(index.row(index.countBefore(next) - 1)));
       const at = block.countBefore(key);
-      if (at === block.count || compareBytes(block.row(at).key, key) !== 0) continue;
-      const row = rowOf(block.row(at), this.#storage);
-      return row.value === undefined ? undefined : row;
+      const row = at < block.count ? block.row(at) : undefined;
+      if (row === undefined || compareBytes(row.key, key) !== 0) continue;
+      return row.value === undefined ? undefined : rowOf(row, this.#storage);
     }
     return undefined;
   }

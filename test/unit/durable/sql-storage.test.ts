@@ -318,3 +318,15 @@ describe("an instance that was replaced", () => {
     },
   );
 });
+
+test("runs do not pile up if a bulk load leaves merges two turns for each checkpoint", () => {
+  const replica = new SqlReplica();
+  for (let run = 0; run < 80; run++) {
+    replica.append({ stampMs: 1, mutations: Array.from({ length: 20 }, (_, at) => put(`key ${at} ${run}`, "v")) });
+    replica.finishCheckpoint();
+    replica.storage.tidy();
+    replica.storage.tidy();
+  }
+  const query = "SELECT json_array_length(value, '$.runs') AS runs FROM meta WHERE name = 'checkpoint'";
+  expect(replica.disk.open().sql.exec(query).one().runs).toBeLessThan(20);
+});
