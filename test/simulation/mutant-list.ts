@@ -255,6 +255,7 @@ const LEASES: readonly Mutant[] = [
     file: LEADER_STATE,
     find: "if (this.leaseForfeited || replica.asleep) return 0;",
     replace: "if (this.leaseForfeited) return 0;",
+    workload: "leases",
   },
   {
     name: "lease-from-before-sleep",
