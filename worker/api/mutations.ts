@@ -49,7 +49,11 @@ export function comparisonOf(
   { key, ...conditions }: ApiConditions & { readonly key: string },
 ): Parsed<Comparison> {
   const read = conditionsOf(conditions);
-  return read.ok ? parsed({ ...targetIn(namespace, key), ...read.value }) : read;
+  if (!read.ok) return read;
+  // JSON drops `ifVersion: undefined`. Such a comparison would always hold.
+  if (Object.keys(read.value).length === 0)
+    return refused("malformed-condition", "expected a condition, such as ifVersion or ifAbsent: true");
+  return parsed({ ...targetIn(namespace, key), ...read.value });
 }
 
 function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {

@@ -292,6 +292,15 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     `{"compare":[{"key":"a","ifAbsent":true},{"key":"a","ifVersion":1}]}`,
   ],
   [
+    "a comparison without a condition",
+    "POST",
+    "/v1/transactions",
+    400,
+    "malformed-condition",
+    /^compare\[0\]: expected a condition/,
+    `{"compare":[{"key":"a"}],"then":[{"op":"delete","key":"a"}]}`,
+  ],
+  [
     "a malformed version",
     "POST",
     "/v1/transactions",
