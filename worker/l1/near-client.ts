@@ -177,6 +177,10 @@ class NearReads {
 
   noteWritten(from: Provenance): void {
     this.#written.set(from.shard, from.index);
+    // A transaction has its intents at these positions of the other shards.
+    for (const { shard, index } of from.past ?? []) {
+      this.#written.set(shard, Math.max(index, this.#written.get(shard) ?? 0));
+    }
   }
 
   drop(key: string): void {

@@ -173,10 +173,13 @@ describe("a write", () => {
     expect(textOf(await world.near.read(want()))).toBe("v2");
   });
 
-  test("that a follower lacks keeps the follower's answer from becoming a copy", async () => {
+  test.each([
+    ["", { index: 1_000 }],
+    [", also if another shard has coordinated it", { shard: 1, past: [{ shard: 0, index: 1_000 }] }],
+  ])("that a follower lacks keeps the follower's answer from becoming a copy%s", async (_, position) => {
     const world = new Cluster();
     await world.warm();
-    world.port.onWrite = () => stored({ ...from(0), index: 1_000 });
+    world.port.onWrite = () => stored({ ...from(0), ...position });
     await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
     await world.clock.advance(1);
     expect(textOf(await world.near.read(want()))).toBe("v1");
