@@ -24,6 +24,8 @@ export interface DriverHooks {
   turnEnded(): void;
   /** Whether clients wait for this replica. If so, their deadlines must be checked even while the core sleeps. */
   isBusy(): boolean;
+  /** When a waiting request needs a turn. Absent: the regular turns are enough. */
+  dueMs?(): number;
   /** An invariant was broken or the storage has failed: the instance must end. */
   fatal(error: unknown): void;
 }
@@ -220,7 +222,7 @@ export class Driver {
    */
   #arm(): void {
     const nowMs = this.#timers.now();
-    const deadlineMs = this.core.nextDeadlineMs;
+    const deadlineMs = Math.min(this.core.nextDeadlineMs, this.#hooks.dueMs?.() ?? Number.POSITIVE_INFINITY);
     if (!Number.isFinite(deadlineMs) && !this.#hooks.isBusy()) {
       this.#timer?.cancel();
       this.#timer = undefined;

@@ -124,6 +124,7 @@ export class ShardReplica {
         const { held, leadership } = this.#context;
         return this.#reads.waiting > 0 || this.#writes.isBusy || held.waiting > 0 || leadership.isAwaited;
       },
+      dueMs: () => this.#context.locks.nextDeadlineMs,
       fatal: ports.restart,
     });
     this.#context = new ReplicaContext(

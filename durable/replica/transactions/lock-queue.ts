@@ -86,6 +86,11 @@ export class LockQueue {
     return this.#waiting.length;
   }
 
+  /** When the first wait runs out. An edge takes a later refusal for an unknown outcome. Infinity: no request waits. */
+  get nextDeadlineMs(): number {
+    return this.#waiting.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Number.POSITIVE_INFINITY);
+  }
+
   get latched(): number {
     return this.#latched.size;
   }

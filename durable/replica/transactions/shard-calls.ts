@@ -101,7 +101,7 @@ export class ShardCalls {
         return reply;
       }
       idle.push(from);
-      if (calls > 1) await pause(RESEND_MS * calls, timers);
+      if (calls > 1) await pause(Math.min(RESEND_MS * calls, untilMs - timers.now()), timers);
     }
     this.#leaders.delete(shard);
     ports.topologyDoubted?.();
