@@ -11,7 +11,7 @@ import {
 } from "../../durable/store/limits.ts";
 import { mutationBytes } from "../../durable/store/mutations.ts";
 import { comparisonOf, mutationProblem, operationOf } from "../api/mutations.ts";
-import { readJson, readQuery } from "../api/request-body.ts";
+import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "../api/request-body.ts";
 import { resultOfOutcome } from "../api/results.ts";
 import { noQuerySchema } from "../api/schema-parts.ts";
 import { transactionSchema } from "../api/schemas.ts";
@@ -22,15 +22,13 @@ import { problemOfOutcome } from "./outcomes.ts";
 import { jsonReply, problemReply } from "./replies.ts";
 import { change } from "./write-reply.ts";
 
-/** The longest body. It has room for the largest transaction, with its values in base64 and the JSON around them. */
-export const TRANSACTION_BODY_BYTES_MAX = 2 * TRANSACTION_BYTES_MAX;
-
 export async function handleTransaction(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
   if (!namespace.ok) return problemReply(namespace.problem);
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, transactionSchema, TRANSACTION_BODY_BYTES_MAX);
+  // JSON may need six characters for each byte of a value.
+  const body = await readJson(request, transactionSchema, JSON_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { compare = [], then: onSuccess = [], else: onFailure = [] } = body.value;
   const mutation = transactionOf(

@@ -9,7 +9,6 @@ import { LOCK_TTL_MS_MAX } from "../../../../worker/api/schemas.ts";
 import { bytesOfValue, valueOfBytes } from "../../../../worker/api/values.ts";
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from "../../../../worker/http/json-shape.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
-import { TRANSACTION_BODY_BYTES_MAX } from "../../../../worker/routes/transactions.ts";
 import { type Body, endlessBody, problemOf, setUp } from "../fake-edge.ts";
 
 const json = (body: unknown) => JSON.stringify(body);
@@ -327,15 +326,7 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     new RegExp(String(TRANSACTION_VALUE_BYTES_MAX)),
     `{"then":[${["a", "b"].map((name) => `{"op":"set","key":"{k}${name}","value":{"text":"${"x".repeat(700_000)}"}}`)}]}`,
   ],
-  [
-    "a large body",
-    "POST",
-    "/v1/transactions",
-    413,
-    "body-too-large",
-    /2400000/,
-    spaces(TRANSACTION_BODY_BYTES_MAX + 1),
-  ],
+  ["a large body", "POST", "/v1/transactions", 413, "body-too-large", /8388608/, spaces(JSON_BODY_BYTES_MAX + 1)],
 ];
 
 describe("what is refused, with what was expected, before anything is asked of a replica", () => {
