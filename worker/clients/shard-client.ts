@@ -5,7 +5,7 @@
 
 import { READ_LEASE_MS } from "../../durable/replication/read-leases.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
-import { targetsOf } from "../../durable/store/commands/transaction.ts";
+import { isReadOnly, targetsOf } from "../../durable/store/commands/transaction.ts";
 import { PROTOCOL_VERSION, type ReadRequest, type WriteReply } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balance-policy.ts";
 import type { LoadBalancer } from "../../routing/load-balancer.ts";
@@ -268,7 +268,7 @@ function writePlan(
  * nothing.
  */
 function isRepeatable(mutation: KeyMutation): boolean {
-  if (mutation.idempotency !== undefined || mutation.kind === "stage") return true;
+  if (mutation.idempotency !== undefined || mutation.kind === "stage" || isReadOnly(mutation)) return true;
   return mutation.kind === "touch" && mutation.isAccess === true;
 }
 

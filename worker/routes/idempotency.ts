@@ -3,6 +3,7 @@
 
 import { encodeBatch } from "../../durable/store/codec.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
+import { isReadOnly } from "../../durable/store/commands/transaction.ts";
 import { type Parsed, parsed, refused } from "../http/problem.ts";
 
 /** The longest id. Every write that has an id stores it. A UUID has 36 characters. */
@@ -31,6 +32,8 @@ export async function withIdempotency<T extends KeyMutation>(
   if (header === null) return parsed(mutation);
   const id = parseIdempotencyKey(header);
   if (!id.ok) return id;
+  // A remembered outcome contains the values that were read. A token that may only read could fill the shard with them.
+  if (isReadOnly(mutation)) return parsed(mutation);
   return parsed({ ...mutation, idempotency: { id: id.value, fingerprint: await fingerprintOf(mutation, digest) } });
 }
 

@@ -79,6 +79,11 @@ export function keysOf(mutation: KeyedMutation): readonly string[] {
   return [...new Set(targetsOf(mutation).map(({ key }) => key))];
 }
 
+/** Whether the mutation is a transaction that only compares and reads. */
+export function isReadOnly(mutation: KeyedMutation): boolean {
+  return isTransaction(mutation) && operationsOf(mutation).every(({ kind }) => kind === "get");
+}
+
 function isTransaction(mutation: KeyedMutation): mutation is TransactionMutation {
   return mutation.kind === "transaction";
 }
