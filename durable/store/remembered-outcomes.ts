@@ -2,8 +2,9 @@
 // in the last checkpoint.
 
 import type { CheckpointReader, IdempotencyRecord, OutcomeRange, RowPosition } from "./entry.ts";
+import { OUTCOME_UNIT_BYTES } from "./limits.ts";
 import type { OutcomeNumbers } from "./outcome-numbers.ts";
-import { idempotencyRecordBytes } from "./sizes.ts";
+import { idempotencyRecordBytes, outcomeBytes } from "./sizes.ts";
 
 export class RememberedOutcomes {
   readonly #reader: Pick<CheckpointReader, "idempotency">;
@@ -52,6 +53,10 @@ export class RememberedOutcomes {
 
   /** Remembers an outcome. `group`: the caller's group (outcome-numbers.ts). */
   keep(remembered: Omit<IdempotencyRecord, "sequence">, group: number): void {
+    // A large outcome uses up several numbers, so that their limit also limits bytes. The record gets the last one, and
+    // is remembered until all of them are forgotten.
+    const units = Math.ceil(outcomeBytes(remembered.outcome) / OUTCOME_UNIT_BYTES);
+    for (let unit = 1; unit < units; unit++) this.#numbers.next(group);
     const record: IdempotencyRecord = { ...remembered, sequence: this.#numbers.next(group) };
     const name = recordKey(record.key, record.id);
     this.#drop(name);

@@ -1,6 +1,6 @@
 // Pure. Sizes of rows. `accountedBytes` is part of the state machine: budgets, quotas and evictions depend on it, so
-// all replicas must compute the same number. The other functions estimate memory, rather too high than too low, and do
-// not affect the state.
+// all replicas must compute the same number. The same holds for `outcomeBytes` and `intentBytes`. The other functions
+// estimate memory, rather too high than too low, and do not affect the state.
 
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, Mark } from "./entry.ts";
 import { utf8Length } from "./fields.ts";
@@ -57,7 +57,7 @@ const OUTCOME_OVERHEAD_BYTES = 64;
 
 /**
  * Estimated size of an outcome, in memory and encoded. Each operation of a transaction counts, because 64 content types
- * alone make 30 kB.
+ * alone make 30 kB. Must never change, because it decides when remembered outcomes are forgotten.
  */
 export function outcomeBytes(outcome: Outcome): number {
   switch (outcome.kind) {

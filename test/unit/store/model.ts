@@ -20,11 +20,13 @@ import { fillRevision } from "../../../durable/store/fill-token.ts";
 import { isSystemKey, parsePartKey, partKey, userKey } from "../../../durable/store/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { groupOfOwner, NO_OUTCOMES, OUTCOME_GROUPS } from "../../../durable/store/outcome-numbers.ts";
-import { accountedBytes } from "../../../durable/store/sizes.ts";
+import { accountedBytes, outcomeBytes } from "../../../durable/store/sizes.ts";
 import { TransactionModel } from "./transaction-model.ts";
 
 /** A day, as documented. Not imported from the store: the model would then repeat a mistake there. */
 const REMEMBERED_MS = 24 * 60 * 60 * 1_000;
+/** An outcome counts once for each 4 KiB, as documented. */
+const UNIT_BYTES = 4_096;
 
 interface Remembered {
   readonly key: string;
@@ -33,6 +35,9 @@ interface Remembered {
   readonly outcome: Outcome;
   readonly untilMs: number;
   readonly group: number;
+  /** How many times the outcome counts, and how many of these are left. It is forgotten when none is left. */
+  readonly units: number;
+  unitsLeft: number;
   isForgotten?: boolean;
 }
 
@@ -56,7 +61,7 @@ export class StoreModel {
     (operation) => this.#change(operation),
     (one) => holds(one, this.read(one.key, 0)),
   );
-  /** Maximum number of records. Beyond it, the largest group of callers forgets its oldest record. */
+  /** Maximum number of units. Beyond it, the largest group of callers loses units of its oldest record. */
   readonly #rememberedMax: number;
 
   constructor(rememberedMax = Number.POSITIVE_INFINITY) {
@@ -98,8 +103,8 @@ export class StoreModel {
       expiring: rows.filter(({ expiresMs }) => expiresMs !== undefined).length,
       outcomes: NO_OUTCOMES.map(([first], group) => {
         const own = this.remembered.filter((one) => one.group === group);
-        const forgotten = own.filter(({ isForgotten }) => isForgotten === true);
-        return [first + own.length * OUTCOME_GROUPS, first + forgotten.length * OUTCOME_GROUPS];
+        const given = own.reduce((sum, { units }) => sum + units, 0);
+        return [first + given * OUTCOME_GROUPS, first + (given - unitsLeftIn(own)) * OUTCOME_GROUPS];
       }),
       usage: [...usage.values()].sort((a, b) => (a.namespace < b.namespace ? -1 : 1)),
       forgottenPurge: this.forgottenPurge,
@@ -124,17 +129,20 @@ export class StoreModel {
     const failure = outcome.kind === "transaction_failed" ? outcome.outcome : outcome;
     if (failure.kind === "incomplete_upload" || failure.kind === "conflict") return outcome;
     const group = groupOfOwner(mutation.owner);
-    this.remembered.push({ key, id, fingerprint, outcome, untilMs: this.clockMs + REMEMBERED_MS, group });
-    this.#forgetOutcome();
+    const units = Math.ceil(outcomeBytes(outcome) / UNIT_BYTES);
+    const untilMs = this.clockMs + REMEMBERED_MS;
+    this.remembered.push({ key, id, fingerprint, outcome, untilMs, group, units, unitsLeft: units });
+    while (unitsLeftIn(this.remembered) > this.#rememberedMax) this.#forgetUnit();
     return outcome;
   }
 
-  #forgetOutcome(): void {
-    if (this.remembered.length <= this.#rememberedMax) return;
+  #forgetUnit(): void {
     const counting = this.remembered.filter(({ isForgotten }) => isForgotten !== true);
     const groups = [...Map.groupBy(counting, ({ group }) => group)].sort(([one], [other]) => one - other);
-    const [oldest] = groups.reduce((most, one) => (one[1].length > most[1].length ? one : most))[1];
-    if (oldest !== undefined) oldest.isForgotten = true;
+    const [oldest] = groups.reduce((most, one) => (unitsLeftIn(one[1]) > unitsLeftIn(most[1]) ? one : most))[1];
+    if (oldest === undefined) return;
+    oldest.unitsLeft -= 1;
+    oldest.isForgotten = oldest.unitsLeft === 0;
   }
 
   #change(mutation: Mutation | TransactionOperation): Outcome {
@@ -388,6 +396,10 @@ export class StoreModel {
   }
 }
 
+function unitsLeftIn(records: readonly Remembered[]): number {
+  return records.reduce((sum, { unitsLeft }) => sum + unitsLeft, 0);
+}
+
 function concerns(scope: PurgeMutation["scope"], row: Pick<Entry, "key" | "extras">): boolean {
   if (isSystemKey(row.key)) return false;
   const { namespace, key } = userKey(row.key);
@@ -403,8 +415,7 @@ function holds(conditions: Conditions, current: Entry | undefined): boolean {
   if (current !== undefined && current.modifiedMs >= (ifUnmodifiedSinceMs ?? Number.POSITIVE_INFINITY) + 1_000)
     return false;
   const { parts, sourceVersion: known } = current?.extras ?? {};
-  const isOther = current === undefined || parts !== undefined || current.value.join() !== ifValue?.join();
-  if (ifValue !== undefined && isOther) return false;
+  if (ifValue !== undefined && (parts !== undefined || current?.value.join() !== ifValue.join())) return false;
   return sourceVersion === undefined || known === undefined || sourceVersion > known;
 }
 
