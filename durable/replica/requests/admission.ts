@@ -7,7 +7,7 @@ import type { KeyMutation, Lifetime, TransactionOperation } from "../../store/co
 import type { Growth } from "../../store/commands/command.ts";
 import { OPERATIONS } from "../../store/commands/operations.ts";
 import { commandOf } from "../../store/commands/table.ts";
-import { operationGrowths } from "../../store/commands/transaction.ts";
+import { operationGrowths, operationsOf } from "../../store/commands/transaction.ts";
 import {
   DATABASE_BYTES_MAX,
   EVICTION_START_SHARE,
@@ -91,12 +91,19 @@ export class Admission {
     this.#namespaces = namespaces;
   }
 
-  /** Decides about one mutation. Returns the mutation to propose, with the defaults of its namespace, or a refusal. */
-  admit<M extends KeyMutation>(mutation: M): Admitted<M> {
+  /**
+   * Decides about one mutation. Returns the mutation to propose, with the defaults of its namespace, or a refusal.
+   * `whole`: the transaction whose outcome this shard remembers, if `mutation` is only a part of it.
+   */
+  admit<M extends KeyMutation>(mutation: M, whole: KeyMutation = mutation): Admitted<M> {
     const { eviction, store } = this.#context;
     eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
-    if (this.#isDatabaseFull() && growthsOf(mutation).length > 0 && !this.#isRepeated(mutation)) {
+    if (
+      this.#isDatabaseFull() &&
+      (growthsOf(mutation).length > 0 || remembersReads(whole)) &&
+      !this.#isRepeated(mutation)
+    ) {
       return { status: "full", reason: "the shard's Durable Object is full: delete values, or add a shard" };
     }
     const isNearlyFull = store.usage.bytes >= this.#bytesMax * EVICTION_START_SHARE;
@@ -270,6 +277,12 @@ export class Admission {
     const { options, ports } = this.#context;
     return ports.ownership.slotsOf(options.shard) / SLOT_COUNT;
   }
+}
+
+/** Whether the shard would store values that the mutation reads, as the outcome for its retries. */
+function remembersReads(mutation: KeyMutation): boolean {
+  if (mutation.kind !== "transaction" || mutation.idempotency === undefined) return false;
+  return operationsOf(mutation).some(({ kind }) => kind === "get");
 }
 
 function growthsOf(mutation: KeyMutation): readonly Growth[] {

@@ -85,7 +85,7 @@ export class Coordinator {
       if (core.role !== "leader") return this.#context.notLeader();
       const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
       if (first === undefined) throw new Error("halo: a transaction has a key");
-      const admitted = shardsRefusal(whole, others) ?? admission.admit(first.transaction);
+      const admitted = shardsRefusal(whole, others) ?? admission.admit(first.transaction, whole);
       if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
       if (admitted.status !== "admitted") return admitted;
       // A slot that is on its way here counts as this shard's, but cannot be used yet.

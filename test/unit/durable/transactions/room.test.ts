@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { SqlReplicaStorage } from "../../../../durable/adapters/sql-storage.ts";
+import { DATABASE_BYTES_MAX } from "../../../../durable/store/eviction/budget.ts";
 import { NAMESPACE_CHARS_MAX } from "../../../../durable/store/keyspace.ts";
 import {
   INTENT_BYTES_MAX,
@@ -12,7 +13,7 @@ import {
 } from "../../../../durable/store/limits.ts";
 import { decodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../../durable/store/snapshot-codec.ts";
 import { Store } from "../../../../durable/store/store.ts";
-import { getOf, transactionOf } from "../../../simulation/transactions/requests.ts";
+import { getOf, target, transactionOf } from "../../../simulation/transactions/requests.ts";
 import { SqliteDisk } from "../../../support/sqlite-disk.ts";
 import { MEMBERS } from "../sql-replica.ts";
 import { add, put, Shards } from "./shards.ts";
@@ -45,6 +46,25 @@ test("eviction takes other values while its first choice stays locked", async ()
   expect(await write()).toBe("overloaded");
   await clock.pass(3_000);
   expect(await write()).toBe("ok");
+});
+
+test.each([0, 1])("a full object remembers no more values that a transaction reads in shard %i", async (shard) => {
+  const shards = new Shards(2);
+  const [a, read] = [shards.keyIn(0), shards.keyIn(shard, "read")];
+  await shards.run({ onSuccess: [put(a, 1), put(read, 1)] });
+  const touch = { kind: "touch", ...target(a) } as const;
+  const statusOf = async (id: string | undefined, ...gets: readonly string[]) => {
+    const idempotency = id === undefined ? undefined : { id, fingerprint: id };
+    return (await shards.run({ onSuccess: [touch, ...gets.map(getOf)], idempotency })).status;
+  };
+  expect(await statusOf("before", read)).toBe("ok");
+  await shards.settled();
+  Object.assign(shards.at(a).storage, { storedBytes: DATABASE_BYTES_MAX });
+  shards.at(a).replica.storeAll();
+  expect(await statusOf("new", read)).toBe("full");
+  expect(await statusOf("before", read)).toBe("ok");
+  expect(await statusOf(undefined, read)).toBe("ok");
+  expect(await statusOf("without a get")).toBe("ok");
 });
 
 test("intents and outcomes of the largest size survive a checkpoint, a snapshot and a restart", () => {
