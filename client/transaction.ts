@@ -24,9 +24,12 @@ export interface TransactionEntry<T> {
 
 /** The reads and writes of one run. Reads are strong and repeatable, and show the run's own writes. */
 export interface TransactionContext {
-  /** Reads a key. Rejects with `HaloDecodeError` if its value does not fit the codec. */
+  /**
+   * Reads a key. Rejects with `HaloDecodeError` if its value does not fit the codec, and with `HaloBatchError`
+   * (`value-too-large`) if it has more than 1 MiB.
+   */
   get<T = Json>(key: string, codec?: Codec<T>): Promise<TransactionEntry<T>>;
-  /** Reads several keys in one request. Returns an entry for each, in order. */
+  /** Reads several keys in one request. Returns an entry for each, in order. Rejects as `get` does. */
   getMany<T = Json, const Keys extends readonly string[] = readonly string[]>(
     keys: Keys,
     codec?: Codec<T>,
