@@ -14,17 +14,18 @@ export type StandbyRegion = "auto" | "off" | Region;
 export const STANDBY_REGIONS = REGIONS.filter((region) => startRegionOf(region) === region);
 
 /**
- * The region of the standby of a shard with these replicas. Undefined: it has none, because the replicas already live in
- * several regions, or the setting says so. If the setting names the home, which may have moved there, the region nearest
- * to it is used.
+ * The region of the standby of a shard with these replicas. Undefined: it has none, because a majority of the replicas
+ * outlives the loss of any one region, or the setting says so. If the setting names the home, which may have moved there,
+ * the region nearest to it is used.
  */
 export function standbyRegionOf(
   setting: StandbyRegion,
   replicas: readonly { readonly region: Region }[],
 ): Region | undefined {
-  const regions = new Set(replicas.map(({ region }) => startRegionOf(region)));
-  if (setting === "off" || replicas.length === 0 || regions.size > 1) return undefined;
-  const home = startRegionOf(homeOf(replicas));
+  if (setting === "off" || replicas.length === 0) return undefined;
+  const started = replicas.map(({ region }) => ({ region: startRegionOf(region) }));
+  const home = homeOf(started);
+  if (2 * started.filter(({ region }) => region !== home).length > started.length) return undefined;
   if (setting !== "auto" && setting !== home) return setting;
   return regionsByDistance(home).find((region) => region !== home);
 }

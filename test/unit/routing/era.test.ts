@@ -44,12 +44,13 @@ test("the last era still has valid epochs, and positions that fit into a bookmar
   expect(ERAS_MAX * ERA_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
 });
 
-const at = (...regions: ("weur" | "enam" | "apac")[]) => regions.map((region) => ({ region }));
+const at = (...regions: ("weur" | "eeur" | "enam" | "apac")[]) => regions.map((region) => ({ region }));
 
 test.each([
   ["is in the region nearest to the home", "auto", at("weur", "weur", "weur"), "eeur"],
   ["is in the region of the setting", "oc", at("weur", "weur", "weur"), "oc"],
   ["is in the nearest region, if the home has moved to that of the setting", "enam", at("enam"), "wnam"],
+  ["stays if one voter is placed next door", "auto", at("eeur", "weur", "weur"), "eeur"],
   ["does not exist if the setting says so", "off", at("weur"), undefined],
   ["does not exist if the replicas already live in several regions", "auto", at("weur", "enam", "apac"), undefined],
 ] as const)("the standby %s", (_, setting, replicas, region) => {
