@@ -142,7 +142,8 @@ export class ShardReplica {
     this.#purges = new PurgePath(this.#context, this.#writes);
     this.#scans = new ScanPath(this.#context, this.#reads);
     this.#states = new StateChecks(this.#context);
-    this.#checkpoints = new Checkpoints(this.#context, (index) => {
+    this.#standby = new StandbyKeeper(this.#context);
+    this.#checkpoints = new Checkpoints(this.#context, this.#standby, (index) => {
       this.#states.replaced();
       this.#writes.replacedBySnapshot(index);
       this.#context.held.replaced();
@@ -154,7 +155,6 @@ export class ShardReplica {
     this.#mover = new SlotMover(this.#context, this.#writes);
     this.#target = new MoveTarget(this.#context, this.#writes);
     this.#waker = new GroupWaker(this.#context, this.#members, this.#mover);
-    this.#standby = new StandbyKeeper(this.#context);
     this.#transactions = new Transactions(this.#context, this.#reads, this.#writes, this.#waker);
     // Applies entries that the storage knows to be committed, and starts the timers unless the group sleeps.
     driver.turn((nowMs) => core.tick(nowMs));

@@ -45,8 +45,15 @@ export class StandbyKeeper {
     return { name: standby.name, region: standby.region, behindMs, behindMsMax: this.#behindMsMax };
   }
 
+  /** Index of the first entry that the standby may lack. Infinite: this replica neither visits it nor is about to. */
+  get neededFrom(): number {
+    const { standbyIndex, visit } = this.#context.core;
+    return this.#isReminded || visit !== undefined ? standbyIndex + 1 : Number.POSITIVE_INFINITY;
+  }
+
+  /** A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. */
   applied({ index, kind }: LogEntry): void {
-    if (this.#debt !== undefined || kind !== "batch" || index <= this.#openedAt) return;
+    if (this.#debt !== undefined || kind === "noop" || index <= this.#openedAt) return;
     this.#debt = { from: index, sinceMs: this.#context.ports.timers.now() };
   }
 

@@ -97,7 +97,6 @@ export class Replica extends ReplicaState {
    */
   get lowestIndexNeeded(): number {
     let lowest = this.role === "leader" ? lowestIndexObserved(this) : Number.POSITIVE_INFINITY;
-    if (this.visit !== undefined) lowest = Math.min(lowest, this.visit.from);
     for (const progress of this.leaderState?.progress.values() ?? []) {
       if (this.#isAnswering(progress) && progress.state !== "snapshot") lowest = Math.min(lowest, progress.next);
     }

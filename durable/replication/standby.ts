@@ -31,7 +31,8 @@ export function visitStandby(replica: ReplicaState, id: string, from: number): v
   // The rest of the log may be committed without this replica knowing it. Only a leader can find out.
   if (replica.role !== "leader" && replica.commitIndex < log.lastIndex) wake(replica);
   replica.visit = { id, from: Number.POSITIVE_INFINITY, upTo: log.lastIndex, snapshotTerm: 0 };
-  sendKeep(replica, Math.min(from, replica.commitIndex + 1));
+  // Another replica may have sent the entries that this log no longer has. The reply says whether the standby lacks them.
+  sendKeep(replica, Math.max(log.firstIndex, Math.min(from, replica.commitIndex + 1)));
 }
 
 function sendKeep(replica: ReplicaState, from: number): void {

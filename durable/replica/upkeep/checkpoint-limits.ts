@@ -53,6 +53,12 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
  */
 export const CHECKPOINT_STAGGER = 0.25;
 
+/**
+ * Up to this many times `logBytes`, the log keeps the entries that the standby lacks. With the defaults, that is a minute
+ * of writes at 4 MB a second.
+ */
+export const STANDBY_LOG_FACTOR = 16;
+
 /** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
 export const CHECKPOINT_PAUSE_MS = 20;
 /** The same for a merge, whose turns are shorter. */

@@ -7,6 +7,7 @@ import { Store } from "../../store/store.ts";
 import { DEFAULT_TREE_LIMITS } from "../../store/tree/tree.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { StandbyKeeper } from "../standby-keeper.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import {
   CHECKPOINT_PAUSE_MS,
@@ -15,6 +16,7 @@ import {
   DEFAULT_CHECKPOINT_LIMITS,
   FAST_CHECKPOINT_FACTOR,
   MERGE_PAUSE_MS,
+  STANDBY_LOG_FACTOR,
 } from "./checkpoint-limits.ts";
 import { CheckpointWriter } from "./checkpoint-writer.ts";
 import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
@@ -37,6 +39,7 @@ export class Checkpoints {
   readonly #context: ReplicaContext;
   readonly #limits: CheckpointLimits;
   readonly #receiver: SnapshotReceiver;
+  readonly #standby: StandbyKeeper;
   /** Called when a snapshot up to `index` has replaced log and store. */
   readonly #onInstalled: (index: number) => void;
   #isDue = false;
@@ -50,8 +53,9 @@ export class Checkpoints {
   #logBytesKept = 0;
   #streams = 0;
 
-  constructor(context: ReplicaContext, onInstalled: (index: number) => void) {
+  constructor(context: ReplicaContext, standby: StandbyKeeper, onInstalled: (index: number) => void) {
     this.#context = context;
+    this.#standby = standby;
     this.#limits = context.options.checkpoints ?? DEFAULT_CHECKPOINT_LIMITS;
     this.#receiver = new SnapshotReceiver(context.ports.storage);
     this.#onInstalled = onInstalled;
@@ -228,7 +232,11 @@ export class Checkpoints {
     // A member that has just got a snapshot needs the entries after it. Without them it would need another snapshot,
     // again and again. But a member that answers and stays far behind must not make the log grow without limit.
     const neededFrom = storage.logBytes < this.#limits.logBytes ? core.lowestIndexNeeded : Number.POSITIVE_INFINITY;
-    const compactTo = Math.min(storage.checkpointIndex - this.#limits.entriesKept, neededFrom - 1);
+    // A busy shard takes several checkpoints between two visits of its standby. Without the entries since the last
+    // visit, each visit would copy the whole shard.
+    const mayKeep = storage.logBytes < STANDBY_LOG_FACTOR * this.#limits.logBytes;
+    const owedFrom = mayKeep ? this.#standby.neededFrom : Number.POSITIVE_INFINITY;
+    const compactTo = Math.min(storage.checkpointIndex - this.#limits.entriesKept, neededFrom - 1, owedFrom - 1);
     if (compactTo >= core.log.firstIndex) {
       core.compactTo(compactTo);
       storage.compactLog(core.log.snapshot);

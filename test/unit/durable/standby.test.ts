@@ -88,12 +88,55 @@ test("the leader says how far it is behind, and it catches up by itself", async 
   expect(stored(all.standby)).toBe("first");
 });
 
-test("it gets a snapshot if the log no longer has what it lacks", async () => {
-  const all = await scene({ ...DEFAULT_CHECKPOINT_LIMITS, dirtyKeys: 4, entriesKept: 1 });
-  for (let n = 0; n < 40; n++) await all.group.clock.until(all.leader.put(`key-${n}`, String(n)));
+const OFTEN = { ...DEFAULT_CHECKPOINT_LIMITS, dirtyKeys: 4, entriesKept: 1 };
+
+/** Writes the keys `key-0` to `key-39`, which causes several checkpoints with OFTEN. */
+async function load({ group, leader }: Scene): Promise<void> {
+  for (let n = 0; n < 40; n++) await group.clock.until(leader.put(`key-${n}`, String(n)));
+}
+
+test.each([
+  ["only the changes, although the leader takes checkpoints between visits", OFTEN, 0],
+  ["a snapshot if the changes since the last visit are too large to keep", { ...OFTEN, logBytes: 20 }, 1],
+])("it gets %s", async (_, checkpoints, snapshots) => {
+  const all = await scene(checkpoints);
+  await load(all);
+  await all.group.clock.pass(MINUTE);
+  expect(all.standby.replica.status().counters.snapshots_installed).toBe(snapshots);
+  expect([stored(all.standby, "key-0"), stored(all.standby, "key-39")]).toEqual(["0", "39"]);
+  await load(all);
+  await all.group.clock.pass(SECOND);
+  expect(all.leader.replica.status().firstIndex).toBeGreaterThan(30);
+});
+
+test("a former leader ends its visits, although it has deleted the entries that it was reminded of", async () => {
+  const all = await scene({ ...OFTEN, logBytes: 20 });
+  await load(all);
+  all.leader.replica.transferLeadership(1);
   await all.group.clock.pass(2 * MINUTE);
-  expect(stored(all.standby, "key-0")).toBe("0");
   expect(stored(all.standby, "key-39")).toBe("39");
+  all.group.network.calls.length = 0;
+  await all.group.clock.pass(MINUTE);
+  expect(all.group.network.calls).toEqual([]);
+});
+
+test("a shard whose replicas have moved gets a copy near its new home, without a write", async () => {
+  const { group, leader } = await scene();
+  await group.clock.until(leader.put("key", "first"));
+  await group.clock.pass(MINUTE);
+  const standby = group.startReadReplica("wnam");
+  const shards = group.topology.shards.map(({ replicas, ...shard }) => ({
+    ...shard,
+    since: 1,
+    replicas: replicas.slice(0, 1).map((kept) => ({ ...kept, region: "enam" as const })),
+    former: replicas.slice(1),
+  }));
+  for (const { ownership, replica } of group.hosts) {
+    ownership.install({ ...group.topology, epoch: 1, shards });
+    replica.topologyChanged();
+  }
+  await group.clock.pass(MINUTE);
+  expect(stored(standby)).toBe("first");
 });
 
 test("it serves readers like any read replica", async () => {
