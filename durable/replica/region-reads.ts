@@ -3,6 +3,7 @@
 
 import { readReplicaPlacedIn } from "../../routing/read-replicas.ts";
 import type { Region } from "../../routing/region.ts";
+import { DEFAULT_TREE_LIMITS } from "../store/tree/tree.ts";
 import { memberId } from "./ownership.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
@@ -13,10 +14,10 @@ export const EARNING_MS = 10 * 60_000;
 export const READS_MIN = 30;
 
 /**
- * Number of entries for which one read pays. A new read replica copies every entry, which costs a row each ($1 a
- * million). So the copy costs at most 0.001 cents for each read that has earned it, about 20 times the read itself.
+ * Bytes of the shard for which one read pays. A new read replica copies the shard, which costs a row for each page ($1 a
+ * million). So the copy costs about 0.001 cents for each read that has earned it, 20 times the read itself.
  */
-export const ENTRIES_PER_READ = 10;
+const BYTES_PER_READ = 10 * DEFAULT_TREE_LIMITS.pageBytes;
 
 interface Count {
   reads: number;
@@ -45,6 +46,6 @@ export class RegionReads {
       this.#counts.set(region, count);
     }
     count.reads += reads;
-    return count.reads >= Math.max(READS_MIN, store.usage.keys / ENTRIES_PER_READ);
+    return count.reads >= Math.max(READS_MIN, store.usage.bytes / BYTES_PER_READ);
   }
 }

@@ -2,6 +2,7 @@
 // by the distances between regions, and in dollars, by the read replicas that one home needs and another does not.
 
 import { EARNING_MS, READS_MIN } from "../../durable/replica/region-reads.ts";
+import { DEFAULT_TREE_LIMITS } from "../../durable/store/tree/tree.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { READ_REPLICA_GAIN_MS, readRegionFor } from "../../routing/read-replicas.ts";
 import { REGIONS, type Region, startRegionOf } from "../../routing/region.ts";
@@ -110,7 +111,8 @@ export function readReplicasUsd(replicas: readonly ReplicaStatus[]): number | nu
   return perDay.total - perDay.worker_requests - perDay.worker_cpu - readsUsd;
 }
 
-/** US dollars for moving all replicas: each new one stores a row for each value. */
-export function movingUsd(replicas: readonly Pick<ReplicaStatus, "keys">[]): number {
-  return (replicas.reduce((sum, { keys }) => sum + keys, 0) * prices.millionRowsWritten) / MILLION;
+/** US dollars for moving all replicas: each new one stores a row for each page of values. */
+export function movingUsd(replicas: readonly Pick<ReplicaStatus, "bytes">[]): number {
+  const rows = replicas.reduce((sum, { bytes }) => sum + bytes, 0) / DEFAULT_TREE_LIMITS.pageBytes;
+  return (rows * prices.millionRowsWritten) / MILLION;
 }

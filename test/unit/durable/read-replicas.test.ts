@@ -6,6 +6,7 @@ import { OBSERVED_AGE_MS_MAX } from "../../../durable/replica/requests/observed-
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
 import type { LogPosition, ReadReply, WriteReply } from "../../../durable/wire/protocol.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
+import { range } from "./housekeeping.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
 interface Scene {
@@ -224,6 +225,12 @@ test("a region gets a read replica once it reads often enough", async () => {
   expect(replies.indexOf(true)).toBe(READS_MIN - 1);
   await all.group.clock.pass(EARNING_MS);
   expect(await told(all, 1)).toEqual([false]);
+});
+
+test("many small values need no more reads, because they share the rows of the copy", async () => {
+  const all = await sceneWith("auto");
+  await all.group.clock.until(Promise.all(range(20 * READS_MIN).map((n) => all.leader.put(`key-${n}`, "small"))));
+  expect((await told(all, READS_MIN)).at(-1)).toBe(true);
 });
 
 test("an edge that has just started hears of a read replica that is read", async () => {

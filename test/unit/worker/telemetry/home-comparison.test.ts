@@ -69,6 +69,6 @@ test("a read replica costs what it does besides answering reads, once it has run
   expect(readReplicasUsd([{ ...replica, startedMs: DAY_MS - 60_000 }])).toBeNull();
 });
 
-test("a move stores a row for each value on each new replica", () => {
-  expect(movingUsd([{ keys: 1_000_000 }, { keys: 1_000_000 }, { keys: 500_000 }])).toBe(2.5);
+test("a move stores a row for each 64 KiB on each new replica", () => {
+  expect(movingUsd([{ bytes: 2 ** 30 }, { bytes: 2 ** 30 }, { bytes: 2 ** 29 }])).toBeCloseTo(0.04096, 10);
 });
