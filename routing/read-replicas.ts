@@ -4,7 +4,7 @@
 import { eraStartOf } from "./era.ts";
 import { REGIONS, type Region, startRegionOf } from "./region.ts";
 import { regionRoundTripMs } from "./region-distance.ts";
-import { replicaName } from "./replica-name.ts";
+import { type ReplicaIdentity, replicaName } from "./replica-name.ts";
 import { generationIn, type ReplicaPlacement } from "./topology.ts";
 import type { ReplicaView } from "./topology-view.ts";
 
@@ -27,6 +27,12 @@ export function isReadReplica(replica: number): boolean {
  */
 export function readReplicaPlacedIn(region: Region, epoch = 0): ReplicaPlacement {
   return { replica: FIRST_READ_REPLICA + REGIONS.indexOf(region), region, generation: generationIn(eraStartOf(epoch)) };
+}
+
+/** Whether the object belongs to the topology's cluster and era, as a read replica. Its shard may have been removed. */
+export function isOfEra(object: ReplicaIdentity, { cluster, epoch }: Omit<ShardName, "shard">): boolean {
+  const isOfCluster = isReadReplica(object.replica) && object.cluster === cluster;
+  return isOfCluster && object.generation === generationIn(eraStartOf(epoch ?? 0));
 }
 
 /** The read replica of a shard in `region`. `region` must be one in which the platform starts objects. */

@@ -4,7 +4,7 @@
 import { DurableObject } from "cloudflare:workers";
 import { startingTopology } from "../../routing/era.ts";
 import { type Foundation, foundedConfig, isSamePlacement } from "../../routing/foundation.ts";
-import { isReadReplica } from "../../routing/read-replicas.ts";
+import { isOfEra, isReadReplica } from "../../routing/read-replicas.ts";
 import { parseReplicaName } from "../../routing/replica-name.ts";
 import { isRetired } from "../../routing/retired-shards.ts";
 import type { Topology } from "../../routing/topology.ts";
@@ -150,8 +150,9 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   override async alarm(): Promise<void> {
     const { reminder } = this.#standbyAlarm;
     if (reminder !== undefined) return this.#visitStandby(reminder);
+    const name = this.#open?.name ?? this.ctx.id.name;
+    if (name === undefined || !(await this.#mayEnd(name))) return;
     const open = this.#open;
-    if (!this.#mayEnd(open?.name ?? this.ctx.id.name)) return;
     // A running replica still has the deleted data in memory, so the object restarts.
     this.#isEnding = open !== undefined;
     await this.#disuse.end();
@@ -166,8 +167,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   /** Whether a read replica without readers may delete its data: not if it is the standby, or belongs to a lost home. */
-  #mayEnd(name: string | undefined): boolean {
-    return name !== undefined && this.#placementOf(name) !== undefined && !this.#isStandby(name);
+  async #mayEnd(name: string): Promise<boolean> {
+    const identity = parseReplicaName(name);
+    if (identity === undefined || !isOfEra(identity, this.#ownership.view.topology)) return false;
+    // No leader tells a former standby that its home has moved, or that its shard was removed.
+    if (this.#isStandby(name)) await this.#topology.refresh();
+    return !this.#isStandby(name);
   }
 
   #isStandby(name: string): boolean {

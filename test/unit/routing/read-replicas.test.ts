@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import { Ownership } from "../../../durable/replica/ownership.ts";
-import { isReadReplica, readRegionFor, readReplicaIn } from "../../../routing/read-replicas.ts";
+import { firstEpochOf } from "../../../routing/era.ts";
+import { isOfEra, isReadReplica, readRegionFor, readReplicaIn } from "../../../routing/read-replicas.ts";
 import { buildTopology } from "../../../routing/topology.ts";
 
 const TOPOLOGY = buildTopology({ cluster: "c", replicas: 3, regions: ["weur"], weights: [1] });
@@ -13,6 +14,12 @@ test("a region's read replica has a name and a number of its own", () => {
   expect(placed).toEqual({ replica: 108, region: "oc", generation: 1, name: "halo:c:s2:r108:g1" });
   expect(isReadReplica(placed.replica)).toBe(true);
   expect(isReadReplica(4)).toBe(false);
+});
+
+test("a read replica belongs to all epochs of its era, and to no later era or other cluster", () => {
+  const object = { cluster: "c", shard: 2, replica: 108, generation: 1 };
+  expect([0, 7, firstEpochOf(2)].map((epoch) => isOfEra(object, { cluster: "c", epoch }))).toEqual([true, true, false]);
+  expect(isOfEra(object, { cluster: "renamed" })).toBe(false);
 });
 
 describe("the region whose read replica serves a reader", () => {
