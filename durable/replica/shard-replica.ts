@@ -357,6 +357,7 @@ export class ShardReplica {
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
     }
     if (message.kind === "keep") this.#checkpoints.keep(message.entries);
+    if (message.kind === "standby_behind") this.#standby.visitSoon(this.#nowMs);
     const known = this.#watch.traceOf(trace);
     if (known !== undefined) {
       this.#watch.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);

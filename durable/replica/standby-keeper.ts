@@ -70,6 +70,15 @@ export class StandbyKeeper {
     this.#remind(this.#debt);
   }
 
+  /**
+   * Sets a reminder without a write, because the standby may lack older ones. `sinceMs`: since when it lacks them. The
+   * standby's reply says where its copy ends.
+   */
+  visitSoon(sinceMs: number): void {
+    this.#debt = olderOf({ from: this.#context.core.commitIndex + 1, sinceMs }, this.#debt);
+    this.#remind(this.#debt, RETRY_AT);
+  }
+
   /** Called when the reminder comes, perhaps in a later instance. Resolves when the visit has ended. */
   async visit(reminded: StandbyDebt): Promise<void> {
     const standby = this.#standby();

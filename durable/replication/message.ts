@@ -227,9 +227,15 @@ export interface KeptMessage extends MessageHeader {
   readonly index: number;
 }
 
+/** Asks the leader to visit the standby, which needs a snapshot. It has no reply: the sender repeats its own visit. */
+export interface StandbyBehindMessage extends MessageHeader {
+  readonly kind: "standby_behind";
+}
+
 export type Message =
   | KeepMessage
   | KeptMessage
+  | StandbyBehindMessage
   | FollowMessage
   | NewsMessage
   | RedirectMessage

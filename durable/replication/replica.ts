@@ -152,6 +152,9 @@ export class Replica extends ReplicaState {
       case "kept":
         handleKept(this, message);
         break;
+      case "standby_behind":
+        // The reminder is not part of the core (standby-keeper.ts).
+        break;
       case "redirect":
         handleRedirect(this, message);
         break;

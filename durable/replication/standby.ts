@@ -53,13 +53,15 @@ function sendKeep(replica: ReplicaState, from: number): void {
     });
     return;
   }
-  // The log no longer has these entries, so the standby needs a snapshot, and only a leader sends one. If this replica
-  // does not lead yet, the next visit tries again.
+  // The log no longer has these entries, so the standby needs a snapshot, and only a leader sends one. Another
+  // replica asks its leader, which may have no reminder. It also wakes the group, because that leader may be gone.
   if (replica.role === "leader") {
     replica.visit = { ...visit, snapshotTerm: replica.term };
     replica.outbox.needSnapshot(visit.id);
   } else {
     replica.visit = undefined;
+    const { likelyLeader, term } = replica;
+    if (likelyLeader !== undefined) replica.outbox.send({ kind: "standby_behind", to: likelyLeader, term });
     wake(replica);
   }
 }

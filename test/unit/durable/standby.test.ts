@@ -120,6 +120,20 @@ test("a former leader ends its visits, although it has deleted the entries that 
   expect(all.group.network.calls).toEqual([]);
 });
 
+test("a former leader gets the leader to send the snapshot, and then the group is silent", async () => {
+  const all = await scene({ ...OFTEN, logBytes: 20 });
+  await load(all);
+  await all.group.clock.pass(2 * T.quiesceAfterMs);
+  // The next leader has applied no write since its start, so it sets no reminder by itself.
+  restarted(all.group.host(1));
+  all.leader.replica.transferLeadership(1);
+  await all.group.clock.pass(2 * MINUTE);
+  all.group.network.calls.length = 0;
+  await all.group.clock.pass(MINUTE);
+  expect(all.group.network.calls).toEqual([]);
+  expect(stored(all.standby, "key-39")).toBe("39");
+});
+
 test("a shard whose replicas have moved gets a copy near its new home, without a write", async () => {
   const { group, leader } = await scene();
   await group.clock.until(leader.put("key", "first"));

@@ -40,6 +40,8 @@ function messageWords(message: Message): readonly string[] {
       return [message.kind, `prev ${message.prevIndex}/${message.prevTerm}`, ...message.entries.map(entryText)];
     case "kept":
       return [message.kind, `${message.index}`];
+    case "standby_behind":
+      return [message.kind];
     case "append": {
       const words = [`append#${message.sequence}`, term, `prev ${message.prevIndex}/${message.prevTerm}`];
       if (message.entries.length > 0) words.push(`entries [${message.entries.map(entryText).join(" ")}]`);
