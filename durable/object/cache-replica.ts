@@ -164,6 +164,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // The replica may have been replaced, or belong to a home that was given up.
     if (this.#retirement.isRetired || this.#placementOf(name) === undefined) return;
     await (await this.#replica(name)).visitStandby(debt);
+    // A visit that has failed has set the next alarm.
+    this.#standbyAlarm.noteActedOn(this.#settings.HALO_STANDBY);
   }
 
   /** Whether a read replica without readers may delete its data: not if it is the standby, or belongs to a lost home. */
@@ -386,7 +388,15 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       remindOfStandby: (debt: StandbyDebt, afterMs: number) =>
         this.ctx.waitUntil(this.#standbyAlarm.remind({ name, ...debt }, platformTimers.now() + afterMs)),
     };
-    return openReplica(host, identity, placement);
+    const open = openReplica(host, identity, placement);
+    if (!open.isReadReplica) this.#followStandbySetting(open.replica);
+    return open;
+  }
+
+  /** Every voter does this once for each change of the setting, because a group that has hibernated has no leader. */
+  #followStandbySetting(replica: ShardReplica): void {
+    const setting = this.#settings.HALO_STANDBY;
+    if (this.#standbyAlarm.isNew(setting) && !replica.standbyChanged()) this.#standbyAlarm.noteActedOn(setting);
   }
 
   #placementOf(name: string): ReplicaView | undefined {

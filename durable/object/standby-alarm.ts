@@ -1,11 +1,14 @@
 // Reminds a replica of its standby, with the object's alarm: the group may sleep before the reminder comes, and the object
 // may be out of memory by then.
 
+import type { StandbyRegion } from "../../routing/standby.ts";
 import type { StandbyDebt } from "../replica/ports.ts";
 import type { AlarmStorage } from "./disuse.ts";
 
 /** Key in the object's key-value storage: what the alarm is about. Only replicas that vote have it. */
 const REMINDER_KEY = "standby_debt";
+/** Key in the object's key-value storage: the last value of HALO_STANDBY that this replica has acted on. */
+const SETTING_KEY = "standby_setting";
 
 export interface StandbyReminder extends StandbyDebt {
   /** The object's own name, which an object of a local cluster cannot read. */
@@ -22,6 +25,15 @@ export class StandbyAlarm {
   /** What the last alarm was set for. Undefined: this object has never set one. */
   get reminder(): StandbyReminder | undefined {
     return this.#storage.kv.get<StandbyReminder>(REMINDER_KEY);
+  }
+
+  /** Whether this replica has yet to act on this value of HALO_STANDBY. */
+  isNew(setting: StandbyRegion): boolean {
+    return this.#storage.kv.get<StandbyRegion>(SETTING_KEY) !== setting;
+  }
+
+  noteActedOn(setting: StandbyRegion): void {
+    if (this.isNew(setting)) this.#storage.kv.put(SETTING_KEY, setting);
   }
 
   async remind(reminder: StandbyReminder, atMs: number): Promise<void> {

@@ -340,6 +340,18 @@ export class ShardReplica {
     return this.#standby.visit(debt);
   }
 
+  /**
+   * Called at a start with another HALO_STANDBY: the standby may lack everything. Returns whether a visit follows. None
+   * does if the shard has no standby, or this replica has no data.
+   */
+  standbyChanged(): boolean {
+    const { core, store } = this.#context;
+    if (this.#standby.status === undefined || core.log.lastIndex === 0) return false;
+    // The store's clock is the time of the last write, or 0 if none is applied.
+    this.#standby.visitSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
+    return true;
+  }
+
   /** Takes a checkpoint of everything that is applied. */
   storeAll(): void {
     this.#checkpoints.storeAll();

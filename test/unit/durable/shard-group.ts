@@ -231,7 +231,7 @@ export class ShardGroup {
   /** Changes parts of snapshots on their way. */
   onPart: (part: SnapshotPart) => SnapshotPart = (part) => part;
   readonly hosts: readonly Host[];
-  readonly #readReplicas: Host[] = [];
+  readonly readReplicaHosts: Host[] = [];
   /** For leaders that are to give slots away. */
   moves: MovePort | undefined;
 
@@ -273,12 +273,12 @@ export class ShardGroup {
   /** Starts the shard's read replica in this region. */
   startReadReplica(region: Region): Host {
     const host = new Host(this, readReplicaIn(region, { cluster: CLUSTER, shard: this.shard }).replica);
-    this.#readReplicas.push(host);
+    this.readReplicaHosts.push(host);
     return host;
   }
 
   at(member: string): Host {
-    const host = [...this.hosts, ...this.#readReplicas].find((candidate) => candidate.member === member);
+    const host = [...this.hosts, ...this.readReplicaHosts].find((candidate) => candidate.member === member);
     if (host === undefined) throw new Error(`no replica ${member}`);
     return host;
   }

@@ -180,3 +180,20 @@ test("a visit costs it one row, also after it has lost its memory", async () => 
   }
   expect([stored(all.standby, "first"), stored(all.standby, "third")]).toEqual(["first", "third"]);
 });
+
+test.each([1, 3])("a new standby gets a snapshot from %i replicas that have hibernated, without a write", async (n) => {
+  const group = new ShardGroup(n, OFTEN, undefined, 1, undefined, HOME);
+  const all = { group, standby: group.startReadReplica("eeur"), leader: await group.lead(0) };
+  await load(all);
+  await group.clock.pass(MINUTE);
+  await load(all);
+  await group.clock.pass(MINUTE);
+  // The same name with an empty disk stands for another region.
+  group.readReplicaHosts.length = 0;
+  const standby = group.startReadReplica("eeur");
+  for (const host of group.hosts) expect(restarted(host).replica.standbyChanged()).toBe(true);
+  expect(all.leader.replica.status().standby?.behindMs).toBeGreaterThanOrEqual(MINUTE);
+  await group.clock.pass(MINUTE);
+  expect(stored(standby, "key-39")).toBe("39");
+  expect(group.clock.pending).toBe(0);
+});
