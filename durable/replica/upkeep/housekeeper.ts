@@ -15,6 +15,7 @@ import { accountedHeadBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { nameOf, Removals } from "./removals.ts";
+import { deadOfSample, isSampleDue } from "./sample.ts";
 
 /**
  * Number of rows in one slice. At 10 µs per row, a slice takes 3 ms. One log entry removes all its dead rows, or evicts an
@@ -91,6 +92,7 @@ export class Housekeeper {
    * that pass.
    */
   #hasSeenAll = false;
+  #hasSampled = false;
   #isEvicting = false;
   #lastSliceMs = Number.NEGATIVE_INFINITY;
   /**
@@ -137,11 +139,23 @@ export class Housekeeper {
     const isPressed = this.#isPressed(nowMs);
     const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
     if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
+    if (!wantsRoom && this.#maybeSample(nowMs)) return;
     if (!isPressed && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
     if (this.#pass === undefined && !wantsRoom && !this.#isPassDue(nowMs)) return;
     if (isPressed || this.#context.isRoomAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
     this.#slice(nowMs);
+  }
+
+  /** Takes a sample of the checkpoint, once in this instance (sample.ts). Returns whether it has proposed removals. */
+  #maybeSample(nowMs: number): boolean {
+    if (this.#hasSampled || this.#rest !== undefined || !isSampleDue(this.#context)) return false;
+    this.#hasSampled = true;
+    const dead = deadOfSample(this.#context, this.#clockMs(nowMs));
+    if (dead.length === 0) return false;
+    this.#context.counters.rows_reclaimed += dead.length;
+    this.#removals.propose([{ kind: "reclaim", rows: dead.map(nameOf) }], nowMs);
+    return true;
   }
 
   /**

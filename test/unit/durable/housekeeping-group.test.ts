@@ -5,7 +5,7 @@ import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/check
 import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/replica/upkeep/housekeeper.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
 import { range } from "./housekeeping.ts";
-import { type Host, ShardGroup, T } from "./shard-group.ts";
+import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
 const TTL_MS = 1_000;
 const ROWS = 3 * SLICE_ROWS;
@@ -72,6 +72,52 @@ describe("a group that is awake", () => {
     await group.clock.until(next.put("after", "text"));
     await group.clock.when(() => keys(group).every((count) => count === 2));
     expect(group.hosts.flatMap(({ failures }) => failures)).toEqual([]);
+  });
+});
+
+describe("a group that hibernates between all its requests", () => {
+  /** A sleeping group at home whose checkpoint has ROWS values with these options. */
+  async function stocked(options: object): Promise<ShardGroup> {
+    const group = new ShardGroup(3, undefined, undefined, 1, undefined, ["weur"]);
+    group.startReadReplica("eeur");
+    await fill(group, await group.lead(0), ROWS, options);
+    await sleep(group);
+    for (const { replica } of group.hosts) replica.storeAll();
+    return group;
+  }
+
+  async function alone(group: ShardGroup, request: (leader: Host) => unknown): Promise<void> {
+    await group.clock.pass(2 * PASS_PAUSE_MS);
+    group.hosts.forEach(restarted);
+    expect(await group.clock.until(Promise.resolve(request(group.host(0))))).toMatchObject({ status: "ok" });
+    await group.clock.pass(T.heartbeatMs);
+    expect(group.clock.pending).toBeLessThanOrEqual(1);
+  }
+
+  /** Rows and calls of five lone writes. */
+  async function costOfWrites(group: ShardGroup): Promise<{ rows: number; calls: number }> {
+    let rows = 0;
+    group.network.calls.length = 0;
+    for (const _ of range(5)) {
+      await alone(group, (leader) => leader.put("lasting", "text"));
+      for (const { storage } of group.hosts) rows += storage.rowsWritten;
+    }
+    return { rows, calls: group.network.calls.length };
+  }
+
+  test("removes expired values from its checkpoint in the rows and calls of its writes", async () => {
+    const group = await stocked({ ttlMs: PASS_PAUSE_MS });
+    const cost = await costOfWrites(group);
+    const usual = await costOfWrites(await stocked({}));
+    expect(cost.rows).toBeLessThanOrEqual(usual.rows);
+    expect(cost.calls).toBeLessThanOrEqual(usual.calls);
+    expect(keys(group)[0]).toBeLessThan(ROWS - 128);
+  });
+
+  test("removes them more slowly if it is only read", async () => {
+    const group = await stocked({ ttlMs: PASS_PAUSE_MS });
+    for (const _ of range(60)) await alone(group, (leader) => leader.read("k0"));
+    expect(keys(group)[0]).toBeLessThan(ROWS / 2);
   });
 });
 

@@ -1,0 +1,37 @@
+// Finds dead rows for a leader that hibernates between its requests. Such a leader gets no further than the first slice
+// of a pass, which has only rows in memory. So it checks a sample of its checkpoint, once after each start. Each start
+// has a new term, and the term chooses the sample, so no position has to be stored. Platform-free.
+
+import { SLOT_COUNT } from "../../../routing/slots.ts";
+import type { EntryHead } from "../../store/entry.ts";
+import { exists } from "../../store/lifetime.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/** Number of rows in a sample. */
+const SAMPLE_ROWS = 128;
+/** Without a write, a leader takes a sample in one of this many terms, because removals then cost rows of their own. */
+const SAMPLE_EVERY_TERMS = 8;
+/** The multiples of this number, modulo 1, are spread evenly. So are those of every second or eighth term. */
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
+
+/** Whether a sample could find dead rows, and costs little in this turn. */
+export function isSampleDue({ core, store }: ReplicaContext): boolean {
+  if (!core.asleep || store.usage.expiring + store.marks.purges === 0) return false;
+  // The removals of a write's turn share its row and its call.
+  return core.log.stableIndex < core.log.lastIndex || core.term % SAMPLE_EVERY_TERMS === 0;
+}
+
+/** The rows of this term's sample that are purged, or have expired by `clockMs`. */
+export function deadOfSample({ core, ports, store }: ReplicaContext, clockMs: number): readonly EntryHead[] {
+  const { marks } = store;
+  // The terms of later eras are too large to leave a precise fraction.
+  const slot = Math.floor((((core.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
+  const later = ports.storage.headsAfter({ slot, key: "" }, SAMPLE_ROWS);
+  const left = SAMPLE_ROWS - later.length;
+  const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);
+  return [...later, ...earlier.filter((row) => row.slot < slot)].filter((row) => {
+    // A row may have a newer form in memory. Rows of a moving slot belong to its copy.
+    if (store.isUnwritten(row.key) || marks.slots.refusal(row.slot) !== undefined) return false;
+    return !exists(row, clockMs) || marks.survivor(row) === undefined;
+  });
+}
