@@ -40,20 +40,27 @@ export function isRetired({ retired = [], shards }: Topology, object: RetiredRep
 }
 
 /**
- * Removes these wiped objects from the document's list. If the list has none of them, returns the same document, so a
- * repeated report changes nothing.
+ * Removes these wiped objects from the document: from the removed shards, and from the former replicas of the others. If
+ * it has none of them, returns the same document, so a repeated report changes nothing.
  */
 export function withWiped(topology: Topology, wiped: readonly RetiredReplica[]): Topology {
   const { retired = [], ...rest } = topology;
+  const unwiped = (shard: number, replicas: readonly ReplicaPlacement[]) =>
+    replicas.filter((placed) => !wiped.some((object) => object.shard === shard && isObject(placed, object)));
   const left = retired.flatMap(({ replicas, ...shard }): RetiredShard[] => {
-    const kept = replicas.filter(
-      (placed) => !wiped.some((object) => object.shard === shard.shard && isObject(placed, object)),
-    );
+    const kept = unwiped(shard.shard, replicas);
     return kept.length === 0 ? [] : [{ ...shard, replicas: kept }];
   });
-  const count = (shards: readonly RetiredShard[]) => shards.reduce((sum, { replicas }) => sum + replicas.length, 0);
-  if (count(left) === count(retired)) return topology;
-  return { ...rest, epoch: topology.epoch + 1, ...(left.length === 0 ? {} : { retired: left }) };
+  const shards = topology.shards.map(({ former = [], ...shard }): ShardPlacement => {
+    const kept = unwiped(shard.shard, former);
+    return kept.length === 0 ? shard : { ...shard, former: kept };
+  });
+  const next = { ...rest, epoch: topology.epoch + 1, shards, ...(left.length === 0 ? {} : { retired: left }) };
+  return countUnwiped(next) === countUnwiped(topology) ? topology : next;
+}
+
+function countUnwiped({ retired = [], shards }: Topology): number {
+  return retired.flatMap(({ replicas }) => replicas).length + shards.flatMap(({ former = [] }) => former).length;
 }
 
 /** Why the `retired` list of an operator's document is wrong; undefined if it is right. */

@@ -29,7 +29,7 @@ export interface ShardPlacement {
   readonly since?: number | undefined;
   /**
    * Replicas of earlier epochs, the latest last. The shard's log may still list them as members, so the group must be
-   * able to find them. Edges do not call them.
+   * able to find them. Edges do not call them. A replica leaves this list once a sweep has wiped it.
    */
   readonly former?: readonly ReplicaPlacement[] | undefined;
   /** Epoch in which the shard was added. Absent: epoch 0. The replicas placed in this epoch bootstrap its group. */

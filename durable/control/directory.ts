@@ -85,7 +85,7 @@ class DirectoryDocument extends createDurable() {
     return this.#replace(parsed.ok ? withSettled(this.read(), parsed.moves) : parsed);
   }
 
-  /** Removes objects of removed shards from the list of those to wipe: they hold no data any more. */
+  /** Removes former replicas and objects of removed shards from the document: they hold no data any more. */
   settleWiped(report: unknown): Promise<MovesReply> {
     const wiped = parseWiped(report);
     if (wiped === undefined) return this.#replace({ ok: false, problem: "expected a list of objects" });

@@ -64,9 +64,9 @@ export interface SweepRecord {
   readonly unreachable: readonly UnreachableReplica[];
   readonly underReplicated: readonly UnderReplicatedShard[];
   readonly diverged: readonly DivergedShard[];
-  /** Number of objects of removed shards that may still hold data. Absent: none. */
+  /** Number of objects that are due to be wiped and may still hold data. Absent: none. */
   readonly unwiped?: number | undefined;
-  /** Where the next sweep continues to wipe: an index in the list of objects of removed shards. Absent: 0. */
+  /** Where the next sweep continues to wipe: an index in the list of these objects. Absent: 0. */
   readonly nextWipe?: number | undefined;
   /** The latest replacement of a replica by a sweep. Absent: there was none. */
   readonly replaced?: { readonly atMs: number; readonly name: string; readonly epoch: number } | undefined;

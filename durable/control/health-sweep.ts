@@ -22,6 +22,7 @@ import { memberId } from "../replica/ownership.ts";
 import { quorumSize } from "../replication/quorum.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
 import { agreementOf } from "./agreement.ts";
+import { haveFormerLeft } from "./former-replicas.ts";
 import type { DivergedShard, SweepRecord, UnderReplicatedShard, UnreachableReplica } from "./health-protocol.ts";
 import { nextSeparation } from "./separation.ts";
 import type { ChangeConditions } from "./topology-changes.ts";
@@ -53,7 +54,7 @@ export interface SweepPorts {
   /** Whether `witness` reaches the member of its shard with this id. Never rejects. */
   reaches(witness: ReplicaView, member: string): Promise<boolean>;
   /**
-   * Tells an object of a removed shard to delete its data. The object first checks the topology document itself.
+   * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
    * Returns true once it holds no data. May be repeated. Never rejects.
    */
   wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
@@ -116,7 +117,7 @@ export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<S
     ...trafficIn(heard, last, nowMs),
   };
   const repaired = await maybeRepair(ports, options, { ...found, separated: last?.separated?.filter(isListed) }, heard);
-  const wiping = await wipeRetired(ports, view.topology, last?.nextWipe ?? 0);
+  const wiping = await wipeRetired(ports, view.topology, heard, last?.nextWipe ?? 0);
   const unfinished = heard.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
   const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
   if (isMoving || unfinished.length > 0) await ports.rouse(view.topology, unfinished);
@@ -189,21 +190,24 @@ export function divergedIn({ shard, answers }: Heard): DivergedShard[] {
 }
 
 /**
- * Maximum number of objects of removed shards that one sweep wipes. Objects that do not answer are asked again in a
- * later sweep.
+ * Maximum number of objects that one sweep wipes. Objects that do not answer are asked again in a later sweep.
  */
 export const WIPES_MAX = 16;
 
 /**
- * Wipes the objects of removed shards. If the sweep or an object dies halfway, the next sweep completes the work. That
- * is possible because wiping may be repeated, and only wiped objects leave the list.
+ * Wipes the objects of removed shards, and former replicas that have left their group. If the sweep or an object dies
+ * halfway, the next sweep completes the work: wiping may be repeated, and only wiped objects leave the document.
  */
 async function wipeRetired(
   ports: SweepPorts,
-  { cluster, retired = [] }: Topology,
+  { cluster, epoch, retired = [] }: Topology,
+  heard: readonly Heard[],
   from: number,
 ): Promise<Pick<SweepRecord, "unwiped" | "nextWipe">> {
-  const all = retired.flatMap(({ shard, epoch, replicas }) =>
+  const left = heard
+    .filter(({ shard, answers }) => haveFormerLeft(shard, answers))
+    .map(({ shard: { shard, former = [] } }) => ({ shard, epoch, replicas: former }));
+  const all = [...retired, ...left].flatMap(({ shard, epoch, replicas }) =>
     replicas.map((placed) => ({ shard, epoch, ...placed, name: replicaName({ cluster, shard, ...placed }) })),
   );
   if (all.length === 0) return {};

@@ -13,6 +13,8 @@ import { clusterOf } from "../../settings/cluster.ts";
 import { type ObjectSettings, objectSettings, type Variables } from "../../settings/read.ts";
 import { ObservedColo } from "../adapters/observed-colo.ts";
 import { platformTimers } from "../adapters/timers.ts";
+import { haveFormerLeft } from "../control/former-replicas.ts";
+import { statusOn } from "../control/topology-admin.ts";
 import { DamagedStorageError } from "../replica/damage.ts";
 import { memberId, Ownership } from "../replica/ownership.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyDebt } from "../replica/ports.ts";
@@ -264,12 +266,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   async retire(name: string, epoch: number): Promise<RetireReply> {
     if (!this.#retirement.isRetired) {
       await this.#topology.heard(epoch);
+      const mayRetire = await this.#mayRetire(name, epoch);
       // Race: another call may have set the mark in the meantime.
-      if (!this.#retirement.isRetired && !this.#mayRetire(name, epoch)) return "refused";
+      if (!this.#retirement.isRetired && !mayRetire) return "refused";
       this.#retirement.begin();
     }
     if (this.#open !== undefined) {
-      this.#end("the shard of this replica was removed");
+      this.#end("this replica was removed, alone or with its shard");
       return "ending";
     }
     if (!this.#retirement.isWiped) {
@@ -292,11 +295,19 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return { status: "ending" };
   }
 
-  #mayRetire(name: string, epoch: number): boolean {
+  async #mayRetire(name: string, epoch: number): Promise<boolean> {
     const identity = parseReplicaName(name);
     const { view } = this.#ownership;
     const isThis = this.#open === undefined || this.#open.name === name;
-    return isThis && view.epoch >= epoch && identity !== undefined && isRetired(view.topology, identity);
+    if (!isThis || view.epoch < epoch || identity === undefined) return false;
+    if (isRetired(view.topology, identity)) return true;
+    const shard = view.shard(identity.shard);
+    if (shard?.former?.some((former) => former.name === name) !== true) return false;
+    const status = statusOn(this.env);
+    const answers = await Promise.all(
+      shard.replicas.map(async (listed) => [listed.name, await status(listed)] as const),
+    );
+    return haveFormerLeft(shard, new Map(answers));
   }
 
   /**
@@ -342,7 +353,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * object of a local cluster cannot read its own. Returns a promise only if the Directory must be asked first.
    */
   #replica(name: string, epoch = 0): ShardReplica | Promise<ShardReplica> {
-    if (this.#retirement.isRetired) throw new Error("the shard of this replica was removed");
+    if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
     const takingOver = this.#open === undefined ? this.#copies.takingOver(name) : undefined;
     if (takingOver !== undefined) {
       // The caller may give up before a large copy has arrived.
@@ -359,7 +370,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   #opened(name: string): ShardReplica {
     // Race: the shard may have been removed while the Directory was asked.
-    if (this.#retirement.isRetired) throw new Error("the shard of this replica was removed");
+    if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
     if (this.#isEnding) throw new Error("this replica has found its storage damaged and is about to restart");
     if (this.#open === undefined) this.#open = this.#start(name);
     if (this.#open.name !== name) throw new Error(`this object is ${this.#open.name}, not ${name}`);

@@ -64,8 +64,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    */
   topologyChanged(name: string, epoch: number): Promise<void>;
   /**
-   * Deletes all data of this object, because its shard was removed in `epoch`. Refuses unless the Directory's document
-   * confirms that.
+   * Deletes all data of this object, because the topology of `epoch` has removed it or its shard. Refuses unless the
+   * Directory's document confirms that. A former replica also asks the listed ones whether it has left their group.
    */
   retire(name: string, epoch: number): Promise<RetireReply>;
   /** What this read replica has stored. */

@@ -1,10 +1,10 @@
-// The end of an object whose shard was removed: it deletes its data and remembers that it must not serve again.
+// The end of an object that was removed, alone or with its shard: it deletes its data and remembers that it must not serve again.
 
-/** Key in the object's key-value storage. Present once the shard was removed. */
+/** Key in the object's key-value storage. Present once the object was removed. */
 const RETIRED_KEY = "retired";
 
 /**
- * Marks an object whose shard was removed. The mark stays in storage for good, together with the topology. Without it,
+ * Marks an object that was removed. The mark stays in storage for good, together with the topology. Without it,
  * a wiped object would look new. An edge that starts with epoch 0, or a replica that was cut off, may still call the
  * object. The object would then bootstrap its group again, vote, and serve its slots as empty.
  */

@@ -154,6 +154,7 @@ export const COUNTED = [
   "purge acknowledged by all shards",
   "move refused for want of room",
   "slot moved that was refused before",
+  "former replica marked",
   "object of a removed shard marked",
   "object of a removed shard wiped",
   "wiped object sent a router on",

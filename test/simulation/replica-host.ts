@@ -107,9 +107,15 @@ export class ReplicaHost {
     return refusingReplica(new Ownership(this.topology).wrongOwner());
   }
 
-  /** Marked if the document says so; ends whatever runs, which knows nothing of that. */
-  maybeRetire({ topology, epoch }: TopologyView, removedIn: number): void {
-    if (epoch < removedIn || !isRetired(topology, this.options) || this.#retired !== undefined) return;
+  /**
+   * Marked if the document says so; ends whatever runs, which knows nothing of that. Unlike cache-replica.ts, a former
+   * replica trusts the sweep, so the checker judges the sweep's decision.
+   */
+  maybeRetire(view: TopologyView, removedIn: number): void {
+    const { topology, epoch } = view;
+    const isFormer = view.shard(this.options.shard)?.former?.some(({ name }) => name === this.options.name) === true;
+    if (epoch < removedIn || !(isFormer || isRetired(topology, this.options)) || this.#retired !== undefined) return;
+    if (isFormer) this.world.checks.formerRetired(this);
     this.#retired = { isWiped: false };
     this.topology = topology;
     this.world.coverage.count("object of a removed shard marked");

@@ -1,7 +1,9 @@
 // All checkers of a simulation, and the moments at which each of them looks.
 
+import { placedIn } from "../../../durable/replica/ownership.ts";
 import { DEFAULT_LIMITS } from "../../../durable/replication/config.ts";
 import type { LogEntry } from "../../../durable/replication/entry.ts";
+import { decodeMembership, isMember } from "../../../durable/replication/membership.ts";
 import type { Message } from "../../../durable/replication/message.ts";
 import type { GetOperation, KeyMutation } from "../../../durable/store/command.ts";
 import type { SlotTable } from "../../../durable/store/slots.ts";
@@ -38,6 +40,8 @@ import { StateMachineChecker } from "./state-machine.ts";
 export class Checks {
   readonly distance: DistanceChecker;
   readonly violations: Violation[] = [];
+  /** Names of the former replicas that were marked to be wiped. */
+  readonly #retiredFormer = new Set<string>();
   readonly #world: World;
   /** By shard, also of those that are gone. */
   readonly #truths = new Map<number, GroundTruth>();
@@ -246,8 +250,26 @@ export class Checks {
     const { directory, movingSlots } = this.#world;
     const { shard } = options;
     const listed = directory.shards.find((placement) => placement.shard === shard);
-    if (listed !== undefined) this.report("nothing alive is wiped", `${name} is wiped, and its shard is listed`);
-    this.#slots.checkWiped(shard, movingSlots, this.truthOf(shard).slots);
+    if (listed === undefined) this.#slots.checkWiped(shard, movingSlots, this.truthOf(shard).slots);
+    else if (!this.#retiredFormer.has(name))
+      this.report("nothing alive is wiped", `${name} is wiped, and its shard is listed`);
+  }
+
+  /** A replica of a shard that stays is about to be wiped. The committed log must have removed it. */
+  formerRetired({ name, member, options }: ReplicaHost): void {
+    const config = this.truthOf(options.shard).entries.findLast(({ entry }) => entry.kind === "config");
+    // Without such an entry, the members are those that have founded the group.
+    const hasLeft =
+      config === undefined
+        ? placedIn(member) > this.#createdIn(options.shard)
+        : !isMember(decodeMembership(config.entry.data), member);
+    if (!hasLeft) this.report("nothing alive is wiped", `${name} is wiped, and is a member by the committed log`);
+    this.#world.coverage.count("former replica marked");
+    this.#retiredFormer.add(name);
+  }
+
+  #createdIn(shard: number): number {
+    return this.#world.directory.shards.find((placement) => placement.shard === shard)?.createdIn ?? 0;
   }
 
   /** False: certainly in no log, so it never took effect. */

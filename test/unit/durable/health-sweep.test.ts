@@ -43,6 +43,8 @@ class Cluster implements SweepPorts {
   readonly replaced: Replacement[] = [];
   /** The isolate of each replica, by name. */
   isolateOf: (name: string) => string | undefined = () => undefined;
+  /** Further fields of a replica's status, by name. */
+  reports: (name: string) => Partial<ReplicaStatus> = () => ({});
   refusesChanges = false;
 
   constructor(shards = 2, regions: readonly Region[] = REGIONS) {
@@ -81,7 +83,8 @@ class Cluster implements SweepPorts {
     const voters = this.voters ?? listed;
     const states = [{ index: 7, hash: this.differing.has(name) ? 1 : 0, way: 1, ranges: [] }];
     const role = name.includes(":r0:") ? "leader" : "follower";
-    return { name, role, commitIndex: 7, voters, states, isolate: this.isolateOf(name) } as unknown as ReplicaStatus;
+    const status = { name, role, commitIndex: 7, voters, states, isolate: this.isolateOf(name) };
+    return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;
   };
 
   reaches: SweepPorts["reaches"] = async (witness, member) => {
@@ -470,5 +473,45 @@ describe("objects of a shard that was removed", () => {
     expect([...cluster.wiped].sort()).toEqual(named(7));
     for (let sweeps = 0; sweeps < 3; sweeps++) await cluster.sweep();
     expect(new Set(cluster.wipeCalls)).toEqual(new Set([1, 2, 3, 4, 5, 6, 7].flatMap(named)));
+  });
+});
+
+describe("a replaced replica", () => {
+  function replaced() {
+    const cluster = new Cluster();
+    const [old = "", kept = ""] = cluster.names(0);
+    void cluster.replace({ shard: 0, replica: 0, region: "oc" }, 0, {});
+    cluster.reports = () => ({ isSettled: true });
+    return { cluster, old, kept };
+  }
+
+  test("is wiped once and leaves the topology", async () => {
+    const { cluster, old } = replaced();
+    await cluster.sweep();
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([old]);
+    expect(cluster.document.shards[0]).toMatchObject({ since: 1 });
+    expect(cluster.document.shards[0]).not.toHaveProperty("former");
+  });
+
+  test.each<[string, Partial<ReplicaStatus>]>([
+    ["does not know the removal to be committed", { isSettled: false }],
+    ["judges by an older topology", { epoch: 0 }],
+    ["has other voters than the listed ones", { voters: ["0.1", "1.1", "2.1"] }],
+  ])("stays while one listed replica %s", async (_, report) => {
+    const { cluster, kept } = replaced();
+    cluster.reports = (name) => ({ isSettled: true, ...(name === kept ? report : {}) });
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([]);
+  });
+
+  test("stays while a listed replica does not answer, and is listed until it answers itself", async () => {
+    const { cluster, old, kept } = replaced();
+    cluster.down.add(kept).add(old);
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([]);
+    cluster.down.delete(kept);
+    expect((await cluster.sweep()).unwiped).toBe(1);
+    expect(cluster.document.shards[0]?.former).toHaveLength(1);
   });
 });

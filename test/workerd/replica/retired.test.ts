@@ -1,4 +1,4 @@
-// Objects of a shard that was removed, in real workerd: what they hold is deleted, and they never come back as anything.
+// Replaced replicas and objects of a removed shard, in real workerd: what they hold is deleted, and they never come back as anything.
 
 import { evictAllDurableObjects, reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
@@ -10,7 +10,7 @@ import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
 import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { TopologyChange } from "../../../routing/topology-change.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
 import { put, readFrom, shardOf, statusOf, stubOf, text, topologyView, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
@@ -141,4 +141,29 @@ describe("an object of a removed shard", () => {
     }
     expect(await text(KEY)).toBe("still there");
   });
+});
+
+test("a replaced voter keeps its data until its group has removed it, and then never starts again", async () => {
+  const key = ["a", "b", "c", "d"].find((other) => shardOf(other).shard !== shard.shard) ?? "";
+  const { shard: number, replicas } = shardOf(key);
+  const name = replicas[2]?.name ?? "";
+  await put(key, "kept");
+  // The group is not told, so the replica is still a voter.
+  const before = await directory.read();
+  const changed = changedTopology(before, { kind: "replace_replica", shard: number, replica: 2, region: "weur" });
+  if (!changed.ok) throw new Error(changed.problem);
+  await directory.publish(changed.topology, before.epoch);
+  expect(await stubOf(name).retire(name, changed.topology.epoch)).toBe("refused");
+
+  await rouseSources(env, changed.topology, [number]);
+  await until(
+    () => sweepOnce().then(() => directory.read()),
+    ({ shards }) => shards.every(({ former }) => former === undefined),
+  );
+  await evictAllDurableObjects();
+  expect(await failureOf(stubOf(name).ping(name))).toMatch(/was removed/);
+  const read = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(key), key, level: "eventual" } as const;
+  expect(await readFrom(name, read)).toMatchObject({ status: "wrong_owner" });
+  expect(await stored(name)).toEqual({ keys: KEPT, tables: [] });
+  expect(await text(key)).toBe("kept");
 });
