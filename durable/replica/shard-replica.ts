@@ -341,6 +341,18 @@ export class ShardReplica {
     return this.#standby.visit(debt);
   }
 
+  /**
+   * Called at a start with another HALO_STANDBY: the standby may lack everything. Returns whether a visit follows. None
+   * does if the shard has no standby, or this replica has no data.
+   */
+  standbyChanged(): boolean {
+    const { core, store } = this.#context;
+    if (this.#standby.status === undefined || core.log.lastIndex === 0) return false;
+    // The store's clock is the time of the last write, or 0 if none is applied.
+    this.#standby.visitSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
+    return true;
+  }
+
   /** Takes a checkpoint of everything that is applied. */
   storeAll(): void {
     this.#checkpoints.storeAll();
@@ -358,6 +370,7 @@ export class ShardReplica {
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
     }
     if (message.kind === "keep") this.#checkpoints.keep(message.entries);
+    if (message.kind === "standby_behind") this.#standby.visitSoon(this.#nowMs);
     const known = this.#watch.traceOf(trace);
     if (known !== undefined) {
       this.#watch.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);

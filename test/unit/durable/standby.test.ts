@@ -120,6 +120,20 @@ test("a former leader ends its visits, although it has deleted the entries that 
   expect(all.group.network.calls).toEqual([]);
 });
 
+test("a former leader gets the leader to send the snapshot, and then the group is silent", async () => {
+  const all = await scene({ ...OFTEN, logBytes: 20 });
+  await load(all);
+  await all.group.clock.pass(2 * T.quiesceAfterMs);
+  // The next leader has applied no write since its start, so it sets no reminder by itself.
+  restarted(all.group.host(1));
+  all.leader.replica.transferLeadership(1);
+  await all.group.clock.pass(2 * MINUTE);
+  all.group.network.calls.length = 0;
+  await all.group.clock.pass(MINUTE);
+  expect(all.group.network.calls).toEqual([]);
+  expect(stored(all.standby, "key-39")).toBe("39");
+});
+
 test("a shard whose replicas have moved gets a copy near its new home, without a write", async () => {
   const { group, leader } = await scene();
   await group.clock.until(leader.put("key", "first"));
@@ -165,4 +179,21 @@ test("a visit costs it one row, also after it has lost its memory", async () => 
     expect(all.standby.storage.rowsWritten).toBe(1);
   }
   expect([stored(all.standby, "first"), stored(all.standby, "third")]).toEqual(["first", "third"]);
+});
+
+test.each([1, 3])("a new standby gets a snapshot from %i replicas that have hibernated, without a write", async (n) => {
+  const group = new ShardGroup(n, OFTEN, undefined, 1, undefined, HOME);
+  const all = { group, standby: group.startReadReplica("eeur"), leader: await group.lead(0) };
+  await load(all);
+  await group.clock.pass(MINUTE);
+  await load(all);
+  await group.clock.pass(MINUTE);
+  // The same name with an empty disk stands for another region.
+  group.readReplicaHosts.length = 0;
+  const standby = group.startReadReplica("eeur");
+  for (const host of group.hosts) expect(restarted(host).replica.standbyChanged()).toBe(true);
+  expect(all.leader.replica.status().standby?.behindMs).toBeGreaterThanOrEqual(MINUTE);
+  await group.clock.pass(MINUTE);
+  expect(stored(standby, "key-39")).toBe("39");
+  expect(group.clock.pending).toBe(0);
 });
