@@ -86,6 +86,8 @@ export default defineConfig({
           include: ["test/cluster/**/*.test.ts"],
           environment: "node",
           fileParallelism: false,
+          // The files share their modules, and so the bundle of the Worker.
+          isolate: false,
           testTimeout: 300_000,
           hookTimeout: 120_000,
         },

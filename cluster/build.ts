@@ -18,10 +18,20 @@ const buildDir = path.join(stateDir, "build");
  */
 const MAIN = "worker/index.ts";
 
+/** The bundles of this process, by their main file. */
+const bundles = new Map<string, string>();
+
 /**
- * Returns the path of the bundle. Throws esbuild's error, which names file and line, if the source does not compile.
+ * Returns the path of the bundle, which each process builds once. Throws esbuild's error, which names file and line, if
+ * the source does not compile.
  */
 export async function buildWorker(main = MAIN): Promise<string> {
+  const file = bundles.get(main) ?? (await bundle(main));
+  bundles.set(main, file);
+  return file;
+}
+
+async function bundle(main: string): Promise<string> {
   await buildConsole();
   const result = await build({
     entryPoints: [path.join(projectRoot, main)],

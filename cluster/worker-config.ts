@@ -1,8 +1,9 @@
-// Reads the Worker's configuration from `wrangler.toml` with Wrangler's own parser, so that local clusters and
-// deployments share it. Options of a command override variables by name.
+// Reads the Worker's configuration from `wrangler.toml`, so that local clusters and deployments share it. Options of a
+// command override variables by name. Wrangler's own reader would add two seconds to every start.
 
+import { readFileSync } from "node:fs";
 import path from "node:path";
-import { unstable_readConfig as readWranglerConfig } from "wrangler";
+import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { textOf } from "../settings/read.ts";
 import { projectRoot } from "./project.ts";
 
@@ -20,18 +21,15 @@ export interface WorkerConfig {
   readonly crons: readonly string[];
 }
 
-/**
- * The fields of Wrangler's configuration that this file uses. Wrangler's own types refer to a package that exists only
- * in its bundle.
- */
+/** The fields of Wrangler's configuration that this file uses. */
 interface WranglerConfig {
   readonly name?: string | undefined;
   readonly compatibility_date?: string | undefined;
-  readonly compatibility_flags: readonly string[];
-  readonly vars: Readonly<Record<string, unknown>>;
-  readonly triggers: { readonly crons?: readonly string[] | undefined };
+  readonly compatibility_flags?: readonly string[];
+  readonly vars?: Readonly<Record<string, unknown>>;
+  readonly triggers?: { readonly crons?: readonly string[] | undefined };
   readonly exports?: Readonly<Record<string, { readonly type: string }>> | undefined;
-  readonly migrations: readonly { readonly new_sqlite_classes?: readonly string[] | undefined }[];
+  readonly migrations?: readonly { readonly new_sqlite_classes?: readonly string[] | undefined }[];
 }
 
 export const CONFIG_FILE = path.join(projectRoot, "wrangler.toml");
@@ -40,7 +38,7 @@ export function readWorkerConfig(
   overrides: Readonly<Record<string, string>> = {},
   configFile: string = CONFIG_FILE,
 ): WorkerConfig {
-  const config: WranglerConfig = readWranglerConfig({ config: configFile }, { hideWarnings: true });
+  const config = getStaticTOMLValue(parseTOML(readFileSync(configFile, "utf8"))) as WranglerConfig;
   if (config.name === undefined || config.compatibility_date === undefined) {
     throw new Error("wrangler.toml: name and compatibility_date are needed");
   }
@@ -49,15 +47,15 @@ export function readWorkerConfig(
   return {
     name: config.name,
     compatibilityDate: config.compatibility_date,
-    compatibilityFlags: config.compatibility_flags,
+    compatibilityFlags: config.compatibility_flags ?? [],
     vars,
     classes: classesOf(config),
-    crons: config.triggers.crons ?? [],
+    crons: config.triggers?.crons ?? [],
   };
 }
 
 /** Returns the names of the Durable Object classes. A project declares them either in `exports` or in `migrations`. */
-function classesOf({ exports = {}, migrations }: WranglerConfig): string[] {
+function classesOf({ exports = {}, migrations = [] }: WranglerConfig): string[] {
   const exported = Object.entries(exports).filter(([, { type }]) => type === "durable-object");
   return [...exported.map(([name]) => name), ...migrations.flatMap(({ new_sqlite_classes: added = [] }) => added)];
 }
