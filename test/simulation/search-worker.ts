@@ -5,6 +5,11 @@ import type { Counts } from "./coverage.ts";
 import { loadMutated, type Mutant } from "./mutate.ts";
 import type { WorkloadName } from "./swarm.ts";
 
+export interface SeedTask {
+  readonly seed: number;
+  readonly workload: WorkloadName | undefined;
+}
+
 export interface SeedReport {
   readonly seed: number;
   readonly violations: readonly { readonly checker: string; readonly message: string; readonly atMs: number }[];
@@ -19,14 +24,14 @@ export interface SeedReport {
   readonly isOneGroupOfThree: boolean;
 }
 
-const { mutant, workload } = workerData as { readonly mutant?: Mutant; readonly workload?: WorkloadName };
+const { mutant } = workerData as { readonly mutant?: Mutant };
 if (mutant !== undefined) loadMutated(mutant);
 // Networks that break make thousands of errors whose stacks nobody reads; a failing seed is run again by itself, with them.
 Error.stackTraceLimit = 0;
 // Only now: what it imports is the code under test.
 const { simulate } = await import("./simulation.ts");
 
-parentPort?.on("message", async (seed: number) => {
+parentPort?.on("message", async ({ seed, workload }: SeedTask) => {
   const before = process.threadCpuUsage();
   const { violations, groupMs, simulatedMs, operations, traceHash, counts, config } = await simulate(seed, {
     workload,

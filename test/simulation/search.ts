@@ -1,12 +1,16 @@
 // Simulates many seeds on several threads, each its own copy of everything, and hands on the reports as they come.
 
+import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import type { Mutant } from "./mutate.ts";
-import type { SeedReport } from "./search-worker.ts";
+import type { SeedReport, SeedTask } from "./search-worker.ts";
 import type { WorkloadName } from "./swarm.ts";
 
 /** What an event makes is garbage soon after: with more room for it, less of it is moved about. */
 const YOUNG_MB = 64;
+
+/** Threads without a mutant, kept for the next search. A new thread takes seconds to load and optimise the code. */
+const idle: Worker[] = [];
 
 export interface SearchOptions {
   /** Begun in this order. */
@@ -28,35 +32,41 @@ export async function search({ seeds, jobs, mutant, workload, onReport }: Search
   let next = 0;
   let isOver = false;
   const nextSeed = (): number | undefined => (isOver ? undefined : seeds[next++]);
-  const runThread = (): Promise<void> =>
-    new Promise((resolve, reject) => {
-      let seed = nextSeed();
-      if (seed === undefined) {
-        resolve();
-        return;
+  const runThread = async (): Promise<void> => {
+    let worker: Worker | undefined;
+    for (let seed = nextSeed(); seed !== undefined; seed = nextSeed()) {
+      worker ??= (mutant === undefined ? idle.pop() : undefined) ?? startWorker(mutant);
+      let report: SeedReport;
+      try {
+        report = await simulateOn(worker, { seed, workload });
+      } catch (error) {
+        // A promise was not handled, or the mutated code cannot be loaded. The thread has ended; a new one goes on.
+        worker = undefined;
+        report = brokenRun(seed, error);
       }
-      const worker = new Worker(new URL("./search-worker.ts", import.meta.url), {
-        workerData: { mutant, workload },
-        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
-      });
-      const finish = (end: () => void): void => {
-        worker.terminate().then(end, reject);
-      };
-      worker.on("error", (error) => {
-        // A promise that nobody handled, or a mistake so bad that the code cannot be loaded.
-        if (onReport(brokenRun(seed ?? -1, error))) isOver = true;
-        // The thread is gone; another one goes on with the seeds that are left.
-        finish(() => runThread().then(resolve, reject));
-      });
-      worker.on("message", (report: SeedReport) => {
-        if (onReport(report)) isOver = true;
-        seed = nextSeed();
-        if (seed === undefined) finish(resolve);
-        else worker.postMessage(seed);
-      });
-      worker.postMessage(seed);
-    });
+      if (onReport(report)) isOver = true;
+    }
+    if (worker === undefined) return;
+    if (mutant !== undefined) return void (await worker.terminate());
+    worker.unref();
+    idle.push(worker);
+  };
   await Promise.all(Array.from({ length: jobs }, runThread));
+}
+
+function startWorker(mutant: Mutant | undefined): Worker {
+  return new Worker(new URL("./search-worker.ts", import.meta.url), {
+    workerData: { mutant },
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+  });
+}
+
+/** Rejects if the thread ends with an error. */
+async function simulateOn(worker: Worker, task: SeedTask): Promise<SeedReport> {
+  worker.ref();
+  worker.postMessage(task);
+  const [report] = await once(worker, "message");
+  return report;
 }
 
 function brokenRun(seed: number, error: unknown): SeedReport {
