@@ -120,9 +120,10 @@ export class Recording {
       this.#reading = undefined;
       this.#isEnded = read?.done ?? true;
       if (read?.value === undefined) return;
-      this.#size += read.value.byteLength;
-      this.#recorded?.push(read.value);
-      this.#unread?.push(read.value);
+      const chunk = bytesOf(read.value);
+      this.#size += chunk.byteLength;
+      this.#recorded?.push(chunk);
+      this.#unread?.push(chunk);
     });
     return this.#reading;
   }
@@ -132,6 +133,12 @@ export class Recording {
     reservations.delete(this.#reservation);
     this.#reader?.cancel().catch(() => undefined);
   }
+}
+
+/** A handler's own stream may contain any chunk that its server can send. */
+function bytesOf(chunk: ArrayBufferView | ArrayBuffer | string): Uint8Array {
+  if (ArrayBuffer.isView(chunk)) return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength);
+  return typeof chunk === "string" ? new TextEncoder().encode(chunk) : new Uint8Array(chunk);
 }
 
 function maybeReserve(own: Reservation, bytes: number): boolean {

@@ -242,6 +242,22 @@ describe("bodies", () => {
     expect((await site.visit()).note).toContain("broken-body");
   });
 
+  test.for<[string, unknown]>([
+    ["an ArrayBuffer", new TextEncoder().encode("page").buffer],
+    ["a DataView", new DataView(new TextEncoder().encode("a page").buffer, 2)],
+    ["a string", "page"],
+  ])("a chunk that is %s keeps its bytes", async ([, chunk]) => {
+    const site = new Site();
+    const body = new ReadableStream({
+      start(controller) {
+        controller.enqueue(chunk);
+        controller.close();
+      },
+    });
+    site.origin = () => new Response(body, { headers: FRESH });
+    expect([(await site.visit()).body, (await site.visit()).body]).toEqual(["page", "page"]);
+  });
+
   test("an endless body is passed on, and ends with its caller", async () => {
     const site = new Site();
     const cancel = vi.fn();
