@@ -39,7 +39,7 @@ export async function cachedFetch(
   const { waitUntil = core.options.waitUntil, keyHeaders = KEY_HEADERS, fetch: ask = fetchUncached } = init;
   const policy = { ...init, waitUntil, keyHeaders };
   const selector = selectorOf(request, policy);
-  const { url, method, redirect, signal } = request;
+  const { method, redirect, signal } = request;
   const wishes = new Map(wishesOf(selector.fields));
   // Only the runtime's `fetch` checks a digest.
   const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
@@ -48,7 +48,7 @@ export async function cachedFetch(
     const headers = [...fields];
     // A browser would add its cookies unseen.
     const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
-    return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
+    return await ask(isShared ? new Request(selector.url, shared) : new Request(request, { headers }), isShared);
   };
   const store = clientStore(core, signal);
   return await respond({
@@ -127,7 +127,8 @@ function selectorOf(request: Request, policy: ResponsePolicy): Selector {
   if (!/^https?:$/.test(protocol) || username !== "" || password !== "")
     throw new TypeError("expected an http or https URL without credentials");
   const fields = fieldsOf(request);
-  return { url: href, fields, shared: sharedFields(fields, policy), policy };
+  // A fragment is in no key, so the origin must not see it.
+  return { url: href.replace(/#.*/, ""), fields, shared: sharedFields(fields, policy), policy };
 }
 
 function checkTimes(policy: ResponsePolicy): void {

@@ -184,6 +184,13 @@ describe("attacks", () => {
       expect((await site.visit({}, PAGE + end)).body).toBe(`${ends.indexOf(end) + 1}`);
   });
 
+  test("a fragment is in no key, so it does not reach the origin", async () => {
+    const site = new Site();
+    site.origin = ({ url }) => new Response(url, { headers: FRESH });
+    await site.visit({}, `${PAGE}#evil`);
+    expect((await site.visit()).body).toBe(PAGE);
+  });
+
   test("a planted record cannot make the cache serve a value outside its URL's keys", async () => {
     const site = new Site();
     await site.visit();
