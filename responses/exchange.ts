@@ -2,6 +2,7 @@
 
 import type { FetchOptions } from "../client/response-options.ts";
 import type { Selector } from "./entry.ts";
+import { initOf } from "./reply.ts";
 import type { Directives } from "./rules/directives.ts";
 import { type Fields, type Head, hopByHop, without } from "./rules/fields.ts";
 import { hasCredentials, isWebSocket } from "./rules/forwarding.ts";
@@ -51,7 +52,7 @@ export async function sendShared({ shared, send }: Exchange, conditions: Fields 
   // Some origins compress unasked. Every runtime's `fetch` decodes these two codings, and leaves their headers.
   const isDecoded = response.url !== "" && /^(?:gzip|br)$/.test(response.headers.get("content-encoding") ?? "");
   if (!isDecoded || response.redirected) return response;
-  const decoded = new Response(response.body, response);
+  const decoded = new Response(response.body, initOf(response));
   for (const name of ["content-encoding", "content-length"]) decoded.headers.delete(name);
   const tag = decoded.headers.get("etag");
   if (tag?.startsWith('"')) decoded.headers.set("etag", `W/${tag}`);

@@ -21,6 +21,11 @@ export function headOf(response: Response): Head {
   return { status: response.status, fields: fieldsOf(response) };
 }
 
+/** Returns what makes a copy of a response. Node's `fetch` passes on reason phrases that its `Response` refuses. */
+export function initOf(response: Required<Pick<ResponseInit, "status" | "statusText" | "headers">>): ResponseInit {
+  return /[^\t -\xff]/.test(response.statusText) ? { status: response.status, headers: response.headers } : response;
+}
+
 /** Answers a GET or HEAD with a stored response. Undefined: its body is gone. `note`: the parameters of Cache-Status. */
 export async function storedReply(
   store: Store,
@@ -58,7 +63,7 @@ function templateOf({ status, statusText, fields, size }: StoredResponse): Respo
   if (known !== undefined) return known;
   const headers = [...without(fields, TAG_FIELDS)];
   if (!fields.has("content-encoding") && !BODILESS.includes(status)) headers.push(["content-length", `${size}`]);
-  const template = new Response(null, { status, statusText, headers });
+  const template = new Response(null, initOf({ status, statusText, headers }));
   templates.set(fields, template);
   return template;
 }
@@ -67,7 +72,7 @@ function templateOf({ status, statusText, fields, size }: StoredResponse): Respo
 export function relayed(response: Response, note: string, body: ByteStream | null = response.body): Response {
   // No response can be made with another status, such as that of a WebSocket.
   if (response.status < 200 || response.status > 599) return response;
-  const reply = new Response(BODILESS.includes(response.status) ? null : body, response);
+  const reply = new Response(BODILESS.includes(response.status) ? null : body, initOf(response));
   const { headers } = reply;
   // RFC 9112 section 6.3.
   if (headers.has("transfer-encoding")) headers.delete("content-length");

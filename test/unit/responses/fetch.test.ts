@@ -191,6 +191,18 @@ describe("attacks", () => {
     expect((await site.visit()).body).toBe(PAGE);
   });
 
+  test("a reason phrase that no Response accepts is left out", async () => {
+    const site = new Site();
+    // Node's `fetch` returns this for a phrase in Latin-1, and decodes the body.
+    const fetched = { statusText: { value: "Petici\ufffdn" }, url: { value: PAGE } };
+    for (const coding of ["identity", "gzip"]) {
+      const headers = { ...FRESH, "Content-Encoding": coding };
+      site.origin = () => Object.defineProperties(new Response("page", { headers }), fetched);
+      expect((await site.visit({}, PAGE + coding)).body).toBe("page");
+      expect(await site.visit({}, PAGE + coding)).toMatchObject({ body: "page", note: "Halo; hit; ttl=60" });
+    }
+  });
+
   test("a planted record cannot make the cache serve a value outside its URL's keys", async () => {
     const site = new Site();
     await site.visit();
