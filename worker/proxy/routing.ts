@@ -26,19 +26,25 @@ export function ruleFor(path: string, rules: readonly ProxyRule[] = []): ProxyRu
   if (rules.length === 0) return NO_RULE;
   const rule = rules.find((each) => matches(each.path, path));
   const loose = loosely(path);
-  return rule === rules.find((each) => matches(loosely(each.path), loose)) ? (rule ?? NO_RULE) : BYPASS;
+  return rule === rules.find((each) => matchesLoosely(loosely(each.path), loose)) ? (rule ?? NO_RULE) : BYPASS;
 }
 
 function matches(pattern: string, path: string): boolean {
   return pattern.endsWith("*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
 }
 
-/** Returns a path as a tolerant origin reads it: decoded, in lower case, without parameters and repeated slashes. */
+/** Many origins ignore a final slash. */
+function matchesLoosely(pattern: string, path: string): boolean {
+  return matches(pattern, path) || path === `${pattern}/`;
+}
+
+/** Returns a path as a tolerant origin reads it: decoded, in lower case, without parameters, `.` and empty segments. */
 function loosely(path: string): string {
   if (!/[%;A-Z]|\/\//.test(path)) return path;
   return path
     .replace(/%([0-7][0-9a-f])/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
     .replace(/;[^/]*/g, "")
     .replace(/[/\\]+/g, "/")
+    .replace(/(?<=\/)\.(?:\/|$)/g, "")
     .toLowerCase();
 }

@@ -30,3 +30,11 @@ test("another spelling of a path does not escape its rule", () => {
     expect(ruleFor(path, rules).bypass, path).toBe(true);
   expect(ruleFor("/News/a%20b", rules)).toBe(rest);
 });
+
+test("neither a hidden dot nor a final slash lets a path escape its rule", () => {
+  const rest = { path: "/*", ttlSeconds: 60 };
+  const rules = [{ path: "/account/*", bypass: true }, { path: "/me", bypass: true }, rest];
+  for (const path of ["/.%2Faccount/me", "/.;/account/me", "/me/", "/me%2F."])
+    expect(ruleFor(path, rules).bypass, path).toBe(true);
+  for (const path of ["/", "/news/", "/.well-known/me", "/me/news"]) expect(ruleFor(path, rules), path).toBe(rest);
+});
