@@ -2,8 +2,10 @@
 // deletion of a key that does not exist. On Cloudflare this would cost money with each request, and needs no token, so
 // only the container has it.
 
+import { fromInside } from "../worker/access/insiders.ts";
+
 /** Sends a request to Halo's own HTTP interface. */
-export type Ask = (method: string, path: string, headers: Readonly<Record<string, string>>) => Promise<Response>;
+export type Ask = (request: Request) => Promise<Response>;
 
 /** A check that succeeded is valid for this long, so that many probes cost no more than one a second. */
 const VALID_MS = 1_000;
@@ -34,11 +36,16 @@ export class Readiness {
 async function problemOf(ask: Ask): Promise<string | undefined> {
   const strong = { "Halo-Consistency": "strong" };
   const answers = await Promise.all([
-    outcome("reads", ask("GET", `/v1/count?prefix=${encodeURIComponent(PROBE)}`, strong)),
-    outcome("writes", ask("DELETE", `/v1/kv/${encodeURIComponent(PROBE)}`, {})),
+    outcome("reads", ask(ownRequest("GET", `/v1/count?prefix=${encodeURIComponent(PROBE)}`, strong))),
+    outcome("writes", ask(ownRequest("DELETE", `/v1/kv/${encodeURIComponent(PROBE)}`, {}))),
   ]);
   const problems = answers.filter((problem) => problem !== undefined);
   return problems.length === 0 ? undefined : problems.join("; ");
+}
+
+/** Makes a request like that of a binding: it needs no token, and the proxy never takes it. */
+function ownRequest(method: string, path: string, headers: Record<string, string>): Request {
+  return fromInside(new Request(`http://localhost${path}`, { method, headers }));
 }
 
 async function outcome(what: string, answer: Promise<Response>): Promise<string | undefined> {

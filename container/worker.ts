@@ -8,21 +8,14 @@ export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../worker/index.ts";
 const readiness = new Readiness(() => Date.now());
 
 export default {
-  fetch(request: Request, env: { readonly HALO_TOKEN: string }, context: ExecutionContext): Promise<Response> {
+  fetch(request: Request, env: object, context: ExecutionContext): Promise<Response> {
     const isProbe = request.url.includes("/readyz") && new URL(request.url).pathname === "/readyz";
-    return isProbe ? answerProbe(request, env, context) : halo.fetch(request, env, context);
+    return isProbe ? answerProbe(env, context) : halo.fetch(request, env, context);
   },
 };
 
-async function answerProbe(
-  request: Request,
-  env: { readonly HALO_TOKEN: string },
-  context: ExecutionContext,
-): Promise<Response> {
-  const check = readiness.check((method, path, headers) => {
-    const all = { ...headers, Authorization: `Bearer ${env.HALO_TOKEN}` };
-    return halo.fetch(new Request(new URL(path, request.url), { method, headers: all }), env, context);
-  });
+async function answerProbe(env: object, context: ExecutionContext): Promise<Response> {
+  const check = readiness.check((request) => halo.fetch(request, env, context));
   // Other probes share the check, so it must go on if this request ends first.
   context.waitUntil(check);
   const problem = await check;

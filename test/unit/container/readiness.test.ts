@@ -2,6 +2,9 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { type Ask, Readiness } from "../../../container/readiness.ts";
+import * as proxy from "../../../worker/proxy/proxy.ts";
+import { setUp } from "../worker/fake-edge.ts";
+import { from } from "../worker/fake-world.ts";
 
 let nowMs = 0;
 let asked: string[] = [];
@@ -14,7 +17,7 @@ beforeEach(() => {
 
 const answering =
   (statuses: Readonly<Record<string, number>>): Ask =>
-  async (method) => {
+  async ({ method }) => {
     asked.push(method);
     const status = statuses[method];
     if (status === undefined) throw new TypeError("unreachable");
@@ -35,4 +38,12 @@ test("probes share a running check, and its success for a second", async () => {
   expect(asked).toEqual(["GET", "DELETE"]);
   nowMs = 1_000;
   expect(await readiness.check(answering({ GET: 503, DELETE: 204 }))).toBe("reads: status 503");
+});
+
+test("the check reaches Halo even if its host is the proxy's", async () => {
+  const variables = { HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_HOSTS: "localhost" };
+  const { app, port } = setUp(variables, { loadProxy: async () => proxy });
+  port.onScan = () => ({ status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(0) });
+  port.onWrite = () => ({ status: "ok", outcome: { kind: "deleted", existed: false }, from: from(0), clockMs: 1 });
+  expect(await readiness.check(async (request) => await app.fetch(request))).toBeUndefined();
 });
