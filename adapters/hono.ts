@@ -32,7 +32,7 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
     const response = await (typeof halo === "function" ? halo(c) : halo).fetch(url, {
       ...policy,
       method,
-      headers,
+      headers: isOwnKey(url) ? headers : { "Cache-Control": "no-store" },
       redirect: "manual",
       keyHeaders: policy.keyHeaders ?? [],
       tags: typeof tags === "function" ? () => tags(c) : tags,
@@ -62,6 +62,11 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
     c.res = undefined;
     c.res = response;
   };
+}
+
+/** Hono routes by the URL as the visitor has written it. So its 404 for `/a/%2e%2e/b` must not be stored as `/b`. */
+function isOwnKey(url: string): boolean {
+  return !url.includes("#") && new URL(url).href === url;
 }
 
 function forbidsStoring(name: string, value: string): boolean {

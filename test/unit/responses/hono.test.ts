@@ -66,6 +66,16 @@ test.for<Record<string, string>>([
   expect(await text()).toBe("run 1");
 });
 
+test.for(["/api/x/%2e%2e/7", "/api/x\\..\\7", "/api/7#evil"])("%s does not replace the page /api/7", async (path) => {
+  const { app, text } = shop();
+  // The Workers runtime passes on the URL as the visitor has written it, and Hono routes by that text.
+  const request = Object.defineProperty(new Request("http://localhost/"), "url", { value: `http://localhost${path}` });
+  const odd = await app.fetch(request);
+  await odd.text();
+  expect(odd.headers.get("cache-status")).toContain("fwd=bypass");
+  expect(await text()).toMatch(/^run/);
+});
+
 /** Returns the second of two responses. A middleware sets a header before the cache, with the request's number for `#`. */
 async function secondResponse(name: string, earlier: string, handler: Handler): Promise<Response> {
   let requests = 0;
