@@ -17,6 +17,9 @@ const DECIDING = /^(?:(?:cdn-)?cache-control|expires|set-cookie|vary|cache-tag|s
 const LISTS = /^(?:set-cookie|vary|cache-tag|surrogate-key|link|server-timing)$/;
 const TAGS = /^(?:cache-tag|surrogate-key)$/;
 
+/** The requests that a cache has already taken. */
+const cached = new WeakSet<Context>();
+
 /**
  * Creates the middleware. Put it after authentication: on a hit, nothing after it runs.
  *
@@ -25,6 +28,9 @@ const TAGS = /^(?:cache-tag|surrogate-key)$/;
  */
 export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptions<E>): MiddlewareHandler<E> {
   return async (c, next) => {
+    // The second cache would wait for the first one's right to load the same URL.
+    if (cached.has(c)) throw new Error(`two cache() middlewares match ${c.req.path}: give each path one`);
+    cached.add(c);
     const { url, method, headers } = c.req.raw;
     // Headers of earlier middleware, such as a request's id, belong to this request alone.
     const earlier = [...c.res.headers];

@@ -76,6 +76,15 @@ test.for(["/api/x/%2e%2e/7", "/api/x\\..\\7", "/api/7#evil"])("%s does not repla
   expect(await text()).toMatch(/^run/);
 });
 
+test("a second cache on one path fails at once, instead of waiting for the first", async () => {
+  const halo = createTestHalo();
+  const app = new Hono();
+  app.use(cache({ halo }));
+  app.get("/", cache({ halo }), (c) => c.text("page"));
+  app.onError(({ message }, c) => c.text(message, 500));
+  expect(await (await app.request("/")).text()).toContain("give each path one");
+});
+
 /** Returns the second of two responses. A middleware sets a header before the cache, with the request's number for `#`. */
 async function secondResponse(name: string, earlier: string, handler: Handler): Promise<Response> {
   let requests = 0;
