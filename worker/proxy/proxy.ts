@@ -23,7 +23,7 @@ import { ShardStore } from "./shard-store.ts";
  * Fields that an origin believes because they come from its proxy, and Halo's own. A visitor must not set them. Some
  * servers read `_` in a name as `-`.
  */
-const FORGED = /^(?:forwarded$|proxy$|halo.|true.client.ip$|x.(?:forwarded.|original.|rewrite.url$|real.ip$|host$))/;
+const FORGED = /^(?:forwarded$|proxy$|halo.|.*client.ip$|x.(?:forwarded|original.|rewrite.url$|real.ip$|host$))/;
 /** The most words of Authorization that are compared with Halo's tokens. */
 const CREDENTIAL_WORDS_MAX = 8;
 /** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */

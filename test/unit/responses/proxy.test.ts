@@ -82,3 +82,13 @@ test("a shard that refuses leaves the request to the origin, and a silent origin
   });
   expect((await app.request("/page")).status).toBe(504);
 });
+
+test("a visitor cannot name its own address to the origin", async () => {
+  const { app } = proxyEdge();
+  vi.stubGlobal("fetch", async ({ headers }: Request) => Response.json([...headers.values()]));
+  const names = ["Client-IP", "X-Client-IP", "X-Cluster-Client-IP", "True-Client-IP", "X-Forwarded"];
+  const headers = { Cookie: "a", ...Object.fromEntries(names.map((name) => [name, "192.0.2.7"])) };
+  const seen = await (await app.request("/page", { headers })).json();
+  expect(seen).toContain("a");
+  expect(seen).not.toContain("192.0.2.7");
+});
