@@ -184,6 +184,25 @@ describe("attacks", () => {
       expect((await site.visit({}, PAGE + end)).body).toBe(`${ends.indexOf(end) + 1}`);
   });
 
+  test("a fragment is in no key, so it does not reach the origin", async () => {
+    const site = new Site();
+    site.origin = ({ url }) => new Response(url, { headers: FRESH });
+    await site.visit({}, `${PAGE}#evil`);
+    expect((await site.visit()).body).toBe(PAGE);
+  });
+
+  test("a reason phrase that no Response accepts is left out", async () => {
+    const site = new Site();
+    // Node's `fetch` returns this for a phrase in Latin-1, and decodes the body.
+    const fetched = { statusText: { value: "Petici\ufffdn" }, url: { value: PAGE } };
+    for (const coding of ["identity", "gzip"]) {
+      const headers = { ...FRESH, "Content-Encoding": coding };
+      site.origin = () => Object.defineProperties(new Response("page", { headers }), fetched);
+      expect((await site.visit({}, PAGE + coding)).body).toBe("page");
+      expect(await site.visit({}, PAGE + coding)).toMatchObject({ body: "page", note: "Halo; hit; ttl=60" });
+    }
+  });
+
   test("a planted record cannot make the cache serve a value outside its URL's keys", async () => {
     const site = new Site();
     await site.visit();
@@ -240,6 +259,22 @@ describe("bodies", () => {
     await writer.abort(new Error("reset"));
     await expect(reader?.read()).rejects.toThrow("reset");
     expect((await site.visit()).note).toContain("broken-body");
+  });
+
+  test.for<[string, unknown]>([
+    ["an ArrayBuffer", new TextEncoder().encode("page").buffer],
+    ["a DataView", new DataView(new TextEncoder().encode("a page").buffer, 2)],
+    ["a string", "page"],
+  ])("a chunk that is %s keeps its bytes", async ([, chunk]) => {
+    const site = new Site();
+    const body = new ReadableStream({
+      start(controller) {
+        controller.enqueue(chunk);
+        controller.close();
+      },
+    });
+    site.origin = () => new Response(body, { headers: FRESH });
+    expect([(await site.visit()).body, (await site.visit()).body]).toEqual(["page", "page"]);
   });
 
   test("an endless body is passed on, and ends with its caller", async () => {
