@@ -318,6 +318,8 @@ export class Checks {
     if (by.core.role === "leader") this.#expiry.leads(shard, by.host);
     this.#expiry.clockShown(shard, reply.clockMs, loop.nowMs, by.label);
     if (!("mutation" in request)) return;
+    // A right to load a value is in no log, so a leader may release it before it has applied any entry.
+    if (index === 0 && request.mutation.kind === "release_fill") return;
     this.#acknowledged.acknowledged(by, index, this.#world.hostsOf(shard), truth);
     const value = request.mutation.kind === "put" ? textOf(request.mutation.value) : undefined;
     // An outcome may be told again by another shard, to which the slot has moved.
