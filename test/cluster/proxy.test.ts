@@ -200,3 +200,14 @@ test("a WebSocket passes", async () => {
   expect((message as MessageEvent).data).toBe("hi");
   socket.close();
 });
+
+test("a target that is no URL is refused", async () => {
+  expect(await raw("GET :x")).toMatch(/^HTTP\/1.1 400 .*detail=malformed/s);
+  expect(asked).toEqual([]);
+});
+
+test("a redirect to the origin without a path points at the proxy, and one to a longer address stays", async () => {
+  answer = ({ url }, response) => response.writeHead(302, { Location: `${origin.url}${url?.slice(4)}` }).end();
+  expect((await get("/to/?a=1")).headers.get("location")).toBe(`${cluster.url}?a=1`);
+  expect((await get("/to/0")).headers.get("location")).toBe(`${origin.url}0`);
+});

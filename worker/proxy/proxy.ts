@@ -53,7 +53,9 @@ export class CachingProxy {
   /** Answers a request. Undefined: it is for Halo itself. */
   serve(request: Request, waitUntil: WaitUntil): Response | Promise<Response> | undefined {
     const { settings, timers } = this.#deps;
-    const url = new URL(request.url);
+    // The bare runtime joins Host and target without checking them.
+    const url = URL.parse(request.url);
+    if (url === null) return replyAfterBody(timers, request, ownReply(400, "detail=malformed"));
     const owner = ownerOf(url.hostname, url.pathname, settings.HALO_ORIGIN_HOSTS);
     if (owner === "halo") return undefined;
     const reply = owner === "closed" ? problemReply(NO_CONSOLE) : this.#answer(request, url, waitUntil);
@@ -118,8 +120,8 @@ export class CachingProxy {
   /** Points a redirect to the origin at the proxy. This happens after storing, so one visitor's Host reaches no other. */
   #relocated(reply: Response, asked: URL): Response {
     const location = reply.status > 200 && reply.status < 400 ? reply.headers.get("location") : null;
-    if (location !== null && `${location}/`.startsWith(`${this.#origin}/`))
-      reply.headers.set("location", `${asked.origin}${location.slice(this.#origin.length)}`);
+    const rest = location?.startsWith(this.#origin) ? location.slice(this.#origin.length) : undefined;
+    if (rest !== undefined && /^(?:[/?#]|$)/.test(rest)) reply.headers.set("location", `${asked.origin}${rest}`);
     return reply;
   }
 }
