@@ -4,8 +4,9 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
+import { unstable_readConfig } from "wrangler";
 import { projectRoot } from "../../cluster/project.ts";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
+import { CONFIG_FILE, readWorkerConfig } from "../../cluster/worker-config.ts";
 import { readSettings } from "../../settings/read.ts";
 
 const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8");
@@ -19,6 +20,16 @@ const secrets = read(".dev.vars.example")
   .filter((line) => line !== "" && !line.startsWith("#"))
   .map((line) => line.split("="));
 const { vars } = readWorkerConfig({});
+
+test("local clusters read the same configuration as Wrangler", () => {
+  const { name, vars, compatibility_date, triggers } = unstable_readConfig({ config: CONFIG_FILE });
+  expect(readWorkerConfig()).toMatchObject({
+    name,
+    vars,
+    compatibilityDate: compatibility_date,
+    crons: triggers.crons,
+  });
+});
 
 describe("the layout for Deploy to Cloudflare", () => {
   test("has a script that deploys, and none that would be taken for the build before it", () => {
