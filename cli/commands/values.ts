@@ -321,14 +321,12 @@ async function purge(session: Session, options: PurgeCommandOptions): Promise<vo
   if (key === undefined && tag === undefined && prefix === undefined && all === undefined) {
     throw usageError("nothing to purge: expected --key, --tag, --prefix or --all");
   }
-  if (all === true) {
-    const { namespace } = await session.target();
-    const what = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
-    await session.confirm(`Purge everything in ${what}?`);
-  }
+  const { namespace } = await session.target();
+  const where = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
+  if (all === true) await session.confirm(`Purge everything in ${where}?`);
   const halo = await session.halo();
   const result = await halo.purge({ keys: key, tags: tag, prefixes: prefix, all, soft }, { signal: session.signal });
   const { out } = session;
   if (out.isJson) return out.json(result);
-  out.line(`purged at ${plural(result.shards.length, "shard")}`);
+  out.line(`purged at ${plural(result.shards.length, "shard")}, in ${where}`);
 }

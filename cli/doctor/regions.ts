@@ -33,11 +33,13 @@ function checkOrigins({ atMs, sinceMs, origins }: RegionsView): Check {
   const parts = [
     ...named,
     ...(others > 0 ? [`elsewhere ${share(others)}`] : []),
-    ...(unknown > 0 ? [`from bindings that do not say where ${share(unknown)}`] : []),
+    ...(unknown > 0 ? [`from an unknown place ${share(unknown)}`] : []),
   ];
   const text = `${formatCount(total)} in ${formatDuration(atMs - sinceMs)}: ${parts.join(", ")}`;
   if (unknown <= UNKNOWN_WARN * total) return pass(name, text);
-  return warn(name, text, "`new Halo({ binding, cf: request.cf })` says it, so that read replicas can be near");
+  const advice =
+    "a Worker says its place with `new Halo({ binding, cf: request.cf })`, so that read replicas can be near";
+  return warn(name, text, `${advice}; on a local cluster or in a container, ignore this`);
 }
 
 function callsOf({ strongReads, weakReads, writes }: Origin): number {

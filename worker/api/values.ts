@@ -4,11 +4,13 @@
 import * as z from "zod";
 
 export const valueSchema = z
-  .strictObject({
-    text: z.string().optional(),
-    base64: z.base64().optional(),
-    json: z.unknown().optional(),
-  })
+  .strictObject(
+    { text: z.string().optional(), base64: z.base64().optional(), json: z.unknown().optional() },
+    {
+      error: ({ code }) =>
+        code === "invalid_type" ? 'expected an object such as {"text": "…"} or {"json": 7}' : undefined,
+    },
+  )
   .refine((value) => Object.keys(value).length === 1, "expected one of text, base64 and json")
   .meta({ description: "Bytes: UTF-8 text, base64 with padding, or any JSON, stored as its text", minProperties: 1 });
 

@@ -36,7 +36,7 @@ describe("requests", () => {
       verdict: "pass",
       text:
         "1,000 in 7h: weur 60 % (strong reads 4 ms, writes 4 ms), enam 30 % (strong reads 88 ms, writes 88 ms), " +
-        "from bindings that do not say where 10 %",
+        "from an unknown place 10 %",
     });
   });
 

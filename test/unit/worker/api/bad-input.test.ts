@@ -291,6 +291,15 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     `{"compare":[{"key":"a","ifAbsent":true},{"key":"a","ifVersion":1}]}`,
   ],
   [
+    "a value that is no object",
+    "POST",
+    "/v1/transactions",
+    400,
+    "malformed-body",
+    /^then\[0\]\.value: expected an object such as \{"text"/,
+    `{"then":[{"op":"set","key":"a","value":100}]}`,
+  ],
+  [
     "a comparison without a condition",
     "POST",
     "/v1/transactions",
