@@ -61,10 +61,10 @@ const body = async (target: string, init?: RequestInit) => await (await get(targ
 const clientOf = (token: string) => new Halo({ url: cluster.url, token, namespace: "proxy" });
 
 /** Sends what `fetch` would refuse or repair. Returns the beginning of the response. */
-async function raw(start: string, lines: readonly string[] = [], content = ""): Promise<string> {
+async function raw(start: string, lines: readonly string[] = [], content = "", host = "evil.test"): Promise<string> {
   const { hostname, port } = new URL(cluster.url);
   const socket = connect(Number(port), hostname);
-  socket.write([`${start} HTTP/1.1`, "Host: evil.test", ...lines, "", content].join("\r\n"));
+  socket.write([`${start} HTTP/1.1`, `Host: ${host}`, ...lines, "", content].join("\r\n"));
   let received = "";
   for await (const chunk of socket) {
     received += chunk;
@@ -202,7 +202,7 @@ test("a WebSocket passes", async () => {
 });
 
 test("a target that is no URL is refused", async () => {
-  expect(await raw("GET :x")).toMatch(/^HTTP\/1.1 400 .*detail=malformed/s);
+  expect(await raw("GET /", [], "", "[")).toMatch(/^HTTP\/1.1 400 .*detail=malformed/s);
   expect(asked).toEqual([]);
 });
 
