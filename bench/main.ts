@@ -2,6 +2,7 @@
 // line is invalid.
 
 import { CommanderError } from "commander";
+import { against } from "./against/main.ts";
 import { all } from "./all/main.ts";
 import { compare } from "./compare.ts";
 import { eviction } from "./eviction/main.ts";
@@ -20,6 +21,7 @@ const EXIT_USAGE = 2;
 const COMMANDS: Readonly<Record<string, Command>> = {
   "--all": all,
   guard,
+  against,
   eviction,
   rows,
   million,

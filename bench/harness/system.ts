@@ -2,9 +2,9 @@
 
 import { mkdir } from "node:fs/promises";
 import path from "node:path";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { startLocal } from "../../cluster/local.ts";
+import type * as Local from "../../cluster/local.ts";
 import { freePort, LOOPBACK } from "../../cluster/ports.ts";
 import { projectRoot } from "../../cluster/project.ts";
 import { Runtime } from "../../cluster/runtime.ts";
@@ -134,6 +134,8 @@ export interface HaloOptions {
   /** Settings by name. */
   readonly vars?: Readonly<Record<string, string>>;
   readonly isInspectable?: boolean;
+  /** The directory of the Halo to start. Default: this project. */
+  readonly checkout?: string;
 }
 
 /** Starts the edge and `shards` × 3 replicas in one workerd, without any keys. */
@@ -141,7 +143,8 @@ export async function startHalo({ name, directory, shards = 1, ...options }: Hal
   const persistTo = path.join(directory, name);
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
-  const { token = newToken(), isInspectable, vars } = options;
+  const { token = newToken(), isInspectable, vars, checkout = projectRoot } = options;
+  const { startLocal }: typeof Local = await import(pathToFileURL(path.resolve(checkout, "cluster/local.ts")).href);
   const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable, vars });
   return {
     name,
