@@ -4,6 +4,8 @@
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import path from "node:path";
 import { stateDir } from "../../cluster/project.ts";
+import { until } from "../../cluster/until.ts";
+import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import type { LoadResult } from "../load/workload.ts";
 import { BATCH_KEYS, type MixSpec } from "../mixes/catalogue.ts";
 import { Mix } from "../mixes/mix.ts";
@@ -23,6 +25,7 @@ import {
 /** The exit status after a signal, as in shells: 128 plus the signal's number. */
 const EXIT_OF_SIGNAL = { SIGINT: 130, SIGTERM: 143 } as const;
 const LOG_TAIL_LINES = 10;
+const LOAD_SPREAD_MS_MAX = 60_000;
 
 export class Stage implements Listener {
   readonly connections = 32;
@@ -61,7 +64,7 @@ export class Stage implements Listener {
     if (running !== undefined) return running;
     const system = this.adopt(await startSystem(name, this.directory, isInspectable));
     this.#shared.set(name, system);
-    if (system.startsEmpty) await system.data.load(system);
+    if (system.startsEmpty) await loadEverywhere(system.data, system);
     return system;
   }
 
@@ -95,7 +98,7 @@ export class Stage implements Listener {
   /** Returns a contender for a workload of the catalogue, after loading its keys. */
   async mix(spec: MixSpec, system: System): Promise<Contender> {
     const mix = new Mix(spec);
-    await mix.load(system);
+    await loadEverywhere(mix, system);
     const { id, title } = spec;
     const { target, pids, replicas } = system;
     const keysPerRequest = spec.operations.batchGet === 1 ? BATCH_KEYS : undefined;
@@ -116,6 +119,18 @@ export class Stage implements Listener {
     await Promise.allSettled([...this.#inmates].map((inmate) => inmate.stop()));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
+}
+
+/** Race: one follower gets the last write of a load a moment later. An `eventual` read there would count as wrong. */
+async function loadEverywhere(mix: Mix, system: System): Promise<void> {
+  await mix.load(system);
+  const isEverywhere = async () => {
+    const all = (await system.replicas?.()) ?? [];
+    const lags = ({ shard, appliedIndex, quiesced }: ReplicaStatus) =>
+      !quiesced && all.some((other) => other.shard === shard && other.appliedIndex > appliedIndex);
+    return !all.some(lags);
+  };
+  await until("all replicas have the load", isEverywhere, { timeoutMs: LOAD_SPREAD_MS_MAX });
 }
 
 /** Runs `work` with a new directory, by default under the project's ignored `.halo/`. Resolves with the exit status. */
