@@ -21,7 +21,7 @@ interface Step {
   run(workDir: string): Promise<Counts>;
 }
 
-const steps: readonly Step[] = [
+const checks: readonly Step[] = [
   command("format and lint", "biome", ["check", "--error-on-warnings"]),
   command("types: Worker and objects", "tsc", ["-p", "tsconfig.json"]),
   command("types: purity fence", "tsc", ["-p", "tsconfig.pure.json"]),
@@ -29,14 +29,14 @@ const steps: readonly Step[] = [
   command("types: console", "tsc", ["-p", "tsconfig.console.json"]),
   command("types: Node", "tsc", ["-p", "tsconfig.node.json"]),
   command("types: tests in workerd", "tsc", ["-p", "tsconfig.workerd-tests.json"]),
-  vitest(["workerd"]),
 ];
 
-/** Tests with real processes wait a lot. */
-const waiting: readonly Step[] = [vitest(["cluster"]), vitest(["package", ...(mayTestBrowser() ? ["browser"] : [])])];
-
-/** These tests only compute. They run meanwhile, in the processor time that the others leave. */
-const computing = vitest(["unit", "simulation"], { isBackground: true });
+/** Lanes run side by side. Tests in the first two wait a lot, and those in the last compute meanwhile. */
+const lanes: readonly (readonly Step[])[] = [
+  [vitest(["cluster"])],
+  [vitest(["workerd"]), vitest(["package", ...(mayTestBrowser() ? ["browser"] : [])])],
+  [vitest(["unit", "simulation"], { isBackground: true })],
+];
 
 /** `npm ci` installs a Chromium for Linux only. On other systems the browser tests are optional, but not in CI. */
 function mayTestBrowser(): boolean {
@@ -59,8 +59,7 @@ function vitest(projects: readonly string[], { isBackground = false } = {}): Ste
       const report = path.join(workDir, `${projects.join("-")}.json`);
       const selected = projects.flatMap((project) => ["--project", project]);
       const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-      const workers = isBackground ? ["--maxWorkers=50%"] : [];
-      const status = await execute("vitest", ["run", ...selected, ...reporters, ...workers], isBackground);
+      const status = await execute("vitest", ["run", ...selected, ...reporters, "--maxWorkers=50%"], isBackground);
       const counts = await readCounts(report);
       // A run can fail outside a test, for instance if a file does not load. Then it counts as one failure.
       return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts;
@@ -107,8 +106,8 @@ async function runInOrder(chosen: readonly Step[]): Promise<void> {
   }
 }
 
-await runInOrder(steps);
-await Promise.all([runInOrder(waiting), runInOrder([computing])]);
+await runInOrder(checks);
+await Promise.all(lanes.map(runInOrder));
 await rm(workDir, { recursive: true, force: true });
 if (failedSteps.length > 0) console.log(`\nfailed: ${failedSteps.join("; ")}`);
 console.log(`\n${passed} passed, ${failed} failed`);
