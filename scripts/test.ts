@@ -8,8 +8,8 @@ import { getPriority, setPriority, tmpdir } from "node:os";
 import path from "node:path";
 import { CHROMIUM_MISSING, hasChromium } from "../test/browser/support/chromium.ts";
 
-/** As for `nice`: about a quarter of a core that another process wants too. */
-const BACKGROUND_PRIORITY = 5;
+/** As for `nice`: about two fifths of a core that another process wants too. */
+const BACKGROUND_PRIORITY = 2;
 
 interface Counts {
   readonly passed: number;
