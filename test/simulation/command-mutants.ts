@@ -125,6 +125,7 @@ export const COMMANDS: readonly Mutant[] = [
     file: LIMIT_PATH,
     find: "other !== undefined; other = this.#logging.get(key)) {",
     replace: "other !== undefined; other = undefined) {",
+    workload: "limits",
   },
   {
     name: "limits-share-a-row",

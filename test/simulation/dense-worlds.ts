@@ -308,6 +308,19 @@ export function crowding(world: SwarmConfig, random: SeededRandom): SwarmConfig 
   };
 }
 
+/** Requests for a rate limit wait together for log entries, and leaders change while allowances are out. */
+export function limiting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
+  const small = smallWorld(world, 3);
+  return {
+    ...small,
+    isPlain: false,
+    usesLimits: true,
+    stormMs: 5_000,
+    network: { ...small.network, delayMs: [0.2, random.logarithmic(1, 20)] },
+    faults: { crash: random.logarithmic(1_000, 5_000), transfer: random.logarithmic(1_000, 5_000) },
+  };
+}
+
 /** Slots move from time to time, and purges outlast their moves: what they ask of the shards comes late, and is asked again. */
 export function outlasting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const small = smallWorld(world, 3);

@@ -11,7 +11,17 @@ import type { ClusterConfig } from "../../routing/cluster-config.ts";
 import type { Region } from "../../routing/region.ts";
 import type { StandbyRegion } from "../../routing/standby.ts";
 import type { ReadReplicaRegions } from "../../settings/cluster.ts";
-import { crowding, electing, lagging, leasing, outlasting, rivalling, snapshotting, unguided } from "./dense-worlds.ts";
+import {
+  crowding,
+  electing,
+  lagging,
+  leasing,
+  limiting,
+  outlasting,
+  rivalling,
+  snapshotting,
+  unguided,
+} from "./dense-worlds.ts";
 import { distant, FAR_REGIONS } from "./far-worlds.ts";
 import { losingHome } from "./lost-home.ts";
 import { MESSAGE_KINDS, type NetworkConfig } from "./network.ts";
@@ -132,6 +142,8 @@ export interface SwarmConfig {
   readonly usesLaggards?: boolean | undefined;
   /** Beside the registers there are cells, and nothing else. */
   readonly usesCells?: boolean | undefined;
+  /** The same with rate limits. */
+  readonly usesLimits?: boolean | undefined;
   /** Probability of a fault at each step of a transaction. Absent: the clients send no transactions over shards. */
   readonly transactionStrikeProbability?: number | undefined;
   /** Rows in a part of a snapshot; absent: a few. */
@@ -224,6 +236,7 @@ export const WORKLOADS = [
   "quiet",
   "lost_home",
   "transactions",
+  "limits",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 /** Those that are made from a world without a theme; most are never drawn otherwise. */
@@ -244,6 +257,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
   quiet: quieting,
   lost_home: losingHome,
   transactions: transacting,
+  limits: limiting,
 };
 /** Of the worlds without a theme. */
 const FAR_SHARE = 0.1;

@@ -40,6 +40,7 @@ import {
   drawBulkyWorkload,
   drawCellsWorkload,
   drawLaggingWorkload,
+  drawLimitsWorkload,
   drawMovingWorkload,
   drawOldWorkload,
   drawPurgingWorkload,
@@ -147,6 +148,7 @@ export class World {
     else if (config.purgesSlowly === true) this.workload = drawSlowPurges(config.seed);
     else if (config.usesLaggards === true) this.workload = drawLaggingWorkload(config.seed);
     else if (config.usesCells === true) this.workload = drawCellsWorkload(config.seed);
+    else if (config.usesLimits === true) this.workload = drawLimitsWorkload(config.seed);
     else if (config.ages !== undefined) this.workload = drawOldWorkload(config.seed);
     else if (config.queue !== undefined) this.workload = drawBulkyWorkload(config.seed);
     else if (config.reshards) this.workload = drawMovingWorkload(config.seed);

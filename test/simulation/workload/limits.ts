@@ -15,12 +15,12 @@ export class RateLimit implements WorkloadObject {
   readonly #key: string;
   readonly #limits: readonly Pick<LimitMutation, "limit" | "windowMs" | "algorithm">[];
 
-  constructor(name: string, random: SeededRandom, windowsMs = [random.pick([500, 2_000]), 6_000]) {
+  constructor(name: string, random: SeededRandom, windowsMs = [random.pick([500, 2_000]), 6_000], limitMax = 6) {
     this.name = name;
     this.#key = systemKey("limit", "", name);
     this.keys = [this.#key];
     this.#limits = windowsMs.map((windowMs) => ({
-      limit: 2 + random.below(5),
+      limit: 2 + random.below(limitMax - 1),
       windowMs,
       algorithm: random.pick(["fixed_window", "sliding_window"]),
     }));

@@ -76,6 +76,12 @@ export function drawCellsWorkload(seed: number | string): WorkloadConfig {
   };
 }
 
+/** Many callers use up limits that are large enough for allowances of several requests. */
+export function drawLimitsWorkload(seed: number | string): WorkloadConfig {
+  const random = new SeededRandom(seed, "workload");
+  return { actors: 5, thinkMs: random.logarithmic(10, 60), objects: [new RateLimit("limit", random, [500], 40)] };
+}
+
 /** For worlds in which time leaps: objects with long lifetimes. */
 export function drawOldWorkload(seed: number | string): WorkloadConfig {
   const random = new SeededRandom(seed, "workload");
