@@ -150,8 +150,11 @@ export class ShardGroup {
     }
     this.#readTimes = previous === undefined ? new LatencyQuantile() : previous.#readTimes;
     const known = previous?.leader === undefined ? undefined : this.memberNamed(previous.leader.address.name);
-    this.#leader = known ?? this.member(preferredLeader(view));
-    if (known !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
+    // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
+    const missed = previous?.lastMissed && this.memberNamed(previous.lastMissed.address.name);
+    if (missed !== undefined && previous !== undefined) this.#suspicion = previous.#suspicion;
+    this.#leader = known ?? (missed === undefined ? this.member(preferredLeader(view)) : undefined);
+    if ((known ?? missed) !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
     // The acknowledged position of `previous` is still valid if the shard has the same log. One remaining replica
     // proves that.
     if (previous?.members.some(({ address }) => this.memberNamed(address.name) !== undefined) === true) {

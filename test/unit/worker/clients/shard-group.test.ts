@@ -39,3 +39,23 @@ describe("what was acknowledged by a group", () => {
     expect([group.isAcknowledged(PLACE), group.isAcknowledged({ term: 3, index: 10 })]).toEqual([false, true]);
   });
 });
+
+describe("a leader that did not answer", () => {
+  function afterSilence(): ShardGroup {
+    const group = new ShardGroup(viewOf("test"), 0, NEAR);
+    if (group.leader === undefined) throw new Error("a new group guesses its leader");
+    group.onNoAnswer(group.leader, { kind: "silent", startedMs: 0 }, 250, { suspect: async () => {} });
+    return group;
+  }
+
+  it("is not guessed again when a new topology arrives", () => {
+    const group = afterSilence();
+    const next = new ShardGroup(viewOf("test"), 1, NEAR, group);
+    expect([next.leader, next.lastMissed?.address]).toEqual([undefined, group.lastMissed?.address]);
+  });
+
+  it("is no reason to doubt the replica that has replaced it", () => {
+    const next = new ShardGroup(viewOf("other"), 1, NEAR, afterSilence());
+    expect([next.leader?.address.replica, next.lastMissed]).toEqual([0, undefined]);
+  });
+});
