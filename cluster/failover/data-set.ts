@@ -13,16 +13,23 @@ import { pathOf, refusalOf, target } from "./load.ts";
 /** Prefix of every record's key. */
 export const RECORDS_PREFIX = "cities/";
 
-/** The number of connections. They fill the batches, and further ones would only queue. */
-const CONNECTIONS = 48;
+/** The number of connections. Further ones would only queue. */
+const CONNECTIONS = 8;
+/** Records in one request. One by one, storing all cities takes many minutes. */
+const BATCH_RECORDS = 200;
 const TIMEOUT_MS = 10_000;
-/** The most attempts at a record. After that, the run fails. */
+/** The most attempts at a request. After that, the run fails. */
 const ATTEMPTS_MAX = 20;
 const RETRY_PAUSE_MS = 50;
 
 export interface DataRecord {
   readonly key: string;
   readonly value: string;
+}
+
+interface Result {
+  readonly status: number;
+  readonly value?: { readonly text?: string };
 }
 
 interface City {
@@ -47,25 +54,43 @@ export async function readCities(sample: number): Promise<readonly DataRecord[]>
   return records;
 }
 
-/** Stores the records. Resolves when every record is acknowledged. Throws if a record fails ATTEMPTS_MAX times. */
+/** Stores the records. Resolves when every record is acknowledged. Throws if a batch fails ATTEMPTS_MAX times. */
 export async function storeRecords(endpoint: Endpoint, records: readonly DataRecord[]): Promise<void> {
-  await forEach(endpoint, records, async (connection, { key, value }) => {
-    await answered(
-      connection,
-      { method: "PUT", path: pathOf(key), headers: { "Content-Type": "application/json" }, body: value },
-      (reply) => reply.status >= 200 && reply.status < 300,
-    );
+  await forEach(endpoint, batchesOf(records), async (connection, batch) => {
+    const contentType = "application/json";
+    const sets = batch.map(({ key, value }) => ({ op: "set", key, value: { text: value }, contentType }));
+    await resultsOf(connection, sets, [200, 201, 204]);
   });
 }
 
 /** Reads every record strongly. Returns the keys that are missing or have another value than the acknowledged one. */
 export async function findLostRecords(endpoint: Endpoint, records: readonly DataRecord[]): Promise<readonly string[]> {
   const lost: string[] = [];
-  await forEach(endpoint, records, async (connection, { key, value }) => {
-    const reply = await answered(connection, strongRead(key), isRead);
-    if (reply.status !== 200 || reply.text() !== value) lost.push(key);
+  await forEach(endpoint, batchesOf(records), async (connection, batch) => {
+    const gets = batch.map(({ key }) => ({ op: "get", key }));
+    const results = await resultsOf(connection, gets, [200, 404]);
+    for (const [at, { key, value }] of batch.entries()) if (results[at]?.value?.text !== value) lost.push(key);
   });
   return lost;
+}
+
+function batchesOf(records: readonly DataRecord[]): readonly (readonly DataRecord[])[] {
+  const length = Math.ceil(records.length / BATCH_RECORDS);
+  return Array.from({ length }, (_, at) => records.slice(at * BATCH_RECORDS, (at + 1) * BATCH_RECORDS));
+}
+
+/** Sends the batch until each of its operations has one of `statuses`. */
+async function resultsOf(
+  connection: HttpConnection,
+  operations: readonly object[],
+  statuses: readonly number[],
+): Promise<readonly Result[]> {
+  const headers = { "Content-Type": "application/json", "Halo-Consistency": "strong" };
+  const request = { method: "POST", path: "/v1/batch", headers, body: JSON.stringify({ operations }) } as const;
+  const resultsIn = (reply: HttpReply): readonly Result[] => JSON.parse(reply.text()).results;
+  const isAnswer = (reply: HttpReply) =>
+    reply.status === 200 && resultsIn(reply).every(({ status }) => statuses.includes(status));
+  return resultsIn(await answered(connection, request, isAnswer));
 }
 
 /** Returns the current value by a strong read, or undefined if the key does not exist. */
