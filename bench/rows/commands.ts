@@ -88,9 +88,6 @@ const AN_HOUR_MS = 3_600_000;
 
 export const COMMANDS: readonly Command[] = [
   onValue("GET, strong", "getValue", (send, key) => send("GET", kv(key), 200)),
-  onValue("GET, eventual", "getValue", (send, key) =>
-    send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual" } }),
-  ),
   onValue("HEAD", "headValue", (send, key) => send("HEAD", kv(key), 200)),
   command("PUT, new key", "putValue", write, undefined, { operationsFactor: 8 }),
   onValue("PUT, replaced", "putValue", (send, key) => send("PUT", kv(key), 204, { body: OTHER })),
@@ -169,6 +166,10 @@ export const COMMANDS: readonly Command[] = [
     // biome-ignore lint/suspicious/noThenProperty: the contract's name, of an array that no `await` ever sees
     return send("POST", "/v1/transactions", 200, { json: { compare, then: sets } });
   }),
+  // Comes after the writes: for some seconds after such reads, their followers get every entry at once.
+  onValue("GET, eventual", "getValue", (send, key) =>
+    send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual" } }),
+  ),
   // Must be last: the memory that it fills would cause checkpoints during other commands.
   command(
     "PUT of 3 MiB, in parts",
