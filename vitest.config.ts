@@ -88,6 +88,8 @@ export default defineConfig({
           fileParallelism: false,
           // The files share their modules, and so the bundle of the Worker.
           isolate: false,
+          // Vitest refuses a run of several projects if one group has different numbers of workers.
+          sequence: { groupOrder: 1 },
           testTimeout: 300_000,
           hookTimeout: 120_000,
         },
