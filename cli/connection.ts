@@ -44,7 +44,7 @@ export function chooseTarget(
     // Uses the running cluster's own token. HALO_TOKEN belongs to the cluster in HALO_URL.
     if (running !== undefined) return targetOf(running, "running on this machine", options);
     throw usageError(
-      "no cluster is chosen: set HALO_URL and HALO_TOKEN, run `halo profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
+      "no cluster is chosen: set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
     );
   }
   const profile = named(profiles, profiles.current);
@@ -68,7 +68,7 @@ function tokenFor(url: string, known: readonly Profile[], source: string): strin
 function named({ profiles }: Profiles, name: string): Profile {
   const profile = Object.hasOwn(profiles, name) ? profiles[name] : undefined;
   if (profile !== undefined) return profile;
-  throw usageError(`there is no profile "${name}": \`halo profile list\` lists the profiles`);
+  throw usageError(`there is no profile "${name}": \`npx halo-cache profile list\` lists the profiles`);
 }
 
 function variable(value: string | undefined): string | undefined {

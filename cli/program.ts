@@ -47,7 +47,7 @@ const COMMANDS: readonly Add[] = [
 ];
 
 const MORE = `
-Which cluster: HALO_URL and HALO_TOKEN, or a profile (\`halo profile add\`), or the one that \`npm start\` runs here.
+Which cluster: HALO_URL and HALO_TOKEN, or a profile (\`npx halo-cache profile add\`), or the one that \`npm start\` runs here.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
 export function createProgram(surroundings: Surroundings): Command {

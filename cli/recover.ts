@@ -89,7 +89,7 @@ function missingText(ms: number): string {
 /** Pure. Throws if the region has no data at all: a new home without any is certainly a mistake. */
 export function refuseWithoutCopies({ copies }: Pick<CopiesView, "copies">, region: Region): void {
   if (copies.some(({ index }) => index > 0)) return;
-  const advice = "`halo status` shows where the standby is, and --dry-run what another region has";
+  const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
   throw new CliError(EXIT.notFound, `${region} has no copy of any shard: ${advice}`);
 }
 

@@ -63,7 +63,10 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
     }
   } catch (error) {
     if (!session.signal.aborted) throw error;
-    throw new CliError(EXIT.interrupted, "stopped waiting, but the change continues: `halo status` shows its progress");
+    throw new CliError(
+      EXIT.interrupted,
+      "stopped waiting, but the change continues: `npx halo-cache status` shows its progress",
+    );
   } finally {
     progress.end();
   }

@@ -85,5 +85,8 @@ function lazily(transport: Transport): LazyTransport {
 
 function httpOf(url: string | undefined, token: string | undefined, fetch: Fetch | undefined): Transport {
   if (url && token) return httpTransport(url, token, fetch);
-  throw invalid("not-connected", "expected binding: HaloEntrypoint (see `halo init --beside`), or url and token");
+  throw invalid(
+    "not-connected",
+    "expected binding: HaloEntrypoint (see `npx halo-cache init --beside`), or url and token",
+  );
 }

@@ -26,7 +26,7 @@ export async function announce({ url, token }: Endpoint, environment: Environmen
     await writeFile(file, JSON.stringify({ url, token, startedMs: Date.now() }), { mode: 0o600 });
   } catch (error) {
     console.error(
-      `halo: \`npx halo\` cannot find this cluster without --url: ${error instanceof Error ? error.message : error}`,
+      `halo: \`npx halo-cache\` cannot find this cluster without --url: ${error instanceof Error ? error.message : error}`,
     );
   }
   return () => rm(file, { force: true });

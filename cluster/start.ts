@@ -74,7 +74,7 @@ function welcome(url: string, token: string, shape: string): string {
   curl -i ${url}/v1/kv/greeting ${authorization}
   curl ${url}/v1/status ${authorization}
 
-\`npx halo status\` in another terminal finds it. Ctrl-C ends it.`;
+\`npx halo-cache status\` in another terminal finds it. Ctrl-C ends it.`;
 }
 
 const USAGE = `npm start -- [options]      a replicated cluster on this machine, with durable data

@@ -15,7 +15,7 @@ services:
 
   halo:
     build: { context: .., dockerfile: container/Containerfile }
-    # More settings, as lines NAME=value. `halo import --settings` writes this file.
+    # More settings, as lines NAME=value. `npx halo-cache import --settings` writes this file.
     env_file: [{ path: halo.env, required: false }]
     environment:
       HALO_TOKEN: ${HALO_TOKEN}

@@ -10,8 +10,8 @@ set -eu
 : "${FROM_URL:?}" "${FROM_TOKEN:?}" "${TO_URL:?}" "${TO_TOKEN:?}" "${2:?expected a file of settings, and a command}"
 settings=$1
 shift
-# Without --no, npx would download an unrelated package named halo, and run it with both tokens.
-halo=$(command -v halo || echo "npx --no -- halo")
+# --no: only an installed version runs with both tokens; npx downloads none.
+halo=$(command -v halo || echo "npx --no -- halo-cache")
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
 

@@ -123,7 +123,7 @@ async function checkShape(directory: string, shape: Shape): Promise<string> {
   const kept = (await readFile(path.join(directory, "shape"), "utf8").catch(ignoreMissing))?.trim() ?? wanted;
   if (kept === wanted) return wanted;
   throw new ConfigError(
-    `${directory} was created with ${kept}: start with these, then use \`halo shard add\` or \`halo replica count\``,
+    `${directory} was created with ${kept}: start with these, then use the commands \`shard add\` or \`replica count\``,
   );
 }
 

@@ -60,6 +60,6 @@ export function foundationProblem(founded: Foundation, now: Foundation, areRegio
   if (differences.length === 0) return undefined;
   return (
     `the variables are not those with which this cluster was founded: ${differences.join("; ")}. Put them back: ` +
-    "a cluster that holds data changes its shape by `halo shard add`, `drain`, `weight` and `halo replica`"
+    "a cluster that holds data changes its shape by `npx halo-cache shard add`, `drain`, `weight` and `npx halo-cache replica`"
   );
 }

@@ -9,7 +9,7 @@ const HEAD = `# Settings
 
 Set variables under \`[vars]\` in \`wrangler.toml\`, and secrets with \`npx wrangler secret put <name>\`. Local clusters
 (\`npm start\`) read both from the environment, except the root tokens. An empty variable means its default. If a value is
-wrong, the deployment refuses every request; \`npx halo doctor\` says which one and why.
+wrong, the deployment refuses every request; \`npx halo-cache doctor\` says which one and why.
 
 \`npm run settings\` writes this page from \`settings/table.ts\`.
 `;

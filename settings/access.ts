@@ -151,7 +151,7 @@ export const scopedTokens: Kind<readonly TokenEntry[]> = json(
           [...Map.groupBy(entries, ({ id }) => id).values()].every(({ length }) => length <= ENTRIES_OF_ONE_ID_MAX),
         "expected at most two entries with the same id, the old and the new token",
       ),
-  "a JSON list of tokens, as `npx halo token new` writes it",
+  "a JSON list of tokens, as `npx halo-cache token new` writes it",
 );
 
 export const CORS_ORIGINS_MAX = 32;

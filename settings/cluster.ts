@@ -31,7 +31,7 @@ export const standbyRegion: Kind<StandbyRegion> = choice(["auto", "off", ...STAN
 
 /** The era, with the region of the copies from which it began, as in `2:enam`. The first era is `1`. */
 export const era: Kind<Era> = {
-  expected: `1, or what \`npx halo recover\` writes, as in 2:enam (at most era ${ERAS_MAX})`,
+  expected: `1, or what \`npx halo-cache recover\` writes, as in 2:enam (at most era ${ERAS_MAX})`,
   read: (text): Read<Era> => {
     if (text === "1") return { ok: true, value: FIRST_ERA };
     const [number = "", from = "", ...more] = text.split(":");

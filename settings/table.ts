@@ -75,7 +75,7 @@ export const SETTINGS = {
     usual: "",
     reader: "edge",
     isSecret: true,
-    help: "Tokens with limited rights, as hashes; `npx halo token new` creates the entries.",
+    help: "Tokens with limited rights, as hashes; `npx halo-cache token new` creates the entries.",
   },
   HALO_SIGNING_KEY: {
     kind: optional(signingKey),
@@ -107,7 +107,7 @@ export const SETTINGS = {
     kind: whole({ min: 1, max: SHARDS_MAX }),
     usual: "4",
     reader: "both",
-    help: "Shards of a new cluster; a running one gets more with `npx halo shard add`.",
+    help: "Shards of a new cluster; a running one gets more with `npx halo-cache shard add`.",
   },
   HALO_REPLICAS: {
     kind: replicaCount,
@@ -119,7 +119,7 @@ export const SETTINGS = {
     kind: region,
     usual: "weur",
     reader: "both",
-    help: "The region where a new cluster lives; `npx halo home move` moves a running one.",
+    help: "The region where a new cluster lives; `npx halo-cache home move` moves a running one.",
   },
   HALO_PLACEMENT: {
     kind: choice(PLACEMENTS),
@@ -161,7 +161,7 @@ export const SETTINGS = {
     kind: era,
     usual: "1",
     reader: "both",
-    help: "Rises when a lost home is given up; only `npx halo recover` changes it, and it must never fall.",
+    help: "Rises when a lost home is given up; only `npx halo-cache recover` changes it, and it must never fall.",
   },
   HALO_DEFAULT_CONSISTENCY: {
     kind: consistency,

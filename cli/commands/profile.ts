@@ -88,7 +88,8 @@ async function use(session: Session, name: string): Promise<void> {
   const { profilesFile: file, out } = session;
   const { profiles, ...rest } = await readProfiles(file);
   const profile = Object.hasOwn(profiles, name) ? profiles[name] : undefined;
-  if (profile === undefined) throw usageError(`there is no profile "${name}": \`halo profile list\` shows them`);
+  if (profile === undefined)
+    throw usageError(`there is no profile "${name}": \`npx halo-cache profile list\` shows them`);
   await writeProfiles(file, { ...rest, current: name, profiles });
   if (out.isJson) return out.json({ name, url: profile.url, current: name });
   out.line(`${name} is in use: ${profile.url}`);
@@ -98,7 +99,7 @@ async function list({ profilesFile, out }: Session): Promise<void> {
   const { current, profiles } = await readProfiles(profilesFile);
   const rows = Object.entries(profiles).map(([name, { url, namespace }]) => ({ name, url, namespace }));
   if (out.isJson) return out.json({ current: current ?? null, profiles: rows });
-  if (rows.length === 0) return out.note("no profiles yet: `halo profile add <name> --url <url>`");
+  if (rows.length === 0) return out.note("no profiles yet: `npx halo-cache profile add <name> --url <url>`");
   out.table(
     [{ title: "" }, { title: "NAME" }, { title: "URL" }, { title: "NAMESPACE" }],
     rows.map(({ name, url, namespace = "" }) => [name === current ? "*" : "", name, url, namespace]),

@@ -95,7 +95,8 @@ function checkShape({ view, local }: ClusterFindings): Check {
       : "weights that HALO_WEIGHTS here does not give it",
   ].filter((text) => text !== "");
   if (differences.length === 0) return pass(name, "epoch 0, as the variables say");
-  const advice = "put the variables back, and change a cluster that holds data with `halo shard` and `halo replica`";
+  const advice =
+    "put the variables back, and change a cluster that holds data with `npx halo-cache shard` and `npx halo-cache replica`";
   return fail(name, `the cluster has ${differences.join("; ")}`, advice);
 }
 
@@ -103,7 +104,11 @@ function checkReplication({ underReplicated }: ClusterView): Check {
   const name = "replication";
   if (underReplicated.length === 0) return pass(name, "every listed replica votes");
   const text = underReplicated.map(({ shard, missing }) => `shard ${shard} lacks ${missing.join(", ")}`).join("; ");
-  return fail(name, text, "wait if it was just placed or deployed; otherwise `halo replica replace <shard> <replica>`");
+  return fail(
+    name,
+    text,
+    "wait if it was just placed or deployed; otherwise `npx halo-cache replica replace <shard> <replica>`",
+  );
 }
 
 function checkReplicas({ shards }: ClusterView): Check[] {
@@ -114,7 +119,7 @@ function checkReplicas({ shards }: ClusterView): Check[] {
   );
   const alive = replicas.length - dead.length - doubted.length;
   const advice =
-    "`halo replica replace <shard> <replica>` if it stays so; the sweep does it after HALO_REPLACE_AFTER_SECONDS";
+    "`npx halo-cache replica replace <shard> <replica>` if it stays so; the sweep does it after HALO_REPLACE_AFTER_SECONDS";
   const health =
     dead.length > 0
       ? fail("replicas", `${alive} of ${replicas.length} are well; dead: ${dead.map(described).join("; ")}`, advice)
@@ -132,7 +137,7 @@ function checkReplicas({ shards }: ClusterView): Check[] {
       ? fail(
           "leaders",
           `none in ${shardNames(headless)}`,
-          "an election takes under a second: ask again, and look at `halo status --replicas`",
+          "an election takes under a second: ask again, and look at `npx halo-cache status --replicas`",
         )
       : pass(
           "leaders",
@@ -151,7 +156,11 @@ function checkLag({ shards }: ClusterView): Check {
   const behind = shards.flatMap(({ replicas }) => replicas).filter(({ lag }) => lag !== null && lag > LAG_WARN);
   if (behind.length === 0) return pass("lag", `no follower is more than ${LAG_WARN} entries behind`);
   const text = behind.map(({ name, lag }) => `${name} is ${lag} entries behind`).join("; ");
-  return warn("lag", text, "watch it with `halo top`: it should shrink; if not, the replica is overloaded or far away");
+  return warn(
+    "lag",
+    text,
+    "watch it with `npx halo-cache top`: it should shrink; if not, the replica is overloaded or far away",
+  );
 }
 
 function checkMoves({ moves }: ClusterView): Check {
@@ -160,16 +169,20 @@ function checkMoves({ moves }: ClusterView): Check {
   if (pending + cancelled === 0) return pass("moves", "no slots move");
   const waiting = waitingText(moves);
   if (waiting !== undefined) {
-    const remedy = "raise HALO_STORAGE_BYTES_MAX, add a shard, or `halo shard cancel`";
+    const remedy = "raise HALO_STORAGE_BYTES_MAX, add a shard, or `npx halo-cache shard cancel`";
     return warn("moves", `a target has no room: ${waiting}`, remedy);
   }
   const text = `${plural(pending, "slot")} to move, ${cancelled} of cancelled moves to be confirmed`;
-  return warn("moves", text, "`halo top` shows the progress; `halo shard cancel` cancels the moves");
+  return warn(
+    "moves",
+    text,
+    "`npx halo-cache top` shows the progress; `npx halo-cache shard cancel` cancels the moves",
+  );
 }
 
 function checkBackground({ background }: ClusterView): Check {
   if (!background.paused) return pass("background", "runs");
-  return warn("background", "background work is paused", "`halo resume` when the reason is gone");
+  return warn("background", "background work is paused", "`npx halo-cache resume` when the reason is gone");
 }
 
 function checkSweep({ sweep, local, view }: ClusterFindings): Check {
@@ -197,7 +210,11 @@ function checkRoom({ view, local }: ClusterFindings): Check {
   const fullest = Math.max(0, ...view.shards.map(({ bytes }) => bytes));
   const text = `the fullest shard holds ${formatBytes(fullest)} of ${formatBytes(local.storageBytesMax)}`;
   if (fullest <= ROOM_WARN * local.storageBytesMax) return pass(name, text);
-  return warn(name, `${text}: it evicts, or soon will`, "`halo shard add`, or a larger HALO_STORAGE_BYTES_MAX");
+  return warn(
+    name,
+    `${text}: it evicts, or soon will`,
+    "`npx halo-cache shard add`, or a larger HALO_STORAGE_BYTES_MAX",
+  );
 }
 
 function checkClock({ view, askedMs, answeredMs }: ClusterFindings): Check {

@@ -107,7 +107,7 @@ function declared(config: Config, file: string): Check {
   return fail(
     "classes",
     `${path.basename(file)} does not declare ${missing.join(" and ")}`,
-    `\`halo init\` adds ${oneLine(linesFor(file, lines))}`,
+    `\`npx halo-cache init\` adds ${oneLine(linesFor(file, lines))}`,
   );
 }
 
@@ -126,7 +126,7 @@ function scheduled(config: Config, { sweeps, main }: Entry, file: string): Check
     return warn("sweep", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
   }
   if (sweeps) return pass("sweep", `planned: ${crons.join("; ")}`);
-  const advice = "call `halo.scheduled(controller, env, ctx)` there; `halo init` prints the lines";
+  const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
   return warn("sweep", `the handler \`scheduled\` in ${main} does not start it`, advice);
 }
 
@@ -155,7 +155,7 @@ async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise
   if (token === "" && !isHalo) return skip(name, ".dev.vars has no HALO_TOKEN: only bindings have access");
   if (token === "") {
     const text = ".dev.vars has no HALO_TOKEN: `wrangler dev` refuses every request for data";
-    return warn(name, text, "`halo init --http` creates one");
+    return warn(name, text, "`npx halo-cache init --http` creates one");
   }
   if (process.platform !== "win32" && (mode & OTHERS_MAY) !== 0)
     return warn(name, "others may read .dev.vars", `chmod 600 ${file}`);
@@ -173,7 +173,7 @@ async function checkDeployedSecrets(file: string): Promise<Check[]> {
     secrets = JSON.parse(await readFile(file, "utf8"));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    return [fail(name, `${file} cannot be read as JSON`, "`halo init --http --force` writes a new one")];
+    return [fail(name, `${file} cannot be read as JSON`, "`npx halo-cache init --http --force` writes a new one")];
   }
   const wrong = secretProblems(Object(secrets));
   if (wrong.length === 0) return [pass(name, `${path.basename(file)} has acceptable ones`)];

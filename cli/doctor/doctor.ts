@@ -86,7 +86,7 @@ async function checkDeployment(session: Session, configured: Configured, options
     if (!(error instanceof CliError)) throw error;
     // The user has named no cluster. That is no failure, because a Worker may use Halo only through its binding.
     if (!hasChosen(session))
-      return [skip("cluster", "not checked: `halo profile add` names one with access over HTTP")];
+      return [skip("cluster", "not checked: `npx halo-cache profile add` names one with access over HTTP")];
     return [fail("cluster", error.message, "pass --offline to check only this machine", EXIT.usage)];
   }
   checks.push(checkUrl(target));

@@ -25,6 +25,6 @@ export function checkPlan({ lines, sinceMs }: CostView): Check {
   return warn(
     name,
     `a day at this rate exceeds it: ${found.join("; ")}`,
-    "`halo replica count 1` saves most calls; on the paid plan, pass --plan paid",
+    "`npx halo-cache replica count 1` saves most calls; on the paid plan, pass --plan paid",
   );
 }

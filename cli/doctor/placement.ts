@@ -28,17 +28,17 @@ export function checkHome({ shards }: ClusterView, settings: PlacementSettings |
     const isThere = shards.every((shard) => shard.replicas.some(({ region }) => region === home));
     if (isSpread(shards) && isThere) return pass(name, `the voters are spread over ${places}`);
     const text = `HALO_PLACEMENT says spread around ${home}, but the voters live in ${places}`;
-    return warn(name, text, `\`halo home move ${home} --spread\`, or correct HALO_HOME and HALO_PLACEMENT`);
+    return warn(name, text, `\`npx halo-cache home move ${home} --spread\`, or correct HALO_HOME and HALO_PLACEMENT`);
   }
   if (isSpread(shards)) {
     const text = `HALO_PLACEMENT says home, but the voters are spread over ${places}`;
-    return warn(name, text, `\`halo home move ${home}\`, or set HALO_PLACEMENT to spread`);
+    return warn(name, text, `\`npx halo-cache home move ${home}\`, or set HALO_PLACEMENT to spread`);
   }
   if (homeOf(replicas) === home) return pass(name, `the voters live in ${places}`);
   return warn(
     name,
     `HALO_HOME says ${home}, but the voters live in ${places}`,
-    `\`halo home move ${home}\`, or set HALO_HOME to ${homeOf(replicas)}`,
+    `\`npx halo-cache home move ${home}\`, or set HALO_HOME to ${homeOf(replicas)}`,
   );
 }
 
@@ -50,7 +50,7 @@ export function checkPlacement({ shards }: ClusterView): Check {
     return warn(
       name,
       text,
-      "the sweep places them again; `halo replica replace <shard> <replica> --region <near>` if it stays so",
+      "the sweep places them again; `npx halo-cache replica replace <shard> <replica> --region <near>` if it stays so",
     );
   }
   const near = shards.filter(
@@ -58,7 +58,11 @@ export function checkPlacement({ shards }: ClusterView): Check {
   );
   if (near.length > 0) {
     const text = `replicas of ${shardNames(near)} run in one data centre: a location hint is a wish`;
-    return warn(name, text, "`halo replica replace <shard> <replica>` places a new object, perhaps elsewhere");
+    return warn(
+      name,
+      text,
+      "`npx halo-cache replica replace <shard> <replica>` places a new object, perhaps elsewhere",
+    );
   }
   return pass(name, "no two voters of a shard are known to share an isolate");
 }

@@ -73,7 +73,7 @@ function checkBetterHome({ atMs, sinceMs, home, homes }: RegionsView, isSpread: 
   const observedMs = atMs - sinceMs;
   const caution =
     observedMs < WHOLE_DAY_MS ? `; this was counted in ${formatDuration(observedMs)}, so look again after a day` : "";
-  const command = `\`halo home move ${better.region}${isSpread ? " --spread" : ""}\``;
+  const command = `\`npx halo-cache home move ${better.region}${isSpread ? " --spread" : ""}\``;
   return warn(name, text, `${command} costs ${usd(movingUsd)} once, and ${running}${caution}`);
 }
 

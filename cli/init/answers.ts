@@ -40,7 +40,7 @@ const PLANS = `
 Which plan of Workers does your account have?
   free  one replica. Cloudflare keeps its data on several machines, but while this one object is down, so is the cache.
   paid  three replicas, one of which may fail. Their calls exceed the free plan.
-\`halo replica count 3\` changes from one to the other later, while the cache is in use.
+\`npx halo-cache replica count 3\` changes from one to the other later, while the cache is in use.
 `;
 
 const HOME = `

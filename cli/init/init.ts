@@ -47,7 +47,7 @@ export async function init(session: Session, options: InitOptions): Promise<void
     return initBeside(session, options, found);
   }
   if (found === undefined) {
-    const advice = "`npm create cloudflare` creates a Worker, and `halo init --beside` one for Halo alone";
+    const advice = "`npm create cloudflare` creates a Worker, and `npx halo-cache init --beside` one for Halo alone";
     throw usageError(`this folder has no wrangler.jsonc, wrangler.json or wrangler.toml: ${advice}`);
   }
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT]);
@@ -68,7 +68,7 @@ export async function init(session: Session, options: InitOptions): Promise<void
   report(session, files, lines, entry.main, next);
   if (isResized) {
     session.out.note(
-      "\nThese variables describe a new cluster. If this one is deployed, take the change back and use `halo replica count` and `halo shard add`.",
+      "\nThese variables describe a new cluster. If this one is deployed, take the change back and use `npx halo-cache replica count` and `npx halo-cache shard add`.",
     );
   }
 }
@@ -79,7 +79,9 @@ function refuseUnfit({ file, config }: Configuration, entry: Entry, environment:
   if (entry.isGenerated) {
     const what =
       entry.main === "" ? "this Worker has no entry file" : `a framework writes the entry file ${entry.main}`;
-    throw usageError(`${what}, so it cannot export Halo's classes: run \`halo init --beside\` for a Worker of its own`);
+    throw usageError(
+      `${what}, so it cannot export Halo's classes: run \`npx halo-cache init --beside\` for a Worker of its own`,
+    );
   }
   if (entry.ownClass !== undefined)
     throw usageError(`${entry.main} has a class ${entry.ownClass} of its own: rename it, because Halo's has that name`);
@@ -205,8 +207,8 @@ function nextCommands(
   const name = `${fieldAt(config, ["name"])}${env === undefined ? "" : `-${env}`}`;
   return [
     `${deploy} --secrets-file ${named(secrets)}`,
-    `npx halo profile add ${name} --url https://${name}.<your subdomain>.workers.dev${basePath} --token-from ${named(secrets)}`,
-    `npx halo doctor${options.join("")}`,
+    `npx halo-cache profile add ${name} --url https://${name}.<your subdomain>.workers.dev${basePath} --token-from ${named(secrets)}`,
+    `npx halo-cache doctor${options.join("")}`,
   ];
 }
 

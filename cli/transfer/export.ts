@@ -137,5 +137,5 @@ function entriesOf(segments: readonly Segment[]): number {
 }
 
 function resumeHint(file: string): string {
-  return `continue with \`halo export ${file} --resume\``;
+  return `continue with \`npx halo-cache export ${file} --resume\``;
 }

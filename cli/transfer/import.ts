@@ -89,7 +89,7 @@ async function checkedFile(file: string): Promise<{ readonly blob: Blob; readonl
   if (segments.at(-1)?.next === undefined) return { blob, segments };
   throw new CliError(
     EXIT.failed,
-    `malformed-import: ${file} is incomplete: finish it with \`halo export --resume\`; nothing was sent`,
+    `malformed-import: ${file} is incomplete: finish it with \`npx halo-cache export --resume\`; nothing was sent`,
   );
 }
 

@@ -327,7 +327,7 @@ export const copiesSchema = named(
   "Copies",
   z.object({
     atMs: time,
-    era: z.int().meta({ description: "The cluster's era; `halo recover` begins the next one" }),
+    era: z.int().meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" }),
     epoch: z.int().meta({ description: "The newest topology that the copies or this edge know" }),
     movingSlots: z.int().meta({ description: "Slots that were moving between shards" }),
     copies: z.array(

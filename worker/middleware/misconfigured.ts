@@ -9,7 +9,7 @@ import { createAuthenticator, WELCOME } from "./authenticator.ts";
 
 const HIDDEN_PROBLEM =
   "a setting of this deployment is not valid, so it refuses all requests; its log names the setting, and so do " +
-  "`npx halo doctor` and a request with the root token";
+  "`npx halo-cache doctor` and a request with the root token";
 
 /** Creates the edge. `problems`: what `readSettings` found wrong. */
 export function createClosedEdge(variables: Variables, problems: readonly string[]): (request: Request) => Response {

@@ -41,7 +41,8 @@ function Home({ home, homes }: RegionsView) {
     <p class="note">
       The home is {home}: calls take {milliseconds(current.ms)} on average. In {better.region} they would take about{" "}
       {milliseconds(better.ms)}, and read replicas would cost up to {dollars(better.usdPerDay)} a day instead of{" "}
-      {dollars(current.usdPerDay)}. <code>halo home move {better.region}</code> costs {dollars(movingUsd)} once.
+      {dollars(current.usdPerDay)}. <code>npx halo-cache home move {better.region}</code> costs {dollars(movingUsd)}{" "}
+      once.
     </p>
   );
 }

@@ -50,7 +50,7 @@ export async function exportAll(
     }
     if (bytes > EXPORT_BYTES_MAX) {
       throw new Error(
-        `The export is larger than ${sizeOf(EXPORT_BYTES_MAX)}, the limit in a browser. Run npx halo export instead.`,
+        `The export is larger than ${sizeOf(EXPORT_BYTES_MAX)}, the limit in a browser. Run npx halo-cache export instead.`,
       );
     }
     onProgress({ entries, bytes });

@@ -26,5 +26,5 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: npx halo doctor --offline
+      - run: npx halo-cache doctor --offline
       - run: npx wrangler deploy

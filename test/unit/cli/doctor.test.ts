@@ -156,10 +156,10 @@ describe("where the voters live", () => {
       ["weur", "weur", "weur"],
       { HALO_HOME: "enam" },
       /^HALO_HOME says enam, but the voters live in weur$/,
-      /`halo home move enam`, or set HALO_HOME to weur/,
+      /`npx halo-cache home move enam`, or set HALO_HOME to weur/,
     ],
-    [["weur", "enam", "apac"], {}, /spread over weur, enam, apac/, /`halo home move weur`/],
-    [["weur", "weur", "weur"], { HALO_PLACEMENT: "spread" }, /says spread/, /`halo home move weur --spread`/],
+    [["weur", "enam", "apac"], {}, /spread over weur, enam, apac/, /`npx halo-cache home move weur`/],
+    [["weur", "weur", "weur"], { HALO_PLACEMENT: "spread" }, /says spread/, /`npx halo-cache home move weur --spread`/],
     [["enam", "enam", "enam"], { HALO_REGIONS: ["weur"] }, /when the cluster was founded/, /HALO_HOME = enam/],
   ])("%j with %j is explained", (regions, variables, text, advice) => {
     expect(home(placed(...regions), variables)).toMatchObject({

@@ -59,13 +59,15 @@ describe("the best home", () => {
     expect(found).toMatchObject({
       verdict: "warn",
       text: "calls take 98 ms on average; with the home in enam, about 22 ms",
-      advice: "`halo home move enam` costs $0.04 once, and read replicas would cost up to $0.50 a day less",
+      advice: "`npx halo-cache home move enam` costs $0.04 once, and read replicas would cost up to $0.50 a day less",
     });
   });
 
   test("is proposed with caution after less than a day, and keeps a spread cluster spread", () => {
     const found = check("best home", { sinceMs: AT_MS - 3 * HOUR_MS, homes }, true);
-    expect(found?.advice).toMatch(/^`halo home move enam --spread`.*counted in 3h, so look again after a day$/);
+    expect(found?.advice).toMatch(
+      /^`npx halo-cache home move enam --spread`.*counted in 3h, so look again after a day$/,
+    );
   });
 
   test("is the present one if no other saves much", () => {

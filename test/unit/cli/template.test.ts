@@ -18,7 +18,7 @@ const found = await findConfiguration(path.join(template, "wrangler.jsonc"));
 const config = found?.config ?? {};
 
 describe("template/", () => {
-  test("needs nothing that `halo init` would add", async () => {
+  test("needs nothing that `init` would add", async () => {
     const variables = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_HOME: "weur" };
     expect(missingParts(config, { environment: undefined, variables, knowsExports: true })).toEqual([]);
     expect(problemsOf(config, undefined)).toEqual([]);

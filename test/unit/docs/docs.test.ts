@@ -58,7 +58,9 @@ const { scripts } = JSON.parse(read("package.json")) as { readonly scripts: Read
 
 function wrongCommands(text: string): readonly string[] {
   const runs = [...text.matchAll(/npm run ([\w:-]+)/g)].filter(([, script = ""]) => scripts[script] === undefined);
-  const calls = [...text.matchAll(/npx halo ([^`\n#&|]*)/g)].filter(([, words = ""]) => !isCommand(words.split(/\s+/)));
+  const calls = [...text.matchAll(/npx halo-cache ([^`\n#&|]*)/g)].filter(
+    ([, words = ""]) => !isCommand(words.split(/\s+/)),
+  );
   return [...runs, ...calls].map(([found]) => found);
 }
 
@@ -69,6 +71,17 @@ function isCommand([name = "", ...words]: readonly string[], parent: Command = p
   if (command.commands.length > 0 && words[0]) return isCommand(words, command);
   const known = [...command.options, ...program.options].flatMap(({ long, short }) => [long, short]);
   return words.filter((word) => /^--?[a-z]/.test(word)).every((option) => known.includes(option));
+}
+
+/**
+ * On npm, `halo` is an unrelated package. Where Halo is not installed, a package runner downloads that one and runs it
+ * with HALO_TOKEN in its environment. A bare `halo status` in a text invites the same mistake, so only comments have it.
+ */
+function unsafeCommands(text: string): readonly string[] {
+  const runner = /\b(?:npx|pnpx|bunx|dlx|(?:npm|bun) (?:exec|x))["',\s[]+(?:-[\w-]*["',\s]+)*halo(?![\w-])/g;
+  const bare = new RegExp(`(?:\`|<code>)halo (?:${program.commands.map((each) => each.name()).join("|")})\\b`, "g");
+  const shown = text.replaceAll(/^\s*(?:\/\/|\/?\*).*$/gm, "");
+  return [...text.matchAll(runner), ...shown.matchAll(bare)].map(([found]) => found);
 }
 
 describe.each(PAGES)("%s", (page) => {
@@ -83,6 +96,22 @@ test("the code names no page or section that does not exist", () => {
   expect(missing).toEqual([]);
 });
 
+test("pages, messages and scripts call the command line `npx halo-cache`", () => {
+  const others = find("{**/*.{js,sh,jsonc,yml,yaml},template/**/*.md,{.,template}/.dev.vars.example}");
+  const workflows = globSync("{.,template}/.github/workflows/*", { cwd: projectRoot });
+  const files = [...PAGES, ...SOURCES, ...others, ...workflows];
+  expect(files.flatMap((file) => unsafeCommands(read(file)).map((found) => `${file}: ${found}`))).toEqual([]);
+});
+
+test.each([
+  ["npx halo status", 1],
+  ["run `npx\nhalo`", 1],
+  ["npx --yes halo@latest; pnpm dlx halo; bunx halo; npm exec -- halo", 4],
+  ['spawn("npx", ["halo", "status"])', 1],
+  ["run `halo doctor`, or <code>halo top</code>", 2],
+  ["// `halo doctor` runs the checks.\nnpx halo-cache doctor", 0],
+])("%j has %i unsafe commands", (text, count) => expect(unsafeCommands(text)).toHaveLength(count));
+
 test.each(Object.keys(TABLES))("the tables in %s are up to date: `npm run reference` writes them", (page) => {
   expect(read(page)).toBe(withTables(page, read(page)));
 });
@@ -93,7 +122,7 @@ test("mistakes are found", () => {
   expect(missingFiles(text)).toEqual(["cli/none.ts"]);
   expect(missingPages(`docs/none${".md"}`)).toHaveLength(1);
   expect(missingPages(`docs/use/api${".md"},\n// "None"`)).toHaveLength(1);
-  expect(wrongCommands("npm run none\nnpx halo none\nnpx halo set a --none\nnpx halo shard add --wait")).toHaveLength(
-    3,
-  );
+  expect(
+    wrongCommands("npm run none\nnpx halo-cache none\nnpx halo-cache set a --none\nnpx halo-cache shard add --wait"),
+  ).toHaveLength(3);
 });

@@ -35,7 +35,7 @@ describe("variables", () => {
   ])("that are edited to %j are named in an error that says what to do", (edited, differences) => {
     const problem = foundationProblem(founded({}), founded(edited), true);
     expect(problem).toContain(`${differences}. `);
-    expect(problem).toContain("halo shard add");
+    expect(problem).toContain("npx halo-cache shard add");
   });
 
   test("for the regions may be edited, unless each region has objects of its own", () => {

@@ -70,7 +70,7 @@ test("a Worker whose variables are others is told which, by every object of befo
     expect(reply.status).toBe(500);
     expect(await reply.json()).toMatchObject({
       type: "/problems/misconfigured",
-      detail: expect.stringMatching(/HALO_SHARDS was 3 and is 4;.*halo shard add/),
+      detail: expect.stringMatching(/HALO_SHARDS was 3 and is 4;.*npx halo-cache shard add/),
     });
   }
   // An operator sees who they are all the same.
