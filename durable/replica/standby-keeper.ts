@@ -4,6 +4,7 @@
 
 import type { ReplicaView } from "../../routing/topology-view.ts";
 import type { LogEntry } from "../replication/entry.ts";
+import { lastNeeded } from "../replication/standby.ts";
 import type { StandbyStatus } from "../wire/status.ts";
 import { memberId } from "./ownership.ts";
 import type { StandbyDebt } from "./ports.ts";
@@ -28,6 +29,8 @@ export class StandbyKeeper {
   /** The oldest write that the standby may lack, as far as this instance knows. Undefined: there is none. */
   #debt: StandbyDebt | undefined;
   #isReminded = false;
+  /** Index of the last entry that the running visit has to deliver. 0: no visit runs. */
+  #visitUpTo = 0;
   #visitEnded: (() => void) | undefined;
 
   constructor(context: ReplicaContext) {
@@ -53,7 +56,10 @@ export class StandbyKeeper {
 
   /** A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. */
   applied({ index, kind }: LogEntry): void {
-    if (this.#debt !== undefined || kind === "noop" || index <= this.#openedAt) return;
+    // Race: a visit to a hibernated group causes an election, after which old entries are applied again. The visit
+    // covers them, so they need no reminder of their own.
+    const coveredUpTo = Math.max(this.#openedAt, this.#visitUpTo);
+    if (this.#debt !== undefined || kind === "noop" || index <= coveredUpTo) return;
     this.#debt = { from: index, sinceMs: this.#context.ports.timers.now() };
   }
 
@@ -92,7 +98,8 @@ export class StandbyKeeper {
 
   async #hasToldAll(standby: string, from: number): Promise<boolean> {
     const { core, driver, ports } = this.#context;
-    const upTo = core.log.lastIndex;
+    const upTo = lastNeeded(core);
+    this.#visitUpTo = upTo;
     const ended = new Promise<void>((resolve) => {
       this.#visitEnded = resolve;
     });
@@ -101,6 +108,7 @@ export class StandbyKeeper {
     await ended;
     cancel();
     this.#visitEnded = undefined;
+    this.#visitUpTo = 0;
     return core.standbyIndex >= upTo;
   }
 

@@ -42,7 +42,7 @@ import type { Progress } from "./progress.ts";
 import { flushQuietly, noteRequest, tickQuietly, WRITE_WEIGHT } from "./quiet.ts";
 import type { Ready } from "./ready.ts";
 import { ReplicaState } from "./replica-state.ts";
-import { handleKeep, handleKept, standbySnapshotFinished, visitStandby } from "./standby.ts";
+import { handleKeep, handleKept, resumeVisit, standbySnapshotFinished, visitStandby } from "./standby.ts";
 import { becomeFollower } from "./transitions.ts";
 import { wake, wakeLeader } from "./waking.ts";
 
@@ -382,6 +382,7 @@ export class Replica extends ReplicaState {
       } else flushAppends(this);
     }
     if (this.leaderState !== undefined && this.observers.size > 0) flushObservers(this);
+    resumeVisit(this);
     const entries = this.log.unstable();
     const committed =
       this.appliedIndex < this.commitIndex

@@ -1,6 +1,7 @@
 // Pure. How the standby gets what is new: the read replica that must have a copy of the shard even if it has no readers
 // (routing/standby.ts). Any replica of the group can tell it, even one that sleeps, because it sends committed entries
-// only. So a shard without clients needs no election for its standby.
+// only. It wakes the group only after the standby's reply has shown that the standby lacks something that this replica
+// cannot send by itself. So a visit that brings nothing new causes no election, and an idle shard becomes silent.
 //
 //   replica ── keep ─▶ standby ── kept ─▶ replica      the reply leaves once the standby has stored its state
 //
@@ -17,10 +18,17 @@ export interface StandbyVisit {
   readonly id: string;
   /** Index of the first entry that the last `keep` contained. */
   readonly from: number;
+  /** Index of the last entry that it contained. Below `from` if it contained none. */
+  readonly sentUpTo: number;
   /** The visit has succeeded once the standby has stored the state after this entry. */
   readonly upTo: number;
   /** Term in which this leader sends the standby a snapshot. 0: it sends none. */
   readonly snapshotTerm: number;
+  /**
+   * Index of the first entry that the standby lacks, while the visit waits for the woken group: for a commit, or for a
+   * leader that can send a snapshot. Absent: it waits for the standby.
+   */
+  readonly resumeFrom?: number | undefined;
 }
 
 /** Begins to send the standby all committed entries from `from` on. */
@@ -28,11 +36,37 @@ export function visitStandby(replica: ReplicaState, id: string, from: number): v
   const { log } = replica;
   // A snapshot may take longer than the time to the next visit. Another one would replace it, again and again.
   if (replica.visit?.snapshotTerm === replica.term) return;
-  // The rest of the log may be committed without this replica knowing it. Only a leader can find out.
-  if (replica.role !== "leader" && replica.commitIndex < log.lastIndex) wake(replica);
-  replica.visit = { id, from: Number.POSITIVE_INFINITY, upTo: log.lastIndex, snapshotTerm: 0 };
+  replica.visit = { id, from: Number.POSITIVE_INFINITY, sentUpTo: 0, upTo: lastNeeded(replica), snapshotTerm: 0 };
   // Another replica may have sent the entries that this log no longer has. The reply says whether the standby lacks them.
   sendKeep(replica, Math.max(log.firstIndex, Math.min(from, replica.commitIndex + 1)));
+}
+
+/**
+ * Index of the last entry that the standby needs. Uncommitted empty entries at the end do not count: the election that
+ * commits them appends another one.
+ */
+export function lastNeeded({ commitIndex, log }: ReplicaState): number {
+  let index = log.lastIndex;
+  while (index > commitIndex && log.slice(index, index, 0)?.[0]?.kind === "noop") index--;
+  return index;
+}
+
+/**
+ * Continues a visit that waits for the group. Called at the end of each turn. Race: a visit that ended instead would be
+ * repeated later, when the group may have hibernated again and forgotten its leader and its commit index.
+ */
+export function resumeVisit(replica: ReplicaState): void {
+  const { commitIndex, log, role, visit } = replica;
+  const from = visit?.resumeFrom;
+  if (from === undefined) return;
+  const canSend = from < log.firstIndex ? role === "leader" : from <= commitIndex;
+  if (canSend) sendKeep(replica, from);
+  // Another leader was asked for the snapshot, or has replaced the uncommitted entries.
+  else if (from < log.firstIndex ? hasOtherLeader(replica) : from > log.lastIndex) replica.visit = undefined;
+}
+
+function hasOtherLeader({ leader, role, suspectsLeader }: ReplicaState): boolean {
+  return role === "follower" && leader !== undefined && !suspectsLeader;
 }
 
 function sendKeep(replica: ReplicaState, from: number): void {
@@ -41,7 +75,7 @@ function sendKeep(replica: ReplicaState, from: number): void {
   const prevTerm = log.term(from - 1);
   const entries = log.slice(from, commitIndex, config.appendBytesMax);
   if (prevTerm !== undefined && entries !== undefined) {
-    replica.visit = { ...visit, from, snapshotTerm: 0 };
+    replica.visit = { ...visit, from, sentUpTo: from + entries.length - 1, snapshotTerm: 0, resumeFrom: undefined };
     replica.outbox.send({
       kind: "keep",
       to: visit.id,
@@ -56,10 +90,10 @@ function sendKeep(replica: ReplicaState, from: number): void {
   // The log no longer has these entries, so the standby needs a snapshot, and only a leader sends one. Another
   // replica asks its leader, which may have no reminder. It also wakes the group, because that leader may be gone.
   if (replica.role === "leader") {
-    replica.visit = { ...visit, snapshotTerm: replica.term };
+    replica.visit = { ...visit, snapshotTerm: replica.term, resumeFrom: undefined };
     replica.outbox.needSnapshot(visit.id);
   } else {
-    replica.visit = undefined;
+    replica.visit = { ...visit, resumeFrom: from };
     const { likelyLeader, term } = replica;
     if (likelyLeader !== undefined) replica.outbox.send({ kind: "standby_behind", to: likelyLeader, term });
     wake(replica);
@@ -70,10 +104,16 @@ export function handleKept(replica: ReplicaState, { from, index }: KeptMessage):
   const { visit } = replica;
   if (visit === undefined || visit.id !== from) return;
   replica.standbyIndex = Math.max(replica.standbyIndex, index);
-  const hasMore = index < visit.upTo && index < replica.commitIndex;
   // Without progress, the standby may have found the entries damaged. The next visit tries again.
-  if (hasMore && index + 1 !== visit.from) sendKeep(replica, index + 1);
-  else replica.visit = undefined;
+  const isStuck = index + 1 === visit.from && index < visit.sentUpTo;
+  if (index >= visit.upTo || isStuck) replica.visit = undefined;
+  else if (index < replica.commitIndex) sendKeep(replica, index + 1);
+  else {
+    // The rest of the log may be committed without this replica knowing it. Only a leader can find out. A leader with
+    // an entry of its own term is already doing so.
+    replica.visit = { ...visit, resumeFrom: index + 1 };
+    if (replica.role !== "leader" || replica.log.lastTerm < replica.term) wake(replica);
+  }
 }
 
 /** Called when the transfer of a snapshot to the standby has ended. `index`: as for `Replica.snapshotFinished`. */

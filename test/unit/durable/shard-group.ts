@@ -152,6 +152,7 @@ export class Host {
         HALO_HOT_KEY_PER_SECOND: this.group.hotKeyPerSecond,
         HALO_SLOW_MS: this.group.slowMs,
         HALO_READ_REPLICAS: this.group.readReplicas,
+        HALO_STANDBY_SECONDS: this.group.standbySeconds,
       },
       checkEntries: this.group.checkEntries,
     };
@@ -221,6 +222,7 @@ export class ShardGroup {
   hotKeyPerSecond: number | undefined;
   slowMs: number | undefined;
   readReplicas: ReadReplicaRegions | undefined;
+  standbySeconds: number | undefined;
   /** Spans of recorded traces. */
   readonly spans: Span[] = [];
   checkEntries: number | undefined;

@@ -197,3 +197,64 @@ test.each([1, 3])("a new standby gets a snapshot from %i replicas that have hibe
   expect(stored(standby, "key-39")).toBe("39");
   expect(group.clock.pending).toBe(0);
 });
+
+/** Lets time pass as on the platform: a replica without timers or calls loses its memory after ten seconds. */
+async function passHibernating({ group }: Scene, minutes: number): Promise<void> {
+  for (let step = 0; step < 6 * minutes; step++) {
+    const calls = group.network.calls.length;
+    await group.clock.pass(10 * SECOND);
+    if (group.network.calls.length === calls) group.hosts.forEach(restarted);
+  }
+}
+
+/** Makes each call of the standby take longer than an election in the home. */
+function moveFarAway({ group, standby }: Scene): void {
+  const { calls } = group.network;
+  group.network.jitterMs = () => (calls.at(-1)?.to === standby.member ? 100 : 0);
+}
+
+test.each([
+  ["near", 60],
+  ["far", 60],
+  ["near", 600],
+  ["far", 600],
+])("after one write to a hibernated group, a %s standby (%i s) gets it, and all calls end", async (where, seconds) => {
+  const all = await scene();
+  all.group.standbySeconds = seconds;
+  if (where === "far") moveFarAway(all);
+  await passHibernating(all, 2);
+  await all.group.clock.until(all.leader.put("key", "only"));
+  await passHibernating(all, seconds / 60);
+  expect(stored(all.standby)).toBe("only");
+  await passHibernating(all, seconds / 60);
+  all.group.network.calls.length = 0;
+  await passHibernating(all, 30);
+  expect(all.group.network.calls).toEqual([]);
+  expect(all.group.clock.pending).toBe(0);
+});
+
+test("a standby that is down causes no elections", async () => {
+  const all = await scene();
+  await passHibernating(all, 2);
+  await all.group.clock.until(all.leader.put("key", "only"));
+  all.group.network.fault(all.standby.member, "refused");
+  all.group.network.calls.length = 0;
+  await passHibernating(all, 3);
+  expect(all.group.network.calls.filter(({ kind }) => kind === "vote")).toEqual([]);
+});
+
+test("a hibernated group sends a snapshot in one visit, so that it cannot hibernate before each retry", async () => {
+  const all = await scene(OFTEN);
+  await load(all);
+  await all.group.clock.pass(MINUTE);
+  await load(all);
+  await all.group.clock.pass(MINUTE);
+  all.group.standbySeconds = 600;
+  all.group.readReplicaHosts.length = 0;
+  const standby = all.group.startReadReplica("eeur");
+  all.group.hosts.forEach(restarted);
+  all.leader.replica.standbyChanged();
+  await passHibernating(all, 2);
+  expect(stored(standby, "key-39")).toBe("39");
+  expect(all.group.clock.pending).toBe(0);
+});
