@@ -2,6 +2,7 @@
 // region has. All that it changes are variables. Isolates and objects that start with them do the rest, so nothing has to
 // reach the lost home or its Directory. If the command is stopped before it has deployed, running it again continues.
 
+import { ERAS_MAX } from "../routing/era.ts";
 import type { Region } from "../routing/region.ts";
 import { STANDBY_REGIONS } from "../routing/standby.ts";
 import { type CopiesView, copiesSchema } from "../worker/api/admin-schemas.ts";
@@ -51,6 +52,7 @@ export async function recover(session: Session, options: RecoverOptions): Promis
 
 /** Pure. The variables of the new era. Every isolate and every object that starts with them ignores the lost home. */
 export function variablesFor(era: number, region: Region): Readonly<Record<string, string>> {
+  if (era > ERAS_MAX) throw new CliError(EXIT.failed, `a cluster can be recovered at most ${ERAS_MAX - 1} times`);
   return { HALO_ERA: `${era}:${region}`, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
 }
 

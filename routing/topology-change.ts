@@ -3,6 +3,7 @@
 // change step by step (durable/replication/membership-plan.ts), and a slot moves when its source's log has decided so.
 
 import { REPLICA_COUNTS } from "./cluster-config.ts";
+import { isEpochAvailable } from "./era.ts";
 import { regionsOfNew } from "./home.ts";
 import { REGIONS, type Region } from "./region.ts";
 import { retiredSuccessorProblem } from "./retired-shards.ts";
@@ -168,6 +169,7 @@ export function successorProblem(current: Topology, next: Topology): string | un
   if (next.epoch !== current.epoch + 1) {
     return `epoch: expected ${current.epoch + 1}, the one after the current epoch`;
   }
+  if (!isEpochAvailable(next.epoch)) return "epoch: this era has no epochs left; export the data into a new cluster";
   for (const [index, placement] of next.shards.entries()) {
     const before = current.shards.find(({ shard }) => shard === placement.shard);
     const problem =

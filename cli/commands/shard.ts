@@ -15,7 +15,8 @@ import type { Output } from "../terminal/output.ts";
 import { parseWhole, plural } from "../terminal/units.ts";
 import { addReplicaCount } from "./replica-count.ts";
 
-const NUMBER_MAX = 1_000_000;
+/** The largest shard number, replica number or epoch. Epochs have up to nine digits after recoveries. */
+const NUMBER_MAX = 999_999_999;
 const SLOT_RANGE = /^(\d{1,4})(?:-(\d{1,4}))?$/;
 const WEIGHT = /^\d{1,2}(\.\d{1,6})?$/;
 

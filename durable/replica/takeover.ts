@@ -2,10 +2,11 @@
 // lost home. That replica is then the only voter, and adds the others as its log says. If they voted from the start, two
 // empty ones could elect a leader without the data. Platform-free.
 
-import { ERA_STRIDE } from "../../routing/era.ts";
+import { continuedIn, eraNumberOf } from "../../routing/era.ts";
 import { decodeBatch } from "../store/codec.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk } from "../store/snapshot-codec.ts";
 import { Store, type StoreOptions } from "../store/store.ts";
+import { placedIn } from "./ownership.ts";
 import type { ReplicaStorage, SnapshotCursor } from "./ports.ts";
 
 /** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
@@ -49,20 +50,25 @@ export async function takeOver(
   member: string,
   readPart: (after: SnapshotCursor | undefined) => Promise<CopyPart>,
 ): Promise<void> {
+  const era = eraNumberOf(placedIn(member));
   let part = await readPart(undefined);
   storage.beginImport();
   for (;;) {
-    storage.importChunk(inNewEra(part.bytes));
+    storage.importChunk(inNewEra(part.bytes, era));
     if (part.next === undefined) break;
     part = await readPart(part.next);
   }
-  const term = part.term + ERA_STRIDE;
+  const term = continuedIn(era, part.term);
   storage.saveHardState({ term, quiesced: true });
-  storage.finishImport({ index: part.index + ERA_STRIDE, term, membership: { voters: [member], learners: [] } });
+  storage.finishImport({ index: continuedIn(era, part.index), term, membership: { voters: [member], learners: [] } });
 }
 
-/** Versions and lock tokens continue far above all that the lost home can have given. */
-function inNewEra(bytes: Uint8Array): Uint8Array {
+/**
+ * Versions and lock tokens continue far above all that the lost home can have given. Its last purges may be missing, so
+ * they count as forgotten: values that were loaded under its fill tokens are refused.
+ */
+function inNewEra(bytes: Uint8Array, era: number): Uint8Array {
   const chunk = decodeSnapshotChunk(bytes);
-  return encodeSnapshotChunk({ ...chunk, state: { ...chunk.state, revision: chunk.state.revision + ERA_STRIDE } });
+  const revision = continuedIn(era, chunk.state.revision);
+  return encodeSnapshotChunk({ ...chunk, state: { ...chunk.state, revision, forgottenPurge: revision } });
 }

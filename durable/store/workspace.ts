@@ -7,6 +7,8 @@ import type { Marks } from "./marks.ts";
 export interface Workspace {
   /** The shard's clock, in milliseconds since the Unix epoch. */
   readonly clockMs: number;
+  /** Number of changes so far. */
+  readonly revision: number;
   readonly marks: Marks;
   /** Returns the stored row, even if it has expired or was purged. */
   find(slot: number, key: string): Entry | undefined;
@@ -53,6 +55,10 @@ export class Draft implements Workspace {
 
   get clockMs(): number {
     return this.#base.clockMs;
+  }
+
+  get revision(): number {
+    return this.#base.revision;
   }
 
   get marks(): Marks {

@@ -13,7 +13,7 @@ export const COMMANDS: readonly Mutant[] = [
     name: "fill-token-not-checked",
     mistake: "a loaded value is stored whatever has happened to its key since",
     file: PUT,
-    find: "if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken))) return undefined;",
+    find: "if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
     replace: "if (fillToken > 0) return undefined;",
   },
   {

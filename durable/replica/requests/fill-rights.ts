@@ -97,15 +97,17 @@ export class FillRights {
   /** Revision of the oldest right in force. Purges since then should be remembered. */
   oldestRevision(clockMs: number): number {
     this.#forgetOtherTerms();
+    const { revision } = this.#leader.store;
     let oldest = Number.POSITIVE_INFINITY;
     for (const right of this.#rights.values()) {
-      if (this.#isInForce(right, clockMs)) oldest = Math.min(oldest, fillRevision(right.token));
+      if (this.#isInForce(right, clockMs)) oldest = Math.min(oldest, fillRevision(right.token, revision));
     }
     return oldest;
   }
 
   #isInForce({ slot, key, tags, token, untilMs }: FillRight, clockMs: number): boolean {
-    return clockMs < untilMs && this.#leader.store.marks.isLoadedInTime({ slot, key }, tags, fillRevision(token));
+    const { marks, revision } = this.#leader.store;
+    return clockMs < untilMs && marks.isLoadedInTime({ slot, key }, tags, fillRevision(token, revision));
   }
 
   #hasRoom(wish: Omit<FillRight, "token">, clockMs: number): boolean {

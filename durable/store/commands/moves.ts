@@ -11,7 +11,6 @@ import type { Workspace } from "../workspace.ts";
 
 /** Additional operations that only moves need. */
 export interface MoveWorkspace extends Workspace {
-  readonly revision: number;
   /** Makes later versions higher than `revision`. */
   raiseTo(revision: number): void;
 }

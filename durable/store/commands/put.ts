@@ -104,7 +104,7 @@ function fillRefusal(work: Workspace, mutation: PutMutation, current: Entry | un
   if (fillToken === undefined) return undefined;
   // Counts purges by tags of the old value, too: for the caller of the purge, they have purged this key.
   const allTags = replacedTags === undefined ? undefined : [...tags, ...replacedTags];
-  if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken))) return undefined;
+  if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
   return { kind: "fill_refused", version: current?.version };
 }
 

@@ -25,6 +25,7 @@ export const releaseFill: Command<ReleaseFillMutation> = {
   apply,
 };
 
-function apply({ marks }: Workspace, mutation: ReleaseFillMutation): Outcome {
-  return { kind: "fill_released", existed: marks.isLoadedInTime(mutation, undefined, fillRevision(mutation.token)) };
+function apply({ marks, revision }: Workspace, mutation: ReleaseFillMutation): Outcome {
+  const since = fillRevision(mutation.token, revision);
+  return { kind: "fill_released", existed: marks.isLoadedInTime(mutation, undefined, since) };
 }

@@ -5,12 +5,13 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
+import { parseNumber } from "../../../cli/commands/shard.ts";
 import { checkEra, checkStandby } from "../../../cli/doctor/standby.ts";
 import { editedText } from "../../../cli/project/configuration.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
 import { deployWithWrangler } from "../../../cli/project/wrangler.ts";
 import { changesFor, lossText, refuseWithoutCopies, variablesFor } from "../../../cli/recover.ts";
-import { firstEpochOf } from "../../../routing/era.ts";
+import { ERAS_MAX, firstEpochOf } from "../../../routing/era.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
 
@@ -40,6 +41,16 @@ test("it refuses a region that has no data at all", () => {
 test("its variables are valid settings of a cluster that lives in the new home", () => {
   const read = readSettings({ HALO_REPLICAS: "3", ...variablesFor(2, "enam") });
   expect(read.ok && clusterOf(read.settings)).toMatchObject({ era: 2, regions: ["enam", "enam", "enam"] });
+});
+
+test("it never deploys an era that the settings refuse", () => {
+  expect(readSettings(variablesFor(ERAS_MAX, "enam")).ok).toBe(true);
+  expect(() => variablesFor(ERAS_MAX + 1, "enam")).toThrow("at most 199 times");
+});
+
+test("--epoch accepts the epochs of the last era", () => {
+  const last = firstEpochOf(ERAS_MAX + 1) - 1;
+  expect(parseNumber(String(last))).toBe(last);
 });
 
 test("it changes those variables of the configuration that would keep the old home, and no others", () => {

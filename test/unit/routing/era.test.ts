@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { ERA_STRIDE, ERAS_MAX, firstEpochOf, recoveredTopology, startingTopology } from "../../../routing/era.ts";
 import { standbyRegionOf } from "../../../routing/standby.ts";
 import { buildTopology } from "../../../routing/topology.ts";
-import { changedTopology } from "../../../routing/topology-change.ts";
+import { changedTopology, successorProblem } from "../../../routing/topology-change.ts";
 import { parseTopology } from "../../../routing/topology-parser.ts";
 import { TopologyView } from "../../../routing/topology-view.ts";
 import { BOOKMARK_NUMBER_MAX } from "../../../worker/http/bookmark.ts";
@@ -42,6 +42,12 @@ test("the last era still has valid epochs, and positions that fit into a bookmar
   expect(parseTopology(buildTopology({ ...config, era: ERAS_MAX }))).toMatchObject({ ok: true });
   expect(firstEpochOf(ERAS_MAX)).toBeLessThan(999_999_999);
   expect(ERAS_MAX * ERA_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
+});
+
+test("topology changes never reach the epochs of the next era, and a recovery makes all epochs available again", () => {
+  const late = { ...first, epoch: firstEpochOf(2) - 2 };
+  expect(successorProblem(late, { ...late, epoch: late.epoch + 1 })).toContain("no epochs left");
+  expect(recoveredTopology(late, second).epoch).toBe(second.epoch + 1);
 });
 
 const at = (...regions: ("weur" | "eeur" | "enam" | "apac")[]) => regions.map((region) => ({ region }));

@@ -350,7 +350,7 @@ function aimedAt(mutation: Mutation, model: StoreModel): Mutation {
   }
   // Tokens of rights that were granted a few changes ago.
   const token = (drawn: number) =>
-    fillToken({ revision: Math.max(0, model.revision - fillRevision(drawn)), term: 1 }, drawn);
+    fillToken({ revision: Math.max(0, model.revision - fillRevision(drawn, 2 ** 32)), term: 1 }, drawn);
   if (mutation.kind === "release_fill") return { ...mutation, token: token(mutation.token) };
   if (mutation.kind !== "put" || mutation.fillToken === undefined) return { ...mutation, ...match };
   return { ...mutation, ...match, fillToken: token(mutation.fillToken) };

@@ -339,7 +339,7 @@ export class StoreModel {
 
   /** Whether a value may be stored that was loaded under a right. `tags`: absent if those of the old value are unknown. */
   #isInTime(key: string, token: number, tags: readonly string[] | undefined): boolean {
-    const since = fillRevision(token);
+    const since = fillRevision(token, this.revision);
     if ((this.changes.get(key) ?? 0) > since || this.forgottenPurge > since) return false;
     return !this.purges.some(
       ({ scope, revision }) => revision > since && (tags === undefined || concerns(scope, { key, extras: { tags } })),

@@ -344,7 +344,7 @@ describe("purges", () => {
             }
             if (mutation.kind !== "put") continue;
             const { fillToken: token = 0, tags = [], replacedTags = [], key: stored } = mutation;
-            const since = fillRevision(token);
+            const since = fillRevision(token, 2 ** 32);
             const allTags = [...tags, ...replacedTags];
             const isPurged = made.some(({ scope, revision }) => revision > since && isInScope(scope, stored, allTags));
             if (outcome?.kind === "stored") {

@@ -1,0 +1,80 @@
+// A shard after recoveries: versions, fill tokens, log positions and epochs at the largest values that they can have.
+
+import { expect, test } from "vitest";
+import { completeCopy, copyPart, takeOver } from "../../../durable/replica/takeover.ts";
+import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
+import { ERAS_MAX } from "../../../routing/era.ts";
+import { slotOf } from "../../../routing/slots.ts";
+import { advanceFrom, decodeBookmark, encodeBookmark } from "../../../worker/http/bookmark.ts";
+import { parseFillToken } from "../../../worker/routes/kv-fill.ts";
+import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
+
+const groupIn = (era: number) => new ShardGroup(1, undefined, undefined, 1, undefined, ["weur"], era);
+
+/** The shard's state as a standby would have it now. */
+function copyOf(host: Host) {
+  host.replica.storeAll();
+  return completeCopy(restarted(host).storage);
+}
+
+/** Starts `era` with the copy, and returns the leader. Default: the copy of a shard that never reached its standby. */
+async function recovered(era: number, copy = groupIn(1).host(0).storage): Promise<Host> {
+  const group = groupIn(era);
+  const first = group.host(0);
+  await takeOver(first.storage, first.member, async (after) => copyPart(copy, after));
+  restarted(first);
+  return group.lead(0);
+}
+
+async function fillTokenOf({ group, name, replica }: Host, key: string): Promise<number> {
+  const header = { v: PROTOCOL_VERSION, to: name, epoch: group.topology.epoch, slot: slotOf(key), key };
+  const reply = await group.clock.until(
+    replica.fill({ ...header, holder: "a", leaseMs: 9_000, waitMs: 0, isEarly: false }),
+  );
+  if (reply.status !== "ok" || reply.fill?.state !== "granted") throw new Error(JSON.stringify(reply));
+  return reply.fill.token;
+}
+
+async function put(host: Host, key: string, fillToken?: number) {
+  const reply: WriteReply = await host.group.clock.until(host.put(key, "value", { fillToken }));
+  if (reply.status !== "ok") throw new Error(JSON.stringify(reply));
+  return { ...reply, version: reply.outcome.kind === "stored" ? reply.outcome.version : 0 };
+}
+
+test("after each recovery up to the last, fills are stored, and versions and bookmarks grow and stay exact", async () => {
+  let leader = await groupIn(1).lead(0);
+  let last = await put(leader, "first");
+  for (let era = 2; era <= ERAS_MAX; era++) {
+    leader = await recovered(era, copyOf(leader));
+    const token = await fillTokenOf(leader, `key-${era}`);
+    expect(parseFillToken(String(token))).toEqual({ ok: true, value: token });
+    const stored = await put(leader, `key-${era}`, token);
+    expect(stored.version).toBeGreaterThan(last.version);
+    expect(stored.from.index).toBeGreaterThan(last.from.index);
+    const bookmark = advanceFrom(new Map(), stored.from);
+    expect(decodeBookmark("tag", encodeBookmark("tag", bookmark))).toEqual({ ok: true, value: bookmark });
+    last = stored;
+  }
+  // The command line and the audit log's cursor read numbers of up to 15 digits.
+  expect(String(last.version).length).toBeLessThanOrEqual(15);
+  expect(textIn(await leader.group.clock.until(Promise.resolve(leader.read("first"))))).toBe("value");
+});
+
+test("a fill token of a lost home is refused in every later era, because a purge may be lost", async () => {
+  let leader = await groupIn(1).lead(0);
+  await put(leader, "first");
+  const token = await fillTokenOf(leader, "page");
+  for (let era = 2; era <= ERAS_MAX; era++) {
+    leader = await recovered(era, copyOf(leader));
+    await put(leader, "other");
+    expect((await put(leader, "page", token)).outcome.kind).toBe("fill_refused");
+  }
+});
+
+test("a shard without a copy continues above all versions and positions of the era before", async () => {
+  const lost = await put(await recovered(2), "key");
+  const next = await put(await recovered(3), "key");
+  expect(next.version - lost.version).toBeGreaterThan(1e12);
+  expect(next.from.index - lost.from.index).toBeGreaterThan(1e12);
+  expect(next.from.term - lost.from.term).toBeGreaterThan(1e12);
+});
