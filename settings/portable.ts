@@ -25,6 +25,7 @@ const OF_THE_DEPLOYMENT: readonly SettingName[] = [
   "HALO_COLO_URL",
   "HALO_ORIGIN",
   "HALO_ORIGIN_HOSTS",
+  "HALO_TRUSTED_PROXIES",
 ];
 
 /** Texts of one line, by the name of their setting. */

@@ -4,6 +4,7 @@ import * as z from "zod";
 import type { ResponsePolicy } from "../client/response-policy.ts";
 import { TTL_SECONDS_MAX } from "../worker/http/cache-control.ts";
 import { areTagsValid } from "../worker/http/tags.ts";
+import { type AddressRange, parseAddressRange } from "./address-range.ts";
 import { json, type Kind, list, matching, normalizedUrl } from "./kinds.ts";
 
 /** The most rules. Each request is compared with them in turn. */
@@ -29,6 +30,17 @@ export const originUrl: Kind<string> = {
 export const hostList = list(
   matching(/^[a-z0-9-]+(?:\.[a-z0-9-]+)*$/, "a host name in lower case"),
   "host names in lower case, without ports, between commas",
+);
+
+export const addressRanges = list<AddressRange>(
+  {
+    expected: "an IP address or a range like 10.0.0.0/8",
+    read: (text) => {
+      const value = parseAddressRange(text);
+      return value === undefined ? { ok: false } : { ok: true, value };
+    },
+  },
+  "IP addresses or ranges like 10.0.0.0/8, between commas",
 );
 
 export const proxyRules: Kind<readonly ProxyRule[]> = json(() => {

@@ -24,7 +24,7 @@ import {
 } from "./cluster.ts";
 import { choice, decimal, type Kind, matching, optional, whole } from "./kinds.ts";
 import { namespaceSettings } from "./namespaces.ts";
-import { hostList, originUrl, proxyRules } from "./proxy.ts";
+import { addressRanges, hostList, originUrl, proxyRules } from "./proxy.ts";
 import { collectorUrl, headerPairs, secureUrl } from "./telemetry.ts";
 
 export interface Setting<T = unknown> {
@@ -218,6 +218,12 @@ export const SETTINGS = {
     usual: "20000",
     reader: "edge",
     help: "How long the proxy waits for the headers of the origin's response.",
+  },
+  HALO_TRUSTED_PROXIES: {
+    kind: addressRanges,
+    usual: "",
+    reader: "edge",
+    help: "Load balancers in front of the proxy, whose X-Forwarded-* headers it believes; empty: none.",
   },
   HALO_L1_MS: {
     kind: whole({ unit: "milliseconds", min: 0, max: COPY_MS_MAX }),

@@ -61,7 +61,7 @@ const body = async (target: string, init?: RequestInit) => await (await get(targ
 const clientOf = (token: string) => new Halo({ url: cluster.url, token, namespace: "proxy" });
 
 /** Sends what `fetch` would refuse or repair. Returns the beginning of the response. */
-async function raw(start: string, lines: readonly string[] = [], content = "", host = "evil.test"): Promise<string> {
+async function raw(start: string, lines: readonly string[] = [], content = "", host = "site.test"): Promise<string> {
   const { hostname, port } = new URL(cluster.url);
   const socket = connect(Number(port), hostname);
   socket.write([`${start} HTTP/1.1`, `Host: ${host}`, ...lines, "", content].join("\r\n"));
@@ -99,7 +99,7 @@ test("no host, forged header, hop-by-hop header or body of a GET reaches the ori
   await raw("GET /forged", [...lines, "Content-Length: 4"], "evil");
   await raw("GET /forged", [...lines, "Connection: X-Hop", "X-Hop: evil"]);
   expect(asked.map(({ headers }) => headers["content-length"])).toEqual([undefined, undefined]);
-  await raw("GET http://evil.test/absolute");
+  await raw("GET http://site.test/absolute");
   expect(JSON.stringify(asked.map(({ url, headers }) => [url, headers]))).not.toContain("evil");
 });
 
@@ -135,10 +135,17 @@ test("only a token with the scope responses can write a page", async () => {
   expect(await body("/planted")).toBe("good");
 });
 
-test("a redirect is passed on with each caller's own host, and a loop of them fails as in fetch", async () => {
+test("the origin learns the public host, which is part of the key", async () => {
+  answer = ({ headers }, response) => response.end(headers["x-forwarded-host"]);
+  const { host } = new URL(cluster.url);
+  await raw("GET /who", ["Accept: */*", "Accept-Language: *"]);
+  expect(await body("/who")).toBe(host);
+  expect(await body("/who", { method: "POST" })).toBe(host);
+});
+
+test("a stored redirect to the origin stays on the site, and a loop of them fails as in fetch", async () => {
   answer = (_, response) => response.writeHead(301, { Location: `${origin.url}/moved` }).end();
-  expect(await raw("GET /moved", ["Accept: */*", "Accept-Language: *"])).toContain("http://evil.test/moved");
-  expect((await get("/moved")).headers.get("location")).toBe(`${cluster.url}/moved`);
+  for (let round = 0; round < 2; round++) expect((await get("/moved")).headers.get("location")).toBe("/moved");
   expect(asked).toHaveLength(1);
   await expect(clientOf(cluster.token).fetch(`${origin.url}/moved`)).rejects.toThrow(TypeError);
 });
@@ -163,7 +170,7 @@ test.for([{}, { "Content-Length": "99" }])("a body that breaks off fails, and is
 test("the load goes on if its caller disconnects", async () => {
   const rest = Promise.withResolvers<string>();
   answer = (_, response) => response.write("first ", async () => response.end(await rest.promise));
-  await raw("GET /left", ["Accept: */*", "Accept-Language: *"]);
+  await raw("GET /left", ["Accept: */*", "Accept-Language: *"], "", new URL(cluster.url).host);
   await body("/healthz");
   rest.resolve("last");
   expect([await body("/left"), asked.length]).toEqual(["first last", 1]);
@@ -208,6 +215,6 @@ test("a target that is no URL is refused", async () => {
 
 test("a redirect to the origin without a path points at the proxy, and one to a longer address stays", async () => {
   answer = ({ url }, response) => response.writeHead(302, { Location: `${origin.url}${url?.slice(4)}` }).end();
-  expect((await get("/to/?a=1")).headers.get("location")).toBe(`${cluster.url}?a=1`);
+  expect((await get("/to/?a=1")).headers.get("location")).toBe("/?a=1");
   expect((await get("/to/0")).headers.get("location")).toBe(`${origin.url}0`);
 });

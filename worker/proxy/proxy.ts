@@ -16,14 +16,11 @@ import type { Authenticator } from "../middleware/authenticator.ts";
 import { replyAfterBody } from "../middleware/unread-body.ts";
 import type { KvDeps, WaitUntil } from "../routes/kv-context.ts";
 import { problemReply } from "../routes/replies.ts";
+import { type Peer, setForwarded } from "./forwarded.ts";
+import { type Addresses, REWRITES } from "./rewrite.ts";
 import { ownerOf, ruleFor } from "./routing.ts";
 import { ShardStore } from "./shard-store.ts";
 
-/**
- * Fields that an origin believes because they come from its proxy, and Halo's own. A visitor must not set them. Some
- * servers read `_` in a name as `-`.
- */
-const FORGED = /^(?:forwarded$|proxy$|halo.|.*client.ip$|x.(?:forwarded|original.|rewrite.url$|real.ip$|host$))/;
 /** The most words of Authorization that are compared with Halo's tokens. */
 const CREDENTIAL_WORDS_MAX = 8;
 /** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
@@ -36,7 +33,7 @@ class OriginTimeout extends Error {}
 
 export class CachingProxy {
   readonly #deps: KvDeps;
-  readonly #origin: string;
+  readonly #origin: URL;
   readonly #authenticate: Authenticator;
   readonly #store: ShardStore;
   /** This proxy's member of Via (RFC 9110 section 7.6.3), by which it recognises its own requests. */
@@ -44,7 +41,7 @@ export class CachingProxy {
 
   constructor(deps: KvDeps, origin: string, authenticate: Authenticator) {
     this.#deps = deps;
-    this.#origin = origin;
+    this.#origin = new URL(origin);
     this.#authenticate = authenticate;
     this.#store = new ShardStore(deps);
     this.#via = `1.1 halo-${clusterTag(origin)}`;
@@ -64,14 +61,19 @@ export class CachingProxy {
 
   async #answer(request: Request, asked: URL, waitUntil: WaitUntil): Promise<Response> {
     const { pathname, search } = asked;
-    if (!pathname.startsWith("/")) return ownReply(400, "detail=malformed");
     const fields = fieldsOf(request);
-    for (const name of fields.keys()) if (FORGED.test(name)) fields.delete(name);
+    const site = setForwarded(
+      fields,
+      asked,
+      (request as { readonly cf?: Peer }).cf,
+      this.#deps.settings.HALO_TRUSTED_PROXIES,
+    );
+    if (site === undefined || !pathname.startsWith("/")) return ownReply(400, "detail=malformed");
     if (fields.get("via")?.includes(this.#via)) return ownReply(508, "detail=loop");
     const authorization = fields.get("authorization");
     if (authorization !== undefined && (await this.#hasOwnToken(authorization))) return problemReply(MISDIRECTED);
     const rule = ruleFor(pathname, this.#deps.settings.HALO_ORIGIN_RULES);
-    const url = `${this.#origin}${pathname}${search}`;
+    const url = `${this.#origin.origin}${pathname}${search}`;
     const exchange: Exchange = {
       url,
       method: request.method,
@@ -84,7 +86,8 @@ export class CachingProxy {
       send: (sent) => this.#send(request, url, sent),
     };
     try {
-      return this.#relocated(await (rule.bypass === true ? bypass(exchange, "rule") : respond(exchange)), asked);
+      const reply = await (rule.bypass === true ? bypass(exchange, "rule") : respond(exchange));
+      return rewritten(reply, { origin: this.#origin, site, target: `${pathname}${search}` });
     } catch (error) {
       if (error instanceof OriginTimeout) return ownReply(504, "fwd=miss; detail=origin-timeout");
       return ownReply(502, "fwd=miss; detail=origin-error");
@@ -116,12 +119,18 @@ export class CachingProxy {
       clearTimeout(timer);
     }
   }
+}
 
-  /** Points a redirect to the origin at the proxy. This happens after storing, so one visitor's Host reaches no other. */
-  #relocated(reply: Response, asked: URL): Response {
-    const location = reply.status > 200 && reply.status < 400 ? reply.headers.get("location") : null;
-    const rest = location?.startsWith(this.#origin) ? location.slice(this.#origin.length) : undefined;
-    if (rest !== undefined && /^(?:[/?#]|$)/.test(rest)) reply.headers.set("location", `${asked.origin}${rest}`);
-    return reply;
+function rewritten(reply: Response, addresses: Addresses): Response {
+  // The headers of a response that cannot be copied, such as that of a WebSocket, are immutable.
+  if (reply.status < 200 || reply.status > 599) return reply;
+  const { headers } = reply;
+  for (const [name, rewrite] of Object.entries(REWRITES)) {
+    const value = headers.get(name);
+    if (value === null) continue;
+    const lines = name === "set-cookie" ? headers.getSetCookie() : [value];
+    headers.delete(name);
+    for (const line of lines) headers.append(name, rewrite(line, addresses));
   }
+  return reply;
 }

@@ -66,6 +66,20 @@ test.for<Record<string, string>>([
   expect(await text()).toBe("run 1");
 });
 
+test.for(["X-Forwarded-User", "X-Forwarded-Email", "X-Forwarded-Client-Cert", "CF-Cert-Subject-DN", "Sec-Username"])(
+  "users that a gateway names in %s get their own responses",
+  async (name) => {
+    const app = new Hono<{ Variables: { user: string } }>();
+    app.use((c, next) => {
+      c.set("user", c.req.header(name) ?? "");
+      return next();
+    });
+    app.get("/", cache({ halo: createTestHalo(), ttlSeconds: 60 }), (c) => c.text(c.get("user")));
+    for (const user of ["ann", "bob", "eve", "ann", "bob"])
+      expect(await (await app.request("/", { headers: { [name]: user } })).text()).toBe(user);
+  },
+);
+
 test.for(["/api/x/%2e%2e/7", "/api/x\\..\\7", "/api/7#evil"])("%s does not replace the page /api/7", async (path) => {
   const { app, text } = shop();
   // The Workers runtime passes on the URL as the visitor has written it, and Hono routes by that text.
@@ -122,10 +136,10 @@ test("a handler that streams sees no unkeyed header after it has returned either
   app.get("/api/late/page", (c) =>
     stream(c, async (body) => {
       await answered.promise;
-      await body.write(c.req.header("X-Forwarded-Host") ?? "shared");
+      await body.write(c.req.header("X-Forwarded-For") ?? "shared");
     }),
   );
-  const first = await app.request("/api/late/page", { headers: { "X-Forwarded-Host": "evil" } });
+  const first = await app.request("/api/late/page", { headers: { "X-Forwarded-For": "evil" } });
   answered.resolve();
   expect(await first.text()).toBe("shared");
 });

@@ -12,6 +12,9 @@ afterEach(() => void vi.unstubAllGlobals());
 
 const GRANTED = { ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } } as const;
 
+const SITE_FIELDS =
+  'forwarded:host="localhost";proto=http\nx-forwarded-host:localhost\nx-forwarded-port:80\nx-forwarded-proto:http\n';
+
 function proxyEdge() {
   vi.stubGlobal("fetch", async () => new Response("origin", { headers: { "Cache-Control": "max-age=3600" } }));
   const edge = setUp(
@@ -32,7 +35,7 @@ async function page(version: number) {
   const response = { ...storable, statusText: "", size: 1, body: new TextEncoder().encode(`${version}`) };
   const value = encodeRecord({
     response,
-    index: { generation: "g", vary: [], isStrict: true, first: await variantName("") },
+    index: { generation: "g", vary: [], isStrict: true, first: await variantName(SITE_FIELDS) },
   });
   const entry = { version, value, size: value.length, contentType: "a/b", modifiedMs: 5_000, expiresMs: 2 ** 50 };
   return readOk(from(0), { entry });

@@ -1,0 +1,77 @@
+// Pure. Tells the origin the public host, the scheme and the client's address (RFC 7239, and the X-Forwarded-* headers).
+//
+// Invariant: the origin gets no forwarding header that the client has written, except from a trusted proxy.
+
+import { namesIn } from "../../responses/rules/fields.ts";
+import { type AddressRange, isInRanges, parseAddress } from "../../settings/address-range.ts";
+
+/**
+ * Headers that an origin believes because they come from its proxy, and Halo's own. Some servers read `_` in a name as
+ * `-`.
+ */
+const FORGEABLE = new RegExp(
+  `^(?:${[
+    "forwarded|proxy|halo[-_].*|front.end.https|.*(?:client|connecting|real|user).?ip(?:v6)?",
+    "x.(?:forwarded.*|original..*|rewrite.url|host|(?:url.)?scheme)",
+  ].join("|")})$`,
+);
+/** Headers that a trusted proxy may add for the origin, such as X-Forwarded-User. They are part of the cache key. */
+const FROM_GATEWAY = /^x-forwarded-(?!for$|host$|port$|proto$)[a-z-]+$/;
+/** A host and port that need no escaping in a header or URL. */
+const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?$/i;
+
+/** What the runtime says about a connection, in `request.cf`. `clientIp`: address and port, only outside Cloudflare. */
+export interface Peer {
+  readonly clientIp?: unknown;
+}
+
+/**
+ * Replaces the forwarding headers in `fields` by Halo's own. Returns the public URL's scheme, host and port, or undefined
+ * if the host is malformed. `trusted`: HALO_TRUSTED_PROXIES.
+ */
+export function setForwarded(
+  fields: Map<string, string>,
+  url: URL,
+  peer: Peer | undefined,
+  trusted: readonly AddressRange[],
+): URL | undefined {
+  const peerAddress = peerAddressOf(fields, peer);
+  const isTrusted = peerAddress !== undefined && isInRanges(peerAddress, trusted);
+  const forwarded = (name: string) => (isTrusted ? namesIn(fields.get(`x-forwarded-${name}`)) : []);
+  // Each proxy appends the address of its own peer. Members before the last untrusted one are the client's invention.
+  const hops = forwarded("for").map(withoutPort);
+  const address = hops.findLast((hop) => !isInRanges(hop, trusted)) ?? hops[0] ?? peerAddress;
+  const host = forwarded("host").at(-1) ?? url.host;
+  const isSecure = url.protocol === "https:" || /^(?:https|wss)$/.test(forwarded("proto").at(-1) ?? "");
+  const scheme = isSecure ? "https" : "http";
+  const site = HOST.test(host) ? URL.parse(`${scheme}://${host}`) : null;
+  if (site === null) return undefined;
+
+  for (const name of fields.keys())
+    if (FORGEABLE.test(name) && !(isTrusted && FROM_GATEWAY.test(name))) fields.delete(name);
+  // A header that Connection names ends at this hop. The client must not remove Halo's headers that way.
+  const options = namesIn(fields.get("connection"));
+  if (options.length > 0) fields.set("connection", options.filter((name) => !FORGEABLE.test(name)).join(", "));
+  fields.set("forwarded", `host="${site.host}";proto=${scheme}`);
+  fields.set("x-forwarded-host", site.host);
+  fields.set("x-forwarded-port", site.port || (isSecure ? "443" : "80"));
+  fields.set("x-forwarded-proto", scheme);
+  if (address !== undefined && parseAddress(address) !== undefined) {
+    fields.set("forwarded", `for=${address.includes(":") ? `"[${address}]"` : address};${fields.get("forwarded")}`);
+    fields.set("x-forwarded-for", address);
+    fields.set("x-real-ip", address);
+  }
+  return site;
+}
+
+/** Cloudflare overwrites CF-Connecting-IP. The bare runtime passes it on from the client, and sets `clientIp`. */
+function peerAddressOf(fields: ReadonlyMap<string, string>, peer: Peer | undefined): string | undefined {
+  if (typeof peer?.clientIp === "string") return withoutPort(peer.clientIp);
+  return peer === undefined ? undefined : fields.get("cf-connecting-ip");
+}
+
+/** Also turns an IPv4 address that is mapped to IPv6 into its usual form. */
+function withoutPort(node: string): string {
+  const [, inBrackets, beforePort] = /^\[(.*)\](?::\d+)?$|^([^:]*):\d+$/.exec(node) ?? [];
+  return (inBrackets ?? beforePort ?? node).replace(/^::ffff:(?=\d+\.)/, "");
+}

@@ -1,0 +1,66 @@
+// Pure. Rewrites the response headers that name the origin, so that the client stays on the public site.
+//
+// Invariant: no rewritten URL has the scheme `http`. A reference without a scheme keeps the client's, even behind a TLS
+// proxy that Halo does not know of. Headers are rewritten after storing, for each client.
+
+export interface Addresses {
+  /** HALO_ORIGIN. */
+  readonly origin: URL;
+  /** The public scheme, host and port. */
+  readonly site: URL;
+  /** The path and query of the request. */
+  readonly target: string;
+}
+
+/** Matches a reference with a host, in the spellings that the URL standard accepts. */
+const WITH_HOST = /^\s*(?:https?:|[/\\]{2})/i;
+/** The delay and the URL of Refresh (HTML standard, "shared declarative refresh steps"). */
+const REFRESH = /^([\d.\s]+[;,\s]\s*(?:url\s*=\s*)?(["']?))(.*?)(\2)$/i;
+const COOKIE_DOMAIN = /;\s*domain\s*=([^;]*)/gi;
+
+/** Rewrites one line of each header, by its lower-case name. */
+export const REWRITES: Readonly<Record<string, (value: string, addresses: Addresses) => string>> = {
+  location: publicReference,
+  "content-location": publicReference,
+  link: (value, addresses) => value.replace(/(?<=<)[^<>]*(?=>)/g, (url) => publicReference(url, addresses)),
+  refresh: (value, addresses) =>
+    value.replace(REFRESH, (_, delay, quote, url) => `${delay}${publicReference(url, addresses)}${quote}`),
+  "set-cookie": (value, addresses) =>
+    value.replace(COOKIE_DOMAIN, (attribute, domain) => (isOriginOnly(domain, addresses) ? "" : attribute)),
+};
+
+function publicReference(reference: string, { origin, site, target }: Addresses): string {
+  const url = WITH_HOST.test(reference) ? URL.parse(reference, origin.href) : null;
+  // The origin builds `http` URLs of the site if Halo does not know that the client uses TLS.
+  const isInsecureSite = url?.protocol === "http:" && isSameServer(url, site);
+  if (url === null || !(isSameServer(url, origin) || isInsecureSite)) return reference;
+  const rest = `${url.pathname}${url.search}${url.hash}`;
+  // The origin sends the client from http to https. A reference without a scheme would make it loop.
+  const isUpgrade = /^https:/i.test(reference) && (origin.protocol === "http:" || rest === target);
+  if (isUpgrade) return `https://${site.host}${rest}`;
+  // A reference that begins with two slashes would name another host.
+  return rest.startsWith("//") ? `/.${rest}` : rest;
+}
+
+/** Ignores the scheme, because an origin may combine the public scheme with its own host and port. */
+function isSameServer(url: URL, server: URL): boolean {
+  return hostnameOf(url) === hostnameOf(server) && (url.port === server.port || portOf(url) === portOf(server));
+}
+
+/**
+ * Whether a cookie's Domain covers the origin but not the site, so that a browser would drop the cookie (RFC 6265 section
+ * 5.3). Without the attribute, the cookie belongs to the site's host.
+ */
+function isOriginOnly(written: string, { origin, site }: Addresses): boolean {
+  const domain = written.toLowerCase().replace(/^[\s".]+|(?::\d+)?[\s".]*$/g, "");
+  const covers = (url: URL) => `.${hostnameOf(url)}`.endsWith(`.${domain}`);
+  return covers(origin) && !covers(site);
+}
+
+function hostnameOf({ hostname }: URL): string {
+  return hostname.replace(/\.$/, "");
+}
+
+function portOf({ port, protocol }: URL): string {
+  return port || (protocol === "https:" ? "443" : "80");
+}
