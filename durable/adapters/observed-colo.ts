@@ -2,6 +2,9 @@
 // where. But some pages name the data centre of their caller. The object requests such a page when `known(true)` is
 // called, until one request has succeeded. Without HALO_COLO_URL it requests nothing.
 
+import { withTimeout } from "../replica/in-time.ts";
+import type { ReplicaTimers } from "../replica/ports.ts";
+
 /** Maximum length of the page. A longer page is ignored: the expected one has a few lines. */
 const TRACE_CHARS_MAX = 4_096;
 const DEADLINE_MS = 2_000;
@@ -11,6 +14,7 @@ const ATTEMPTS_MAX = 3;
 export class ObservedColo {
   readonly #url: string | undefined;
   readonly #fetch: (url: string, init: RequestInit) => Promise<Response>;
+  readonly #timers: Pick<ReplicaTimers, "after">;
   #colo: string | undefined;
   #attempts = 0;
   #isAsking = false;
@@ -18,9 +22,14 @@ export class ObservedColo {
   /**
    * `url`: a page with lines of the form `name=value`, one of them `colo`, like `/cdn-cgi/trace`. Undefined: never ask.
    */
-  constructor(url: string | undefined, request: (url: string, init: RequestInit) => Promise<Response>) {
+  constructor(
+    url: string | undefined,
+    request: (url: string, init: RequestInit) => Promise<Response>,
+    timers: Pick<ReplicaTimers, "after">,
+  ) {
     this.#url = url;
     this.#fetch = request;
+    this.#timers = timers;
   }
 
   /**
@@ -38,8 +47,10 @@ export class ObservedColo {
     this.#attempts += 1;
     this.#isAsking = true;
     try {
-      const response = await this.#fetch(url, { signal: AbortSignal.timeout(DEADLINE_MS), redirect: "manual" });
-      const text = response.ok ? await response.text() : "";
+      const text = await withTimeout(DEADLINE_MS, this.#timers, async (signal) => {
+        const response = await this.#fetch(url, { signal, redirect: "manual" });
+        return response.ok ? response.text() : "";
+      });
       this.#colo = text.length > TRACE_CHARS_MAX ? undefined : coloIn(text);
     } catch {
       // The next call of `known` tries again.

@@ -1,12 +1,18 @@
-// ReplicaTimers on the platform. An object with a pending timer cannot hibernate, so the driver has none while the
-// replica sleeps.
+// The only file in `durable/` that uses the runtime's clock and timers. An object with a pending timer cannot hibernate,
+// so the driver has none while the replica sleeps.
 
-import type { ReplicaTimers } from "../replica/ports.ts";
+import { ObjectTimers } from "../replica/object-timers.ts";
 
-export const platformTimers: ReplicaTimers = {
-  now: () => Date.now(),
-  after: (ms, run) => {
-    const timer = setTimeout(run, ms);
-    return () => clearTimeout(timer);
-  },
-};
+/**
+ * Creates the clock and timers of one Durable Object, or of one invocation of a Worker. An object calls this once and
+ * passes the result on: the timers of a second port would hold back the clock of the first.
+ */
+export function createTimers(): ObjectTimers {
+  return new ObjectTimers({
+    now: () => Date.now(),
+    after: (ms, run) => {
+      const timer = setTimeout(run, ms);
+      return () => clearTimeout(timer);
+    },
+  });
+}

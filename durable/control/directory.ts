@@ -19,6 +19,7 @@ import { successorProblem } from "../../routing/topology-change.ts";
 import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology-parser.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { objectSettings, type Variables } from "../../settings/read.ts";
+import { createTimers } from "../adapters/timers.ts";
 import { readCopies } from "../object/copies.ts";
 import type { MovesReply, PublishReply } from "../replica/ports.ts";
 import { HealthBoard } from "./health-board.ts";
@@ -115,6 +116,7 @@ type DirectoryMethod = "read" | "begin" | "publish" | "completeMoves" | "settleC
 
 export class Directory extends DurableObject<Variables> {
   readonly #document: DirectoryDocument;
+  readonly #timers = createTimers();
   readonly #health = new HealthBoard();
   readonly #foundation: Foundation;
   readonly #config: ClusterConfig;
@@ -156,13 +158,13 @@ export class Directory extends DurableObject<Variables> {
   /** Keeps an edge's view of the replicas in memory for a while. Returns false if the report is malformed. */
   async reportHealth(report: unknown): Promise<boolean> {
     const read = healthReportSchema().safeParse(report);
-    if (read.success) this.#health.note(read.data, Date.now());
+    if (read.success) this.#health.note(read.data, this.#timers.now());
     return read.success;
   }
 
   async health(): Promise<HealthView> {
     const sweep = this.ctx.storage.kv.get<SweepRecord>(SWEEP_KEY);
-    const nowMs = Date.now();
+    const nowMs = this.#timers.now();
     const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
     return {
       ...this.#health.view(nowMs),
@@ -176,7 +178,7 @@ export class Directory extends DurableObject<Variables> {
    * replicas: the caller does.
    */
   async pauseBackground(forMs: number): Promise<number> {
-    const untilMs = Date.now() + forMs;
+    const untilMs = this.#timers.now() + forMs;
     this.ctx.storage.kv.put(PAUSED_KEY, untilMs);
     return untilMs;
   }

@@ -1,6 +1,6 @@
 // Connects the sweep (health-sweep.ts) to the platform: stubs, deadlines and the Directory.
 
-import { platformTimers } from "../adapters/timers.ts";
+import { createTimers } from "../adapters/timers.ts";
 import { createDirectoryClient } from "../object/directory-client.ts";
 import type { HaloEnv } from "../object/namespaces.ts";
 import { inTime } from "../replica/in-time.ts";
@@ -9,9 +9,10 @@ import { ANSWER_DEADLINE_MS, changeTopology, rouseSources, statusOn, stubOf } fr
 
 export function sweepPorts(env: HaloEnv, cluster: string): SweepPorts {
   const directory = createDirectoryClient(env, cluster);
-  const call = <T>(answer: Promise<T>) => inTime(answer, ANSWER_DEADLINE_MS, platformTimers);
+  const timers = createTimers();
+  const call = <T>(answer: Promise<T>) => inTime(answer, ANSWER_DEADLINE_MS, timers);
   return {
-    now: () => Date.now(),
+    now: () => timers.now(),
     topology: () => directory.read(),
     lastRecord: async () => (await directory.health()).sweep,
     record: (record) => {
@@ -19,7 +20,7 @@ export function sweepPorts(env: HaloEnv, cluster: string): SweepPorts {
         console.error(JSON.stringify({ event: "replicas_diverged", ...found }));
       return directory.noteSweep(record);
     },
-    status: statusOn(env, { wantsStates: true, takesTraffic: true }),
+    status: statusOn(env, timers, { wantsStates: true, takesTraffic: true }),
     reaches: async (witness, member) => (await call(stubOf(env, witness).reaches(witness.name, member))) === true,
     wipe: async (replica, epoch) => (await call(stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
     settleWiped: async (wiped) => {

@@ -3,12 +3,12 @@
 import type { Topology } from "../../routing/topology.ts";
 import type { TopologyChange } from "../../routing/topology-change.ts";
 import type { ReplicaView } from "../../routing/topology-view.ts";
-import { platformTimers } from "../adapters/timers.ts";
+import { createTimers } from "../adapters/timers.ts";
 import { createDirectoryClient } from "../object/directory-client.ts";
 import { isolateId } from "../object/isolate.ts";
 import { type HaloEnv, replicaNamespace } from "../object/namespaces.ts";
 import { inTime } from "../replica/in-time.ts";
-import type { ChangeReply } from "../replica/ports.ts";
+import type { ChangeReply, ReplicaTimers } from "../replica/ports.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../wire/protocol.ts";
 import { type ChangeConditions, publishChange, tellSources } from "./topology-changes.ts";
 
@@ -24,7 +24,7 @@ const TELL_DEADLINE_MS = 2_000;
 export const ANSWER_DEADLINE_MS = 2_000;
 
 /**
- * Carries out an operator's change. `expectedEpoch`: epoch of the topology on which the operator based the decision.
+ * Carries out an operator's change, in a Worker. `expectedEpoch`: epoch of the topology on which the operator based the decision.
  */
 export function changeTopology(
   env: HaloEnv,
@@ -34,20 +34,22 @@ export function changeTopology(
   conditions?: ChangeConditions,
 ): Promise<ChangeReply> {
   const { read, publish } = createDirectoryClient(env, cluster);
-  return publishChange({ read, publish, tell: tellOn(env), status: statusOn(env) }, change, expectedEpoch, conditions);
+  const timers = createTimers();
+  const ports = { read, publish, tell: tellOn(env, timers), status: statusOn(env, timers) };
+  return publishChange(ports, change, expectedEpoch, conditions);
 }
 
 export function rouseSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {
-  return tellSources(tellOn(env), topology, others);
+  return tellSources(tellOn(env, createTimers()), topology, others);
 }
 
-export function tellOn(env: HaloEnv): (replica: ReplicaView, epoch: number) => Promise<boolean> {
+export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaView, epoch: number) => Promise<boolean> {
   return async (replica, epoch) => {
     const { name } = replica;
     const told = stubOf(env, replica)
       .topologyChanged(name, epoch)
       .then(() => true);
-    return (await inTime(told, TELL_DEADLINE_MS, platformTimers)) ?? false;
+    return (await inTime(told, TELL_DEADLINE_MS, timers)) ?? false;
   };
 }
 
@@ -57,6 +59,7 @@ export function tellOn(env: HaloEnv): (replica: ReplicaView, epoch: number) => P
  */
 export function statusOn(
   env: HaloEnv,
+  timers: ReplicaTimers,
   wanted: Pick<StatusRequest, "wantsStates" | "takesTraffic"> = {},
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
@@ -67,7 +70,7 @@ export function statusOn(
       ...wanted,
     });
     // The cast restores plain data: the platform's own type wraps every field in promises.
-    return inTime<ReplicaStatus>(status as unknown as Promise<ReplicaStatus>, ANSWER_DEADLINE_MS, platformTimers);
+    return inTime<ReplicaStatus>(status as unknown as Promise<ReplicaStatus>, ANSWER_DEADLINE_MS, timers);
   };
 }
 

@@ -12,7 +12,7 @@ import type { ReplicaView } from "../../routing/topology-view.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { type ObjectSettings, objectSettings, type Variables } from "../../settings/read.ts";
 import { ObservedColo } from "../adapters/observed-colo.ts";
-import { platformTimers } from "../adapters/timers.ts";
+import { createTimers } from "../adapters/timers.ts";
 import { haveFormerLeft } from "../control/former-replicas.ts";
 import { statusOn } from "../control/topology-admin.ts";
 import { DamagedStorageError } from "../replica/damage.ts";
@@ -74,13 +74,14 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
   readonly #colo: ObservedColo;
-  readonly #traffic = new TrafficCount(platformTimers.now());
+  readonly #timers = createTimers();
+  readonly #traffic = new TrafficCount(this.#timers.now());
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
     this.#settings = objectSettings(env);
     const config = clusterOf(this.#settings);
-    this.#colo = new ObservedColo(this.#settings.HALO_COLO_URL, (url, init) => fetch(url, init));
+    this.#colo = new ObservedColo(this.#settings.HALO_COLO_URL, (url, init) => fetch(url, init), this.#timers);
     this.#retirement = new Retirement(ctx.storage);
     this.#disuse = new Disuse(ctx.storage);
     this.#standbyAlarm = new StandbyAlarm(ctx.storage);
@@ -90,7 +91,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       kept: () => kv.get<Foundation>(FOUNDATION_KEY),
       keep: (founded) => kv.put(FOUNDATION_KEY, founded),
       bootstrap: directory.bootstrap,
-      timers: platformTimers,
+      timers: this.#timers,
       areRegionsApart: areRegionsApart(env),
     });
     // Uses the variables with which the cluster was founded, even if they have been edited since, because the other
@@ -103,13 +104,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       read: directory.read,
       store: (topology) => kv.put(TOPOLOGY_KEY, topology),
       onInstalled: () => this.#open?.replica.topologyChanged(),
-      timers: platformTimers,
+      timers: this.#timers,
     });
   }
 
   async ask(call: EdgeCall, packed: Packed): Promise<Packed> {
     if (!EDGE_CALLS.includes(call)) throw new Error(`expected one of ${EDGE_CALLS.join(", ")}, got ${call}`);
-    const startedMs = platformTimers.now();
+    const startedMs = this.#timers.now();
     const request = unpack<ShardHeader>(packed);
     const heard = request.edge && this.#heard(request.edge, request.epoch);
     const replica = await this.#routed(request.to, request.epoch);
@@ -120,7 +121,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   async reads(packed: Packed): Promise<Packed> {
-    const startedMs = platformTimers.now();
+    const startedMs = this.#timers.now();
     const requests = unpack<readonly ReadRequest[]>(packed);
     const [first] = requests;
     if (first === undefined) return pack([]);
@@ -142,7 +143,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   #timed(reply: ReadReply, startedMs: number): ReadReply {
     if (reply.status !== "ok" || this.#open?.hasServerTiming !== true) return reply;
-    return { ...reply, tookMs: Math.max(0, platformTimers.now() - startedMs) };
+    return { ...reply, tookMs: Math.max(0, this.#timers.now() - startedMs) };
   }
 
   /**
@@ -202,7 +203,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const colo = this.#colo.known(request.wantsColo === true);
     // In a local cluster with a process for each region, all replicas of a region share an isolate.
     const isolate = areRegionsApart(this.env) ? undefined : isolateSeenFrom(request.isolate);
-    return { ...status, colo, isolate, traffic: this.#traffic.read(platformTimers.now(), request.takesTraffic) };
+    return { ...status, colo, isolate, traffic: this.#traffic.read(this.#timers.now(), request.takesTraffic) };
   }
 
   async readReplica(name: string): Promise<ReadReplicaReport | null> {
@@ -222,13 +223,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   async pauseBackground(name: string, forMs: number): Promise<void> {
     const replica = await this.#replica(name);
-    this.ctx.storage.kv.put(PAUSED_KEY, Date.now() + forMs);
+    this.ctx.storage.kv.put(PAUSED_KEY, this.#timers.now() + forMs);
     replica.pauseBackground(forMs);
   }
 
   async receive(name: string, message: Message, epoch: number, trace?: string): Promise<readonly Message[]> {
     const replica = await this.#replica(name);
-    if (message.kind === "keep") this.ctx.waitUntil(this.#disuse.noteUse(platformTimers.now()));
+    if (message.kind === "keep") this.ctx.waitUntil(this.#disuse.noteUse(this.#timers.now()));
     this.#topology.heardFromPeer(epoch, () => this.#open?.transport.tellEpoch(message.from));
     return replica.receive(message, trace);
   }
@@ -303,7 +304,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (isRetired(view.topology, identity)) return true;
     const shard = view.shard(identity.shard);
     if (shard?.former?.some((former) => former.name === name) !== true) return false;
-    const status = statusOn(this.env);
+    const status = statusOn(this.env, this.#timers);
     const answers = await Promise.all(
       shard.replicas.map(async (listed) => [listed.name, await status(listed)] as const),
     );
@@ -315,13 +316,14 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * variables with which the cluster was founded, this waits for the answer.
    */
   #routed(name: string, epoch: number): RoutedReplica | Promise<RoutedReplica> {
+    this.#timers.noteArrival();
     if (this.#open?.isReadReplica === true) this.#noteRead();
     const routed = this.#placed(name, epoch);
     return routed instanceof Promise ? routed.then((replica) => this.#founded(replica)) : this.#founded(routed);
   }
 
   #noteRead(): void {
-    this.ctx.waitUntil(this.#disuse.noteRead(platformTimers.now()));
+    this.ctx.waitUntil(this.#disuse.noteRead(this.#timers.now()));
   }
 
   #founded(routed: RoutedReplica): RoutedReplica | Promise<RoutedReplica> {
@@ -353,6 +355,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * object of a local cluster cannot read its own. Returns a promise only if the Directory must be asked first.
    */
   #replica(name: string, epoch = 0): ShardReplica | Promise<ShardReplica> {
+    // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
+    this.#timers.noteArrival();
     if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
     const takingOver = this.#open === undefined ? this.#copies.takingOver(name) : undefined;
     if (takingOver !== undefined) {
@@ -394,10 +398,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       settings: this.#settings,
       ownership: this.#ownership,
       topology: this.#topology,
+      timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       restart: (error: unknown) => this.#restart(error),
       remindOfStandby: (debt: StandbyDebt, afterMs: number) =>
-        this.ctx.waitUntil(this.#standbyAlarm.remind({ name, ...debt }, platformTimers.now() + afterMs)),
+        this.ctx.waitUntil(this.#standbyAlarm.remind({ name, ...debt }, this.#timers.now() + afterMs)),
     };
     const open = openReplica(host, identity, placement);
     if (!open.isReadReplica) this.#followStandbySetting(open.replica);

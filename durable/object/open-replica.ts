@@ -7,11 +7,10 @@ import type { ReplicaView } from "../../routing/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { type Peer, RpcTransport, shardPeer } from "../adapters/rpc-transport.ts";
 import { SqlReplicaStorage } from "../adapters/sql-storage.ts";
-import { platformTimers } from "../adapters/timers.ts";
 import { tellOn } from "../control/topology-admin.ts";
 import { DamagedStorageError } from "../replica/damage.ts";
 import type { Ownership } from "../replica/ownership.ts";
-import type { MovePort, StandbyDebt } from "../replica/ports.ts";
+import type { MovePort, ReplicaTimers, StandbyDebt } from "../replica/ports.ts";
 import { ShardReplica } from "../replica/shard-replica.ts";
 import { SpanExport } from "../telemetry/span-export.ts";
 import { type TelemetryConfig, telemetryOf } from "../telemetry/telemetry-config.ts";
@@ -29,6 +28,7 @@ export interface ReplicaHost {
   readonly settings: ObjectSettings;
   readonly ownership: Ownership;
   readonly topology: TopologyWatch;
+  readonly timers: ReplicaTimers;
   readonly pausedUntilMs: number | undefined;
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
@@ -46,7 +46,7 @@ export interface OpenReplica {
 }
 
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
-  const { env, settings, ownership, topology, pausedUntilMs, restart, remindOfStandby } = host;
+  const { env, settings, ownership, topology, timers, pausedUntilMs, restart, remindOfStandby } = host;
   const telemetry = telemetryOf(settings);
   const transport = new RpcTransport(
     (member) => peerOf(host, identity.shard, member),
@@ -58,16 +58,16 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     {
       storage,
       transport,
-      timers: platformTimers,
+      timers,
       ownership,
       restart,
       topologyDoubted: () => topology.doubt(),
       rouse(shard) {
-        const tell = tellOn(env);
+        const tell = tellOn(env, timers);
         for (const placed of ownership.placed(shard)) void tell(placed, ownership.epoch);
       },
       tellTopology: (member) => transport.tellEpoch(member),
-      onSpan: spanPort(name, ownership.view.topology.cluster, telemetry),
+      onSpan: spanPort(name, ownership.view.topology.cluster, telemetry, timers),
       diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
       moves: movePort(host),
       shards: {
@@ -119,14 +119,14 @@ function movePort({ env, ownership, topology }: ReplicaHost): MovePort {
   };
 }
 
-function spanPort(replica: string, cluster: string, { otlp, traceSample }: TelemetryConfig) {
+function spanPort(replica: string, cluster: string, { otlp, traceSample }: TelemetryConfig, timers: ReplicaTimers) {
   if (traceSample === undefined) return undefined;
   const spans = new SpanExport({
     otlp,
     cluster,
     replica,
     log: (line) => console.log(line),
-    after: (ms, run) => platformTimers.after(ms, run),
+    timers,
     fetch: (url, init) => fetch(url, init),
   });
   return (span: Span) => spans.add(span);

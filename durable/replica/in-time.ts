@@ -32,3 +32,18 @@ export function inTime<T, Other = undefined>(
 export function pause(ms: number, timers: Pick<ReplicaTimers, "after">): Promise<void> {
   return new Promise((resolve) => timers.after(Math.max(0, ms), resolve));
 }
+
+/** Runs `request` with a signal that aborts after `ms`. Replaces `AbortSignal.timeout`, whose timer bypasses `timers`. */
+export async function withTimeout<T>(
+  ms: number,
+  timers: Pick<ReplicaTimers, "after">,
+  request: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  const cancel = timers.after(ms, () => controller.abort());
+  try {
+    return await request(controller.signal);
+  } finally {
+    cancel();
+  }
+}

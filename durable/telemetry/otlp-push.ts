@@ -2,6 +2,8 @@
 // whether a push is due, and lets it run in the background. Only one push runs at a time, with a deadline. A failed
 // push is counted and dropped. That loses no metrics, because the next push has the same sums.
 
+import { withTimeout } from "../replica/in-time.ts";
+import type { ReplicaTimers } from "../replica/ports.ts";
 import type { OtlpConfig } from "./telemetry-config.ts";
 
 export const PUSH_DEADLINE_MS = 10_000;
@@ -12,6 +14,7 @@ export type Signal = "metrics" | "traces";
 
 export interface OtlpPushDeps {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
+  readonly timers: Pick<ReplicaTimers, "after">;
   /** The body to push. Undefined: there is nothing to push. */
   payload(signal: Signal, nowMs: number): Uint8Array | undefined;
   onResult(signal: Signal, isOk: boolean): void;
@@ -52,21 +55,23 @@ export class OtlpPush {
     try {
       const body = this.#deps.payload(signal, nowMs);
       if (body === undefined) return;
-      if (body.byteLength <= PUSH_BYTES_MAX) isOk = await this.#send(signal, body);
+      if (body.byteLength <= PUSH_BYTES_MAX) {
+        isOk = await withTimeout(PUSH_DEADLINE_MS, this.#deps.timers, (abort) => this.#send(signal, body, abort));
+      }
     } catch {
       // The error is not logged: its text may contain secrets.
     }
     this.#deps.onResult(signal, isOk);
   }
 
-  async #send(signal: Signal, body: Uint8Array): Promise<boolean> {
+  async #send(signal: Signal, body: Uint8Array, abort: AbortSignal): Promise<boolean> {
     const response = await this.#deps.fetch(`${this.#config.url}/v1/${signal}`, {
       method: "POST",
       headers: { ...this.#config.headers, "Content-Type": "application/json" },
       body,
       // Following a redirect would send the token in the headers to another server.
       redirect: "manual",
-      signal: AbortSignal.timeout(PUSH_DEADLINE_MS),
+      signal: abort,
     });
     await response.body?.cancel();
     return response.ok;

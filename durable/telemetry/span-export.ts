@@ -1,6 +1,7 @@
 // Logs the spans of a replica, and pushes them to a collector if one is configured. Spans wait a moment, so that a
 // trace with many spans needs one push. Only recorded traces have spans.
 
+import type { ReplicaTimers } from "../replica/ports.ts";
 import { OtlpPush } from "./otlp-push.ts";
 import { otlpTraces, resourceOf } from "./span-form.ts";
 import type { OtlpConfig } from "./telemetry-config.ts";
@@ -15,7 +16,7 @@ export interface SpanExportDeps {
   readonly cluster: string;
   readonly replica: string;
   log(line: string): void;
-  after(ms: number, run: () => void): unknown;
+  readonly timers: Pick<ReplicaTimers, "after">;
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
 }
 
@@ -26,7 +27,7 @@ export class SpanExport {
 
   constructor(deps: SpanExportDeps) {
     this.#deps = deps;
-    const { otlp, cluster, replica, fetch } = deps;
+    const { otlp, cluster, replica, fetch, timers } = deps;
     const resource = resourceOf({
       "service.name": "halo-replica",
       "service.namespace": cluster,
@@ -35,6 +36,7 @@ export class SpanExport {
     if (otlp !== undefined) {
       this.#push = new OtlpPush(otlp, {
         fetch,
+        timers,
         payload: (signal) => {
           if (signal !== "traces" || this.#spans.length === 0) return undefined;
           return otlpTraces(this.#spans.splice(0), resource);
@@ -50,6 +52,6 @@ export class SpanExport {
     this.#deps.log(JSON.stringify({ event: "span", ...logForm(span) }));
     if (this.#push === undefined || this.#spans.length >= SPANS_MAX) return;
     this.#spans.push(span);
-    if (this.#spans.length === 1) this.#deps.after(SPANS_WAIT_MS, () => void this.#push?.push());
+    if (this.#spans.length === 1) this.#deps.timers.after(SPANS_WAIT_MS, () => void this.#push?.push());
   }
 }

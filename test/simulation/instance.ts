@@ -4,8 +4,9 @@
 import { SqlReplicaStorage } from "../../durable/adapters/sql-storage.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
 import { DamagedStorageError } from "../../durable/replica/damage.ts";
+import { ObjectTimers } from "../../durable/replica/object-timers.ts";
 import { memberId, Ownership } from "../../durable/replica/ownership.ts";
-import type { MovePort, MovesReply, ReplicaTransport, ShardPort } from "../../durable/replica/ports.ts";
+import type { MovePort, MovesReply, ReplicaTimers, ReplicaTransport, ShardPort } from "../../durable/replica/ports.ts";
 import { ShardReplica } from "../../durable/replica/shard-replica.ts";
 import type { LogEntry } from "../../durable/replication/entry.ts";
 import type { Message } from "../../durable/replication/message.ts";
@@ -13,6 +14,7 @@ import type { Replica } from "../../durable/replication/replica.ts";
 import type { Store } from "../../durable/store/store.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
 import type { SlotMove } from "../../routing/topology.ts";
+import { HeldClock } from "../support/held-clock.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
 import type { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { Resting } from "./checkers/at-rest.ts";
@@ -61,8 +63,7 @@ export class Instance implements Caller {
   readonly reachedBy = new Map<string, number>();
   /** Units that have become durable. */
   durableUnits = 0;
-  /** Number of timers that have neither fired nor been cancelled. */
-  #timers = 0;
+  readonly #platformClock: HeldClock;
   /** Calls that it has not answered yet: told when it dies. */
   readonly openCalls = new Set<{ broken(): void }>();
   // What the checkers have seen of it.
@@ -110,10 +111,12 @@ export class Instance implements Caller {
       this.store = undefined;
     };
     this.seenApplied = Math.min(world.checks.appliedBefore(host), this.storage.checkpointIndex);
-    const timers = {
+    this.#platformClock = new HeldClock({
       now: () => host.clock.at(world.loop.nowMs),
-      after: (ms: number, run: () => void) => this.#after(ms, run),
-    };
+      after: (ms, run) => this.#after(ms, run),
+      event: () => world.loop.count,
+    });
+    const timers = this.#timerPort();
     this.ownership = new Ownership(host.topology);
     this.watch = new TopologyWatch({
       ownership: this.ownership,
@@ -181,7 +184,7 @@ export class Instance implements Caller {
   get resting(): Resting {
     const waiting = {
       ...this.replica.waitingWork,
-      timers: this.#timers,
+      timers: this.#platformClock.pending,
       "calls without an answer": this.openCalls.size,
       "cores with a timer": Number.isFinite(this.core.nextDeadlineMs) ? 1 : 0,
     };
@@ -191,7 +194,9 @@ export class Instance implements Caller {
   /** Whether the platform keeps the object in memory, and bills it: a call or a timer is pending. */
   get isInUse(): boolean {
     return (
-      this.#timers > 0 || this.openCalls.size > 0 || (this.replica.waitingWork["calls to other replicas"] ?? 0) > 0
+      this.#platformClock.pending > 0 ||
+      this.openCalls.size > 0 ||
+      (this.replica.waitingWork["calls to other replicas"] ?? 0) > 0
     );
   }
 
@@ -475,29 +480,34 @@ export class Instance implements Caller {
     return this.host.world.reportMoves(this, kind, moves).then((reply) => this.#inNewEvent(() => reply));
   }
 
+  /**
+   * The production port. It runs overdue timers when the clock is read. The simulator also reads it outside of this
+   * instance's events, for a status or an answer of the Directory. Those timers get an event of their own.
+   */
+  #timerPort(): ReplicaTimers {
+    const timers = new ObjectTimers(this.#platformClock);
+    return {
+      now: () => timers.now(),
+      after: (ms, run) => {
+        let cancel = timers.after(ms, () => {
+          if (this.host.world.isRunning(this)) run();
+          else cancel = this.#after(0, run);
+        });
+        return () => cancel();
+      },
+    };
+  }
+
+  /** After a freeze, the calls that have waited arrive before the overdue timers. */
   #after(ms: number, run: () => void): () => void {
     const { world, clock } = this.host;
-    let isOver = false;
-    this.#timers++;
-    const end = (): boolean => {
-      if (isOver) return false;
-      isOver = true;
-      this.#timers--;
-      return true;
-    };
     const fire = (): void => {
-      if (isOver || !this.isAlive) return;
-      if (world.loop.nowMs < this.host.frozenUntilMs) {
-        world.loop.at(this.host.frozenUntilMs, fire);
-        return;
-      }
-      end();
-      this.enter(run);
+      if (world.loop.nowMs < this.host.frozenUntilMs)
+        cancel = world.loop.at(this.host.frozenUntilMs + world.timerLatenessMs(), fire);
+      else this.enter(run);
     };
-    const cancel = world.loop.after(clock.realMs(ms) + world.timerLatenessMs(), fire);
-    return () => {
-      if (end()) cancel();
-    };
+    let cancel = world.loop.after(clock.realMs(ms) + world.timerLatenessMs(), fire);
+    return () => cancel();
   }
 
   #onAppend(entries: readonly LogEntry[]): void {

@@ -222,6 +222,13 @@ const LOG: readonly Mutant[] = [
 
 const LEASES: readonly Mutant[] = [
   {
+    name: "trusts-held-back-clock",
+    mistake: "after a pause, a call is judged by a clock that an overdue timer holds back",
+    file: "durable/replica/object-timers.ts",
+    find: "while (nowMs >= this.#earliestMs) {",
+    replace: "while (nowMs < 0) {",
+  },
+  {
     name: "lease-kept-after-stepping-down",
     mistake: "a leader that steps down keeps its lease",
     file: "durable/replication/transitions.ts",

@@ -331,6 +331,10 @@ export class World {
     run();
   }
 
+  isRunning(instance: Instance): boolean {
+    return this.#entered === instance && instance.isAlive;
+  }
+
   /** A new instance runs its constructor; one that cannot is reported. */
   starting(host: ReplicaHost, run: () => void): void {
     this.#entered = undefined;

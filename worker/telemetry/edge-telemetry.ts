@@ -4,6 +4,7 @@
 // The runtime's clock moves only with I/O. So a latency is the time from the request's arrival to the last answer that
 // it waited for, without the CPU time after that.
 
+import { createTimers } from "../../durable/adapters/timers.ts";
 import { OtlpPush, type OtlpPushDeps } from "../../durable/telemetry/otlp-push.ts";
 import { type SlowEntry, SlowLog } from "../../durable/telemetry/slow-log.ts";
 import { otlpTraces, resourceOf } from "../../durable/telemetry/span-form.ts";
@@ -108,6 +109,8 @@ export class EdgeTelemetry {
     if (otlp !== undefined) {
       this.#push = new OtlpPush(otlp, {
         fetch: deps.fetch,
+        // Each push runs in another request, and a timer belongs to its request.
+        timers: { after: (ms, run) => createTimers().after(ms, run) },
         payload: (signal, nowMs) => (signal === "metrics" ? this.#metricsPayload(nowMs) : this.#tracesPayload()),
         onResult: (signal, isOk) => {
           this.metrics.exports[signal][isOk ? "ok" : "failed"]++;

@@ -2,6 +2,7 @@
 // replica for its status, without waking sleeping groups, and these statuses are pushed. A scrape of /metrics returns
 // the same metrics at any time.
 
+import { createTimers } from "../../durable/adapters/timers.ts";
 import type { SweepPorts } from "../../durable/control/health-sweep.ts";
 import { OtlpPush, type OtlpPushDeps } from "../../durable/telemetry/otlp-push.ts";
 import { resourceOf } from "../../durable/telemetry/span-form.ts";
@@ -77,6 +78,7 @@ export async function pushReplicas(
   for (let at = 0; at < reports.length; at += SHARDS_PER_PUSH) {
     const push = new OtlpPush(otlp, {
       fetch,
+      timers: createTimers(),
       payload: (signal) => {
         if (signal !== "metrics") return undefined;
         const set = new FamilySet();

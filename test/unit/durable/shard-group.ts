@@ -1,7 +1,13 @@
 // The replicas of one shard as in production, on memory disks, a memory network and a manual clock.
 
 import { Ownership } from "../../../durable/replica/ownership.ts";
-import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/replica/ports.ts";
+import type {
+  MovePort,
+  ReplicaTimers,
+  ReplicaTransport,
+  ShardPort,
+  SnapshotPart,
+} from "../../../durable/replica/ports.ts";
 import { memberId, type ShardReplicaOptions } from "../../../durable/replica/replica-context.ts";
 import { ShardReplica } from "../../../durable/replica/shard-replica.ts";
 import { DEFAULT_TIMING } from "../../../durable/replication/config.ts";
@@ -44,6 +50,8 @@ export class Host {
   readonly failures: unknown[] = [];
   readonly ownership: Ownership;
   clockOffsetMs = 0;
+  /** Changes the timers of the instances that start from now on. */
+  wrapTimers = (timers: ReplicaTimers): ReplicaTimers => timers;
   /** The core's random number. It differs between replicas, so that elections do not tie. */
   readonly draw: number;
   #incarnation = 0;
@@ -159,10 +167,10 @@ export class Host {
     return new ShardReplica(options, {
       storage: this.storage,
       transport: this.#transport(),
-      timers: {
+      timers: this.wrapTimers({
         now: () => clock.nowMs + this.clockOffsetMs,
         after: (ms, run) => clock.after(ms, () => isCurrent() && run()),
-      },
+      }),
       ownership: this.ownership,
       restart: (error) => this.failures.push(error),
       onSpan: (span) => this.group.spans.push(span),
