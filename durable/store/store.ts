@@ -74,6 +74,7 @@ export class Store implements MoveWorkspace {
   /** Checksums of the entries in `#upserts`, by key. */
   readonly #checksums = new Map<string, number>();
   #dirtyBytes = 0;
+  #changedRows: RowPosition[] = [];
 
   #revision: number;
   #clockMs: number;
@@ -145,6 +146,11 @@ export class Store implements MoveWorkspace {
     return this.#dirtyBytes + this.#outcomes.bytes;
   }
 
+  /** Positions of the rows that the last batch has written or removed. A row may appear more than once. */
+  get changedRows(): readonly RowPosition[] {
+    return this.#changedRows;
+  }
+
   /**
    * Applies the next committed batch, and returns an outcome for each mutation, in order. Keeps the values without
    * copying them, so the caller must not change them. Does not check the mutations: that must happen before they are
@@ -154,6 +160,7 @@ export class Store implements MoveWorkspace {
     // A new leader's clock may be behind that of the last one. The shard's clock never goes back, or expired entries
     // would exist again.
     if (batch.stampMs > this.#clockMs) this.#clockMs = batch.stampMs;
+    this.#changedRows = [];
     const outcomes: Outcome[] = [];
     for (const mutation of batch.mutations) {
       this.#owner = callerOf(this.marks, mutation);
@@ -249,6 +256,7 @@ export class Store implements MoveWorkspace {
     if (present !== undefined) this.#uncount(present);
     this.#forgetUnwritten(entry.key);
     this.#upserts.set(entry.key, entry);
+    this.#changedRows.push({ slot: entry.slot, key: entry.key });
     const checksum = rowChecksum(entry);
     this.#ranges.added(entry, checksum);
     this.#checksums.set(entry.key, checksum);
@@ -260,6 +268,7 @@ export class Store implements MoveWorkspace {
     this.#uncount(present);
     this.#forgetUnwritten(key);
     this.#removals.set(key, slot);
+    this.#changedRows.push({ slot, key });
     this.#dirtyBytes += removalBytes(key);
   }
 

@@ -7,11 +7,9 @@
 // Rows are sent as clients see them: a purged row is not sent, and a row that a purge has made stale is sent as stale.
 // So the target needs none of the source's purges. After a purge during the copy, all rows are checked again.
 
-import { slotOf } from "../../../routing/slots.ts";
-import type { Mutation, Outcome, TransactionOperation } from "../../store/command.ts";
+import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord } from "../../store/entry.ts";
-import { partKey } from "../../store/keyspace.ts";
 import {
   accountedBytes,
   accountedHeadBytes,
@@ -21,7 +19,6 @@ import {
 } from "../../store/sizes.ts";
 import type { ImportMutation } from "../../store/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
-import { unlockedBy } from "../../store/transactions/steps.ts";
 import type { ArrivalSize } from "../../wire/protocol.ts";
 import { CHANGED_MAX, type CopyLimits, DEFAULT_COPY_LIMITS, LAST_ITEMS_MAX } from "./copy-limits.ts";
 
@@ -90,42 +87,24 @@ export class SlotCopy {
     return this.changed > CHANGED_MAX;
   }
 
-  applied(mutations: readonly Mutation[], outcomes: readonly Outcome[] = []): void {
-    for (const key of unlockedBy(outcomes)) if (slotOf(key) === this.slot) this.#changed.add(key);
-    for (const mutation of mutations) this.#noteChange(mutation);
+  /**
+   * Called after each batch, before the next one is applied. The store says which rows have changed: the key of a
+   * mutation is not always that of its row.
+   */
+  applied(mutations: readonly Mutation[]): void {
+    for (const { slot, key } of this.#store.changedRows) if (slot === this.slot) this.#changed.add(key);
+    for (const mutation of mutations) {
+      if (mutation.kind === "purge") this.#recheckAll();
+      const keyed = mutation.kind === "decide" ? mutation.transaction : mutation;
+      if (keyed.idempotency !== undefined && keyed.slot === this.slot) {
+        this.#changeRecord({ key: keyed.key, id: keyed.idempotency.id });
+      }
+    }
   }
 
-  #noteChange(mutation: Mutation | TransactionOperation): void {
-    switch (mutation.kind) {
-      case "purge":
-        this.#recheckKey = "";
-        for (const entry of this.#store.unwritten.upserts) if (entry.slot === this.slot) this.#recheck(entry);
-        return;
-      case "reclaim":
-        for (const { slot, key } of mutation.rows) if (slot === this.slot) this.#changed.add(key);
-        return;
-      case "decide":
-        this.#noteChange(mutation.transaction);
-        return;
-      case "transaction":
-        for (const operation of [...mutation.onSuccess, ...mutation.onFailure]) this.#noteChange(operation);
-        break;
-      case "prepare":
-      case "finish":
-      case "abort":
-      case "forget":
-      case "forget_purges":
-      case "found_slots":
-      case "move":
-      case "import":
-      case "get":
-        return;
-    }
-    if (mutation.slot !== this.slot) return;
-    const { key, idempotency } = mutation;
-    if (idempotency !== undefined) this.#changeRecord({ key, id: idempotency.id });
-    if (mutation.kind === "stage") this.#changed.add(partKey(key, mutation.upload, mutation.part));
-    else if (mutation.kind !== "transaction") this.#changed.add(key);
+  #recheckAll(): void {
+    this.#recheckKey = "";
+    for (const entry of this.#store.unwritten.upserts) if (entry.slot === this.slot) this.#recheck(entry);
   }
 
   #changeRecord({ key, id }: Pick<IdempotencyRecord, "key" | "id">): void {

@@ -107,8 +107,8 @@ export class SlotMover {
   constructor(context: ReplicaContext, writes: WritePath) {
     this.#context = context;
     this.#writes = writes;
-    writes.onApplied = (mutations, outcomes) => {
-      for (const copy of this.#copies.values()) copy.applied(mutations, outcomes);
+    writes.onApplied = (mutations) => {
+      for (const copy of this.#copies.values()) copy.applied(mutations);
     };
   }
 

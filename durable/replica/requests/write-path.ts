@@ -3,7 +3,7 @@
 
 import type { LogEntry } from "../../replication/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec.ts";
-import type { Batch, KeyMutation, Mutation, Outcome } from "../../store/command.ts";
+import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { commandOf } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
@@ -62,7 +62,7 @@ export class WritePath {
   /** Wakes callers that wait for a key to change. */
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
-  onApplied: (mutations: readonly Mutation[], outcomes: readonly Outcome[]) => void = () => undefined;
+  onApplied: (mutations: readonly Mutation[]) => void = () => undefined;
   /** `traceparent` of a traced write in the queue. The next batch carries it. */
   #waitingTrace: string | undefined;
   #isTurnDue = false;
@@ -227,7 +227,7 @@ export class WritePath {
     this.#context.held.applied(entry, batch.mutations);
     this.#queue.settleApplied(entry.index, entry.term, outcomes);
     this.watch.applied(batch.mutations, outcomes);
-    this.onApplied(batch.mutations, outcomes);
+    this.onApplied(batch.mutations);
   }
 
   /**

@@ -7,6 +7,7 @@ import { describe, expect, it, vi } from "vitest";
 import { type Chunk, SlotCopy, type Total } from "../../../durable/replica/moves/slot-copy.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
+import { limitKey } from "../../../durable/store/keyspace.ts";
 import { isStale } from "../../../durable/store/lifetime.ts";
 import type { MoveStep } from "../../../durable/store/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/slots.ts";
@@ -19,6 +20,7 @@ vi.setConfig({ testTimeout: 60_000 });
 /** A few rows make several chunks. */
 const SMALL_CHUNKS = { chunkBytesTarget: 300, chunkItemsMax: 3, lookRows: 2 };
 const RUNS = 500;
+const RATE = { limit: 3, windowMs: 100 };
 const KEYS = ["a", "b", "c", "d"] as const;
 /** Numbers have names of their own. */
 const NAMES: readonly string[] = [...KEYS, ...KEYS.map((key) => `n${key}`)];
@@ -56,7 +58,7 @@ const writes: fc.Arbitrary<KeyMutation> = fc.oneof(
   keys.map((key) => remove(key)),
   keys.map((key) => touch(key, { ttlMs: 50 })),
   fc.tuple(keys, texts).map(([key, text]) => append(key, text)),
-  keys.map((key) => limit(key, { limit: 3, windowMs: 100 })),
+  keys.map((key) => limit(key, RATE)),
 );
 
 const purging = fc
@@ -192,6 +194,9 @@ class World {
         return entry && { text: String(entry.value), expiresMs: entry.expiresMs, isStale: isStale(entry, clockMs) };
       });
       expect({ key, ...real }).toEqual({ key, ...expected });
+    }
+    for (const key of KEYS.map((name) => limitKey(limit(name, RATE)))) {
+      expect(owner.store.read(SLOT, key, clockMs)?.value).toEqual(this.single.read(SLOT, key, clockMs)?.value);
     }
     for (const { store } of this.shards) if (store !== owner.store) expect(store.read(SLOT, "a", 0)).toBeUndefined();
   }
