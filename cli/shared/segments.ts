@@ -60,7 +60,8 @@ class SegmentReader {
   bytes = 0;
   lines = 0;
   readonly segments: Segment[] = [];
-  readonly #decoder = new TextDecoder();
+  /** Keeps a byte order mark, as the Worker's reader of the same lines does. */
+  readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   /** The header of the segment that is being read. Undefined between two segments. */
   #header: Fields | undefined;
   #digest = new SegmentDigest();

@@ -17,10 +17,7 @@ export { MalformedBytesError, UnknownCodecVersionError } from "./framing.ts";
 /** Version of the format: the first byte of every encoded batch. */
 export const CODEC_VERSION = 1;
 
-/**
- * Encodes a batch. Its mutations must be valid (`mutationProblem`): for example, UTF-8 would alter a key with a lone
- * surrogate.
- */
+/** Encodes a batch. Its mutations must be valid (`mutationProblem`). */
 export function encodeBatch(batch: Batch): Uint8Array {
   const { mutations } = batch;
   if (mutations.length > WIRE_ARRAY_LENGTH_MAX) {

@@ -6,12 +6,11 @@ import {
   asArray,
   asBytesCopy,
   asCount,
-  asKey,
   asOptionalCount,
   asOptionalString,
+  asString,
   decodeFrame,
   encodeFrame,
-  keyToWire,
   MalformedBytesError,
   refuseNewerFields,
   trimmed,
@@ -90,7 +89,7 @@ export function decodeMark(bytes: Uint8Array): Mark {
 }
 
 export function markToWire(mark: Mark): Wire {
-  const start = [markKindNumber(mark.kind), keyToWire(mark.name)];
+  const start = [markKindNumber(mark.kind), mark.name];
   switch (mark.kind) {
     case "intent":
       return [...start, MARK_FIELDS.intent.toWire(mark)];
@@ -116,7 +115,7 @@ export function markFromWire(wire: unknown): Mark {
   const row = asArray("mark", wire);
   const kind = typeof row[0] === "number" ? MARK_KINDS[row[0]] : undefined;
   if (kind === undefined) throw unknownKind("mark", row[0]);
-  const name = asKey("name", row[1]);
+  const name = asString("name", row[1]);
   switch (kind) {
     case "intent":
     case "record":

@@ -6,10 +6,8 @@ import {
   asBoolean,
   asBytesCopy,
   asCount,
-  asKey,
   asString,
   isCount,
-  keyToWire,
   MalformedBytesError,
   refuseNewerFields,
   trimmed,
@@ -194,15 +192,9 @@ export function fieldValue(least: number, most: number): Field<string> {
   );
 }
 
-/** A stored key, or other text that may begin with a byte order mark or NUL. `problemOf`: as in `Field`. */
+/** Text with error messages of its own, such as a stored key. `problemOf`: as in `Field`. */
 export function keyText(problemOf: Field<string>["problemOf"]): Field<string> {
-  return {
-    toWire: keyToWire,
-    fromWire: asKey,
-    problemOf,
-    // The 1 stands for the NUL that `keyToWire` may put in front.
-    bytesOf: (value) => 1 + value.length * BYTES_PER_UNIT_MAX,
-  };
+  return { ...text(isText, "well-formed text"), problemOf };
 }
 
 // --- values of unknown type ---
@@ -212,7 +204,7 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 /**
- * Whether `value` is a string without lone surrogates. UTF-8 cannot represent those, so the log would change the text.
+ * Whether `value` is a string without lone surrogates. UTF-8 cannot represent those, so replies would change the text.
  */
 export function isText(value: unknown): value is string {
   return typeof value === "string" && value.isWellFormed();

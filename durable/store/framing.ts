@@ -4,9 +4,13 @@
 //   │ version │ MessagePack array, fields by position         │
 //   └─────────┴───────────────────────────────────────────────┘
 //
+// Every JavaScript string is decoded exactly as it was encoded. The leader applies its own objects, and the other replicas
+// apply what they decode, so any difference would make their states diverge.
+//
 // A replica that cannot read its log must stop. So decoding errors are thrown, and never returned as values.
 
-import { Decoder, Encoder } from "@msgpack/msgpack";
+import { Decoder, Encoder, ExtData, ExtensionCodec } from "@msgpack/msgpack";
+import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./tree/utf8.ts";
 
 /**
  * Maximum number of items of an encoded array. A real batch has far fewer. Damaged bytes with this number still cannot
@@ -33,13 +37,42 @@ export class MalformedBytesError extends Error {
 /** An encoded object: its fields by position. */
 export type Wire = readonly unknown[];
 
+/** MessagePack extension type of a string that the type `str` would alter. The payload is WTF-8 (tree/utf8.ts). */
+const EXACT_STRING_TYPE = 0;
+const BYTE_ORDER_MARK = 0xfeff;
+
+const extensionCodec = new ExtensionCodec();
+extensionCodec.register({ type: EXACT_STRING_TYPE, encode: () => null, decode: readUtf8 });
+const DECODER_OPTIONS = { maxArrayLength: WIRE_ARRAY_LENGTH_MAX, extensionCodec };
+
 let encoder = new Encoder();
-let decoder = new Decoder({ maxArrayLength: WIRE_ARRAY_LENGTH_MAX });
+let decoder = new Decoder(DECODER_OPTIONS);
+
+/**
+ * Replaces the strings that the library would alter. It passes long strings through TextEncoder, which replaces lone
+ * surrogates, and TextDecoder, which removes a leading U+FEFF. Returns `wire` itself if it has no such string.
+ */
+function withExactStrings(wire: unknown): unknown {
+  if (typeof wire === "string") {
+    if (wire.charCodeAt(0) !== BYTE_ORDER_MARK && wire.isWellFormed()) return wire;
+    const bytes = new Uint8Array(wire.length * BYTES_PER_UNIT_MAX);
+    return new ExtData(EXACT_STRING_TYPE, bytes.subarray(0, writeUtf8(wire, bytes, 0)));
+  }
+  if (!Array.isArray(wire)) return wire;
+  let items: unknown[] = wire;
+  for (let at = 0; at < wire.length; at++) {
+    const item = withExactStrings(wire[at]);
+    if (Object.is(item, wire[at])) continue;
+    if (items === wire) items = wire.slice();
+    items[at] = item;
+  }
+  return items;
+}
 
 /** Encodes `version` and `wire` into a new buffer. */
 export function encodeFrame(version: number, wire: unknown): Uint8Array {
   // `encodeSharedRef` returns a view of its own buffer, which saves a copy.
-  const body = encoder.encodeSharedRef(wire);
+  const body = encoder.encodeSharedRef(withExactStrings(wire));
   const frame = new Uint8Array(1 + body.byteLength);
   frame[0] = version;
   frame.set(body, 1);
@@ -58,7 +91,7 @@ export function decodeFrame(what: string, version: number, frame: Uint8Array): r
   } catch (cause) {
     throw new MalformedBytesError(`${what}: expected one whole MessagePack value`, { cause });
   } finally {
-    if (frame.byteLength > CODEC_RETAINED_BYTES_MAX) decoder = new Decoder({ maxArrayLength: WIRE_ARRAY_LENGTH_MAX });
+    if (frame.byteLength > CODEC_RETAINED_BYTES_MAX) decoder = new Decoder(DECODER_OPTIONS);
   }
   return asArray(what, wire);
 }
@@ -125,21 +158,4 @@ export function asBytesCopy(what: string, wire: unknown): Uint8Array {
 export function unknownKind(what: string, kind: unknown): Error {
   if (typeof kind === "number") return new UnknownCodecVersionError(`${what}: unknown kind ${kind}`);
   return new MalformedBytesError(`${what}: expected a kind number`);
-}
-
-const NUL = 0x00;
-const BYTE_ORDER_MARK = 0xfeff;
-
-/**
- * Encodes a key. The MessagePack decoder reads long strings with a TextDecoder, which removes a byte order mark at the
- * start. So a key that starts with a byte order mark, or with NUL, gets an extra NUL in front.
- */
-export function keyToWire(key: string): string {
-  const first = key.charCodeAt(0);
-  return first === BYTE_ORDER_MARK || first === NUL ? `\u0000${key}` : key;
-}
-
-export function asKey(what: string, wire: unknown): string {
-  const key = asString(what, wire);
-  return key.charCodeAt(0) === NUL ? key.slice(1) : key;
 }

@@ -7,7 +7,7 @@
 
 import { asSlotBitmap } from "./entry-codec.ts";
 import { listOf } from "./fields.ts";
-import { asArray, asCount, asKey, keyToWire, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";
+import { asArray, asCount, asString, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";
 import { COMMIT_RECORDS_MAX } from "./limits.ts";
 import type { LogPlace } from "./mutation.ts";
 import { entryFromWire, entryToWire, recordFromWire, recordToWire } from "./row-codec.ts";
@@ -44,7 +44,7 @@ export function slotMutationToWire(mutation: SlotMutation): Wire {
       return [KIND.move, STEPS.indexOf(mutation.step), mutation.slot, mutation.move, ...fieldsOf(mutation)];
     case "import": {
       const { slot, move, attempt, chunk, rows, removals, records } = mutation;
-      const content = [rows.map(entryToWire), removals.map(keyToWire), records.map(recordToWire)];
+      const content = [rows.map(entryToWire), removals, records.map(recordToWire)];
       return [KIND.import, slot, move, attempt, chunk, ...content];
     }
   }
@@ -141,7 +141,7 @@ function importFromWire(row: Wire): ImportMutation {
     attempt: asCount("attempt", row[3]),
     chunk: asCount("chunk", row[4]),
     rows: asArray("rows", row[5]).map(entryFromWire),
-    removals: asArray("removals", row[6]).map((key) => asKey("removal", key)),
+    removals: asArray("removals", row[6]).map((key) => asString("removal", key)),
     records: asArray("records", row[7]).map(recordFromWire),
   };
 }

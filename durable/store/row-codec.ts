@@ -7,10 +7,8 @@ import {
   asArray,
   asBytesCopy,
   asCount,
-  asKey,
   asOptionalCount,
   asString,
-  keyToWire,
   refuseNewerFields,
   trimmed,
   type Wire,
@@ -19,7 +17,7 @@ import { outcomeFromWire, outcomeToWire } from "./outcome-codec.ts";
 
 export function entryToWire(entry: Entry): Wire {
   const { slot, version, value, contentType, createdMs, modifiedMs, expiresMs, extras } = entry;
-  const start = [slot, keyToWire(entry.key), version, value, contentType, createdMs, modifiedMs];
+  const start = [slot, entry.key, version, value, contentType, createdMs, modifiedMs];
   return trimmed([...start, expiresMs, extras === undefined ? undefined : extrasToWire(extras)]);
 }
 
@@ -29,7 +27,7 @@ export function entryFromWire(wire: unknown): Entry {
   const extras = row[8];
   return {
     slot: asCount("slot", row[0]),
-    key: asKey("key", row[1]),
+    key: asString("key", row[1]),
     version: asCount("version", row[2]),
     value: asBytesCopy("value", row[3]),
     contentType: asString("contentType", row[4]),
@@ -42,7 +40,7 @@ export function entryFromWire(wire: unknown): Entry {
 
 export function recordToWire(record: IdempotencyRecord): Wire {
   const { slot, id, fingerprint, outcome, expiresMs, sequence } = record;
-  return [slot, keyToWire(record.key), id, fingerprint, outcomeToWire(outcome), expiresMs, sequence];
+  return [slot, record.key, id, fingerprint, outcomeToWire(outcome), expiresMs, sequence];
 }
 
 export function recordFromWire(wire: unknown): IdempotencyRecord {
@@ -50,7 +48,7 @@ export function recordFromWire(wire: unknown): IdempotencyRecord {
   refuseNewerFields("idempotency record", row, 7);
   return {
     slot: asCount("slot", row[0]),
-    key: asKey("key", row[1]),
+    key: asString("key", row[1]),
     id: asString("id", row[2]),
     fingerprint: asString("fingerprint", row[3]),
     outcome: outcomeFromWire(asArray("outcome", row[4])),

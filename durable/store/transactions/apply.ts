@@ -13,7 +13,7 @@ import {
   type TransactionOperation,
 } from "../commands/transaction.ts";
 import { utf8Length } from "../fields.ts";
-import { asArray, asKey, decodeFrame, encodeFrame, keyToWire } from "../framing.ts";
+import { asArray, asString, decodeFrame, encodeFrame } from "../framing.ts";
 import { INTENT_BYTES_MAX } from "../limits.ts";
 import type { Outcome } from "../mutation.ts";
 import { entryFromWire, entryToWire } from "../row-codec.ts";
@@ -134,11 +134,11 @@ export function forget({ marks }: Workspace, { ids }: ForgetMutation): Outcome {
 }
 
 function encodeChanges({ rows, removed, noted }: Changes): Uint8Array {
-  return encodeFrame(CHANGES_CODEC_VERSION, [rows.map(entryToWire), removed.map(keyToWire), noted.map(keyToWire)]);
+  return encodeFrame(CHANGES_CODEC_VERSION, [rows.map(entryToWire), removed, noted]);
 }
 
 function decodeChanges(bytes: Uint8Array): Changes {
   const [rows, removed, noted] = decodeFrame("changes", CHANGES_CODEC_VERSION, bytes);
-  const keys = (wire: unknown) => asArray("keys", wire).map((key) => asKey("key", key));
+  const keys = (wire: unknown) => asArray("keys", wire).map((key) => asString("key", key));
   return { rows: asArray("rows", rows).map(entryFromWire), removed: keys(removed), noted: keys(noted) };
 }

@@ -72,7 +72,7 @@ describe("extras", () => {
 
 const GOLDEN_MARKS: readonly (readonly [Mark, readonly unknown[]])[] = [
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3 }, [0, "t", 1, 2, 3]],
-  [{ kind: "prefix", name: "\ufeffp", hardRevision: 1, softRevision: 0, softMs: 0 }, [1, "\u0000\ufeffp", 1, 0, 0]],
+  [{ kind: "prefix", name: "p", hardRevision: 1, softRevision: 0, softMs: 0 }, [1, "p", 1, 0, 0]],
   [{ kind: "namespace", name: "", hardRevision: 0, softRevision: 2, softMs: 3 }, [2, "", 0, 2, 3]],
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3, owner: "o" }, [0, "t", 1, 2, 3, "o"]],
 ];

@@ -1,20 +1,20 @@
 import { encode } from "@msgpack/msgpack";
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   asBytesCopy,
-  asKey,
   asOptionalCount,
   asOptionalString,
   decodeFrame,
   encodeFrame,
   isCount,
-  keyToWire,
   MalformedBytesError,
   refuseNewerFields,
   trimmed,
   UnknownCodecVersionError,
   WIRE_ARRAY_LENGTH_MAX,
 } from "../../../durable/store/framing.ts";
+import { anyString } from "../../support/unicode.ts";
 
 describe("a frame", () => {
   it("is a version byte and one MessagePack array", () => {
@@ -98,11 +98,15 @@ describe("isCount", () => {
   });
 });
 
-describe("keys on the wire", () => {
-  it.each(["", "a", "\u0000", "\u0000\u0000a", "\ufeff", "\ufeff\ufeff", "\u0001ns\u0001\ufeff"])(
-    "come back as %j",
-    (key) => {
-      expect(asKey("key", keyToWire(key))).toBe(key);
-    },
-  );
+describe("a string in a frame", () => {
+  it("comes back unchanged, at any depth and length, also with a byte order mark or lone surrogates", () => {
+    fc.assert(
+      fc.property(anyString, anyString, (one, other) => {
+        const wire = [one, 1, [null, [other, one]]];
+        expect(decodeFrame("thing", 1, encodeFrame(1, wire))).toEqual([one, 1, [null, [other, one]]]);
+        expect(wire).toEqual([one, 1, [null, [other, one]]]);
+      }),
+      { numRuns: 1_000 },
+    );
+  });
 });

@@ -11,7 +11,7 @@ import { slotBitmap } from "../../../durable/store/slots.ts";
 const ID = { slot: 5, move: 2, attempt: 3 };
 const BITMAP = slotBitmap([0, 9, 1023]);
 const VALUE = Uint8Array.of(9);
-const ROW = { slot: 5, key: "\ufeffk", version: 4, value: VALUE, contentType: "a/b", createdMs: 1, modifiedMs: 2 };
+const ROW = { slot: 5, key: "k", version: 4, value: VALUE, contentType: "a/b", createdMs: 1, modifiedMs: 2 };
 const RECORD = {
   slot: 5,
   key: "k",
@@ -49,17 +49,8 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   ["a drop", step({ step: "drop", slot: 5, move: 2 }), [15, 8, 5, 2]],
   [
     "rows",
-    { kind: "import", ...ID, chunk: 1, rows: [ROW], removals: ["\ufeffgone"], records: [RECORD] },
-    [
-      16,
-      5,
-      2,
-      3,
-      1,
-      [[5, "\u0000\ufeffk", 4, VALUE, "a/b", 1, 2]],
-      ["\u0000\ufeffgone"],
-      [[5, "k", "i", "f", [10], 8, 9]],
-    ],
+    { kind: "import", ...ID, chunk: 1, rows: [ROW], removals: ["gone"], records: [RECORD] },
+    [16, 5, 2, 3, 1, [[5, "k", 4, VALUE, "a/b", 1, 2]], ["gone"], [[5, "k", "i", "f", [10], 8, 9]]],
   ],
 ];
 

@@ -1,8 +1,12 @@
-import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
 import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
 import { COMMANDS } from "../../../durable/store/commands/table.ts";
-import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/framing.ts";
+import {
+  decodeFrame,
+  encodeFrame,
+  MalformedBytesError,
+  UnknownCodecVersionError,
+} from "../../../durable/store/framing.ts";
 import { mutationFromWire, mutationToWire } from "../../../durable/store/mutations.ts";
 import { prefix, purge, put, tag, transaction } from "./one-shard.ts";
 
@@ -76,7 +80,7 @@ const FIELDS_MAX = 40;
 
 /** The mutation as the decoder returns it: absent fields are null. */
 function throughBytes(wire: readonly unknown[]): unknown {
-  return decode(encodeFrame(1, wire).subarray(1));
+  return decodeFrame("mutation", 1, encodeFrame(1, wire));
 }
 
 function errorOf(wire: unknown): unknown {

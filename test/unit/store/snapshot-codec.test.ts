@@ -43,7 +43,7 @@ const STATE: SnapshotChunk["state"] = {
 
 const MARKS: readonly Mark[] = [
   { kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3 },
-  { kind: "prefix", name: "\ufeffk", hardRevision: 7, softRevision: 8, softMs: 9 },
+  { kind: "prefix", name: "k", hardRevision: 7, softRevision: 8, softMs: 9 },
 ];
 
 function entryOf(key: string, valueBytes: number): Entry {
@@ -150,7 +150,7 @@ describe("snapshot chunks", () => {
   });
 
   it("have a fixed encoding", () => {
-    const entry = { ...entryOf("\ufeffk", 1), expiresMs: 5, extras: { staleMs: 4 } };
+    const entry = { ...entryOf("k", 1), expiresMs: 5, extras: { staleMs: 4 } };
     const record: IdempotencyRecord = {
       ...WIDE_RECORD,
       slot: 1,
@@ -169,13 +169,13 @@ describe("snapshot chunks", () => {
     const wire = [
       [9, 1_800_000_000_000, 3, 300, 1, [[4, 1]], [["", 3, 300]], 5, [0, 9]],
       [
-        [1, "\u0000\ufeffk", 1, new Uint8Array(1), "", 1, 1, 5, [4]],
+        [1, "k", 1, new Uint8Array(1), "", 1, 1, 5, [4]],
         [1, "k", 1, new Uint8Array(0), "", 1, 1],
       ],
       [[1, "k", "i", "f", [13], 2, 3]],
       [
         [0, "t", 1, 2, 3],
-        [1, "\u0000\ufeffk", 7, 8, 9],
+        [1, "k", 7, 8, 9],
       ],
     ];
     expect(encodeSnapshotChunk(chunk)).toEqual(Uint8Array.from([1, ...encode(wire)]));
