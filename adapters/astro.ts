@@ -1,7 +1,8 @@
 // A driver for Astro's sessions (docs/use/frameworks.md).
 
 import { type Halo, op, text } from "../client/index.ts";
-import { hashedKey, SESSION_SECONDS } from "./shared.ts";
+import { hashedKey } from "./keys.ts";
+import { lifetimeOf, SESSION_SECONDS } from "./lifetime.ts";
 
 export interface SessionDriverOptions {
   readonly halo: Halo;
@@ -30,7 +31,7 @@ export function haloSessionDriver({ halo, ttlSeconds = SESSION_SECONDS, waitUnti
       await halo.transaction({
         compare: [{ key, ifValue: TOMBSTONE }],
         onSuccess: [],
-        onFailure: [op.set(key, value, text, { ttlSeconds })],
+        onFailure: [op.set(key, value, text, lifetimeOf(ttlSeconds * 1_000))],
       });
     },
 

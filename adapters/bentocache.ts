@@ -1,7 +1,8 @@
 // A second layer for BentoCache: `bentostore().useL2Layer(haloDriver({ halo }))`.
 
 import { type Halo, text } from "../client/index.ts";
-import { clearPrefix, deleteKeys, lifetimeOf } from "./shared.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
 
 export interface HaloDriverOptions {
   readonly halo: Halo;
@@ -16,11 +17,13 @@ export function haloDriver(options: HaloDriverOptions) {
 export class HaloDriver {
   readonly type = "l2";
   readonly #halo: Halo;
+  readonly #store: KeyValueStore;
   /** The beginning of all stored keys. It is empty or ends in a colon. */
   readonly #prefix: string;
 
   constructor({ halo, prefix = "" }: HaloDriverOptions) {
     this.#halo = halo;
+    this.#store = new KeyValueStore(halo);
     this.#prefix = prefix.replace(/:*$/, prefix === "" ? "" : ":");
   }
 
@@ -29,33 +32,30 @@ export class HaloDriver {
   }
 
   async get(key: string): Promise<string | undefined> {
-    return (await this.#halo.get(`${this.#prefix}${key}`, text))?.value;
+    return await this.#store.get(`${this.#prefix}${key}`, text);
   }
 
   /** Removes the value and returns it. */
   async pull(key: string): Promise<string | undefined> {
-    return await this.#halo.getAndDelete(`${this.#prefix}${key}`, text);
+    return await this.#store.getAndDelete(`${this.#prefix}${key}`, text);
   }
 
   /** Stores a value. `ttl`: its lifetime in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#halo.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
+    await this.#store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
     return true;
   }
 
   async clear(): Promise<void> {
-    await clearPrefix(this.#halo, this.#prefix);
+    await this.#store.clear(this.#prefix);
   }
 
   async delete(key: string): Promise<boolean> {
-    return await this.#halo.delete(`${this.#prefix}${key}`);
+    return await this.#store.delete(`${this.#prefix}${key}`);
   }
 
   async deleteMany(keys: string[]): Promise<boolean> {
-    await deleteKeys(
-      this.#halo,
-      keys.map((key) => `${this.#prefix}${key}`),
-    );
+    await this.#store.deleteMany(keys.map((key) => `${this.#prefix}${key}`));
     return true;
   }
 

@@ -1,6 +1,8 @@
 // A cache for cachified: `cachified({ cache: haloCache(halo), key, getFreshValue })`.
 
 import { type Halo, json, type Lifetime } from "../client/index.ts";
+import { keyOf } from "./keys.ts";
+import { lifetimeUntil } from "./lifetime.ts";
 
 /** What cachified stores: the value, and when it was loaded. Times are milliseconds; null: without end. */
 interface CacheEntry {
@@ -11,16 +13,16 @@ interface CacheEntry {
 export function haloCache(halo: Halo) {
   return {
     name: "Halo",
-    get: async (key: string) => (await halo.get(key, json<CacheEntry>()))?.value,
+    get: async (key: string) => (await halo.get(await keyOf(key), json<CacheEntry>()))?.value,
     set: async (key: string, entry: CacheEntry) => {
-      await halo.set(key, entry, json(), lifetimeOf(entry));
+      await halo.set(await keyOf(key), entry, json(), lifetimeOf(entry));
     },
-    delete: (key: string) => halo.delete(key),
+    delete: async (key: string) => await halo.delete(await keyOf(key)),
   };
 }
 
 /** Returns how long to store the entry: until cachified no longer serves it as stale. */
 function lifetimeOf({ metadata: { createdTime, ttl, swr = 0 } }: CacheEntry): Lifetime {
   if (ttl === undefined || ttl === null || swr === null) return {};
-  return { expiresAt: new Date(createdTime + ttl + swr) };
+  return lifetimeUntil(createdTime + ttl + swr);
 }

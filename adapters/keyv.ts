@@ -1,52 +1,58 @@
 // A store for Keyv 5 and 6, and for cache-manager, which uses Keyv: `new Keyv({ store: new KeyvHalo(halo) })`.
+//
+// Several Keyv instances may share one store. A call does not say which instance made it, so the namespace must be part
+// of the key. Keyv 5 adds it by default. Keyv 6 adds it if the store has no property `namespace`.
 
 import { type Halo, text } from "../client/index.ts";
-import { clearPrefix, deleteKeys, lifetimeOf, readTexts } from "./shared.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
 
 export class KeyvHalo {
-  /**
-   * Keyv 5 searches `url` for the names of databases that it knows. It finds none here, so it offers no `iterator()`.
-   */
+  /** Keyv 5 searches `url` for the names of databases that it knows. It finds none, so it offers no `iterator()`. */
   readonly opts = { url: "" };
-  /**
-   * The namespace that Keyv sets. Undefined: keys have no prefix, and `clear()` empties the client's whole namespace.
-   */
-  namespace: string | undefined;
-  readonly #halo: Halo;
+  /** Exists only after Keyv 5 has assigned it. Each instance overwrites the namespace of the previous one. */
+  declare namespace?: string | undefined;
+  /** The key prefixes of the Keyv 5 instances whose namespace has been overwritten. */
+  readonly #earlierPrefixes = new Set<string>();
+  readonly #store: KeyValueStore;
 
   constructor(halo: Halo) {
-    this.#halo = halo;
+    this.#store = new KeyValueStore(halo);
   }
 
-  get #prefix(): string {
-    return this.namespace ? `${this.namespace}:` : "";
-  }
-
-  /**
-   * Returns the stored key, which is the same for both versions of Keyv: version 5 has already added the namespace to
-   * `key`, version 6 leaves that to the store. As in Keyv 5, `7` and `users:7` are therefore one key of the namespace
-   * `users`.
-   */
-  #keyOf(key: string): string {
-    return key.startsWith(this.#prefix) ? key : `${this.#prefix}${key}`;
-  }
-
-  /** Ignores listeners. This store has no events, because it reports failures by rejecting. */
+  /** Every new Keyv instance calls this before it assigns `namespace`. The store has no events: failures reject. */
   on(): this {
+    if ("namespace" in this) this.#earlierPrefixes.add(this.#latestPrefix);
     return this;
   }
 
+  get #latestPrefix(): string {
+    return this.namespace ? `${this.namespace}:` : "";
+  }
+
+  /** Returns the key prefix of the calling instance. Throws if it could be one of several. */
+  #callerPrefix(call: string): string {
+    if ([...this.#earlierPrefixes].every((prefix) => prefix === this.#latestPrefix)) return this.#latestPrefix;
+    throw new Error(`halo: Keyv 5 does not pass its namespace with ${call}. Give each namespace its own KeyvHalo.`);
+  }
+
+  /** Adds the namespace where Keyv 5 has not, because of `useKeyPrefix: false`. */
+  #nameOf(key: string): string {
+    const hasPrefix = [this.#latestPrefix, ...this.#earlierPrefixes].some((prefix) => key.startsWith(prefix));
+    return hasPrefix ? key : this.#callerPrefix("useKeyPrefix: false") + key;
+  }
+
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#halo.get(this.#keyOf(key), text))?.value as Value | undefined;
+    return (await this.#store.get(this.#nameOf(key), text)) as Value | undefined;
   }
 
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return (await readTexts(this.#halo, keys.map(this.#keyOf, this))) as (Value | undefined)[];
+    return (await this.#store.getTexts(keys.map(this.#nameOf, this))) as (Value | undefined)[];
   }
 
   /** Stores a value. `ttl`: its lifetime in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#halo.set(this.#keyOf(key), value, text, lifetimeOf(ttl));
+    await this.#store.set(this.#nameOf(key), value, text, lifetimeOf(ttl));
     return true;
   }
 
@@ -55,7 +61,7 @@ export class KeyvHalo {
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#halo.head(this.#keyOf(key))) !== undefined;
+    return (await this.#store.head(this.#nameOf(key))) !== undefined;
   }
 
   async hasMany(keys: string[]): Promise<boolean[]> {
@@ -63,22 +69,24 @@ export class KeyvHalo {
   }
 
   async delete(key: string): Promise<boolean> {
-    return await this.#halo.delete(this.#keyOf(key));
+    return await this.#store.delete(this.#nameOf(key));
   }
 
   /** Returns whether any of the keys had a value. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await deleteKeys(this.#halo, keys.map(this.#keyOf, this))).includes(true);
+    return (await this.#store.deleteMany(keys.map(this.#nameOf, this))).includes(true);
   }
 
+  /** Without a Keyv namespace, empties the client's whole namespace. */
   async clear(): Promise<void> {
-    await clearPrefix(this.#halo, this.#prefix);
+    await this.#store.clear(this.#callerPrefix("clear()"));
   }
 
-  async *iterator(): AsyncGenerator<[key: string, value: string | undefined], void> {
-    for await (const { key, value } of this.#halo.scan({ prefix: this.#prefix, values: text })) {
-      // A scan leaves out values of more than 1 MiB, so they are read one by one.
-      yield [key.slice(this.#prefix.length), value ?? (await this.get(key))];
+  /** Yields the entries whose keys begin with `namespace`. Keyv 6 checks the separator after it, and removes both. */
+  async *iterator(namespace = ""): AsyncGenerator<[key: string, value: string], void> {
+    for await (const names of this.#store.pages(namespace)) {
+      const values = await this.#store.getTexts(names);
+      for (const [at, name] of names.entries()) if (values[at] !== undefined) yield [name, values[at]];
     }
   }
 }

@@ -4,7 +4,8 @@
 // reach the pages of the build, and Next.js names some tags of an entry only when it reads that entry.
 
 import { type Halo, type Json, json, op } from "../client/index.ts";
-import { hashedKey, ignoreFailedCondition } from "./shared.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
+import { hashedKey } from "./keys.ts";
 
 /** Pages and routes; results of `fetch` and `unstable_cache`; results of `"use cache"`. */
 type CacheType = "cache" | "fetch" | "composable";

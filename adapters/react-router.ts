@@ -2,7 +2,9 @@
 // so that this package does not depend on the framework.
 
 import { type Halo, type Json, json, type SetOptions } from "../client/index.ts";
-import { hashedKey, ignoreFailedCondition, SESSION_SECONDS } from "./shared.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
+import { hashedKey } from "./keys.ts";
+import { lifetimeOf, lifetimeUntil, SESSION_SECONDS } from "./lifetime.ts";
 
 export interface SessionStorageOptions<Cookie> {
   readonly halo: Halo;
@@ -47,7 +49,7 @@ function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStra
   const { halo, cookie, ttlSeconds = SESSION_SECONDS, tags } = options;
   const keyOf = (id: string) => hashedKey("session:react-router:", id);
   const optionsOf = (data: Json, expiresAt: Date | undefined): SetOptions => ({
-    ...(expiresAt === undefined ? { ttlSeconds } : { expiresAt }),
+    ...(expiresAt === undefined ? lifetimeOf(ttlSeconds * 1_000) : lifetimeUntil(expiresAt.getTime())),
     tags: tags?.(data),
   });
   return {

@@ -2,59 +2,66 @@
 // /v1/unstorage/ (worker/routes/unstorage.ts), which serves unstorage's own `http` driver.
 
 import { bytes, type Halo, text } from "../client/index.ts";
-import { clearPrefix, lifetimeOf, readTexts } from "./shared.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
 
 export interface HaloDriverOptions {
   readonly halo: Halo;
+  /** The prefix of all stored keys, followed by a colon. Mounts that share a client each need their own. Default: none. */
+  readonly base?: string | undefined;
   /** Lifetime of values that are stored without one, in seconds. Default: unlimited. */
   readonly ttl?: number | undefined;
 }
 
 /** Options of one call. `ttl`: lifetime in seconds. */
 interface CallOptions {
-  readonly ttl?: number;
+  readonly ttl?: number | undefined;
 }
 
 export default function haloDriver(options: HaloDriverOptions) {
-  const { halo } = options;
+  const { halo, base = "" } = options;
+  const store = new KeyValueStore(halo);
+  const prefix = base.replace(/:*$/, base === "" ? "" : ":");
   const lifetimeFor = ({ ttl = options.ttl ?? 0 }: CallOptions = {}) => lifetimeOf(ttl * 1_000);
   return {
     name: "halo",
     options,
     getInstance: () => halo,
-    hasItem: async (key: string) => (await halo.head(key)) !== undefined,
-    getItem: async (key: string) => (await halo.get(key, text))?.value ?? null,
+    hasItem: async (key: string) => (await store.head(prefix + key)) !== undefined,
+    getItem: async (key: string) => (await store.get(prefix + key, text)) ?? null,
     getItems: async (items: readonly { readonly key: string }[]) => {
-      const keys = items.map(({ key }) => key);
-      const values = await readTexts(halo, keys);
-      return keys.map((key, at) => ({ key, value: values[at] ?? null }));
+      const values = await store.getTexts(items.map(({ key }) => prefix + key));
+      return items.map(({ key }, at) => ({ key, value: values[at] ?? null }));
     },
-    getItemRaw: async (key: string) => (await halo.get(key, bytes))?.value ?? null,
+    getItemRaw: async (key: string) => (await store.get(prefix + key, bytes)) ?? null,
     getMeta: async (key: string) => {
-      const info = await halo.head(key);
+      const info = await store.head(prefix + key);
       if (info === undefined) return null;
       const { ageSeconds = 0, lifetimeSeconds } = info;
       const mtime = new Date(Date.now() - ageSeconds * 1_000);
       return lifetimeSeconds === undefined ? { mtime } : { mtime, ttl: lifetimeSeconds - ageSeconds };
     },
-    setItem: async (key: string, value: string, call?: CallOptions) => {
-      await halo.set(key, value, text, lifetimeFor(call));
-    },
-    setItemRaw: async (key: string, value: string | Uint8Array | ArrayBuffer, call?: CallOptions) => {
-      if (typeof value === "string") await halo.set(key, value, text, lifetimeFor(call));
-      else await halo.set(key, value instanceof ArrayBuffer ? new Uint8Array(value) : value, bytes, lifetimeFor(call));
-    },
+    setItem: (key: string, value: string, call?: CallOptions) =>
+      store.set(prefix + key, value, text, lifetimeFor(call)),
+    setItemRaw: (key: string, value: string | Uint8Array | ArrayBuffer, call?: CallOptions) =>
+      typeof value === "string"
+        ? store.set(prefix + key, value, text, lifetimeFor(call))
+        : store.set(
+            prefix + key,
+            value instanceof ArrayBuffer ? new Uint8Array(value) : value,
+            bytes,
+            lifetimeFor(call),
+          ),
     removeItem: async (key: string) => {
-      await halo.delete(key);
+      await store.delete(prefix + key);
     },
-    getKeys: async (base = "") => {
+    getKeys: async (below = "") => {
       const keys: string[] = [];
-      for await (const { key } of halo.scan({ prefix: base, pageSize: 1_000 })) {
-        // Leaves out keys with a slash. unstorage cannot name them, because it writes every slash as a colon.
-        if (!key.includes("/")) keys.push(key);
-      }
-      return keys;
+      for await (const names of store.pages(prefix + below))
+        keys.push(...names.map((name) => name.slice(prefix.length)));
+      // unstorage cannot name a key with a slash, because it writes every slash as a colon.
+      return keys.filter((key) => !key.includes("/"));
     },
-    clear: (base = "") => clearPrefix(halo, base),
+    clear: (below = "") => store.clear(prefix + below),
   };
 }

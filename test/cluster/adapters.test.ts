@@ -84,11 +84,6 @@ describe("Keyv 6", () => {
   describe("values", () => keyvValueTests(vitest, Keyv6 as never, store));
   describe("namespaces", () => keyvNamespaceTest(vitest, Keyv6 as never, store));
   describe("iterator", () => keyvIteratorTests(vitest, Keyv6 as never, store));
-
-  test("finds what Keyv 5 has stored", async () => {
-    await new Keyv({ store: store(), namespace: "shared" }).set("user:7", "Ada");
-    expect(await new Keyv6({ store: store(), namespace: "shared" }).get("user:7")).toBe("Ada");
-  });
 });
 
 describe("BentoCache", () => {
@@ -203,6 +198,15 @@ describe("unstorage", () => {
     // A storage clears only whole drivers.
     await driver.clear?.("a b:", {});
     expect(await storage.getKeys()).toEqual(["c"]);
+  });
+
+  test.each([
+    [59.5, 60],
+    [Number.MAX_SAFE_INTEGER, undefined],
+    [Number.POSITIVE_INFINITY, undefined],
+  ])("the http driver stores a lifetime of %s seconds as %s", async (ttl, stored) => {
+    await createStorage({ driver: overHttp({ "Halo-Namespace": "ttl" }) }).setItem("k", "text", { ttl });
+    expect(await halo.namespace("ttl").head("k")).toMatchObject({ lifetimeSeconds: stored });
   });
 
   test.each(["the http driver", "the driver halo"] as const)("%s stores large values, up to a limit", async (name) => {

@@ -53,11 +53,11 @@ async function handleItemWrite(deps: KvDeps, request: Request, waitUntil: WaitUn
   if (!target.ok) return problemReply(target.problem);
   if (target.value.isBase) return baseRefused(request);
   const ttl = request.headers.get("X-TTL");
-  if (ttl !== null && !(/^[1-9]\d*$/.test(ttl) && Number(ttl) <= TTL_SECONDS_MAX)) {
-    return problemReply(problem("malformed-ttl", `X-TTL: expected whole seconds from 1 to ${TTL_SECONDS_MAX}`));
-  }
+  // The driver sends any JavaScript number. Rounding up keeps the value from expiring early.
+  const seconds = ttl === null ? Number.POSITIVE_INFINITY : Math.ceil(Number(ttl));
+  if (!(seconds > 0)) return problemReply(problem("malformed-ttl", "X-TTL: expected a positive number of seconds"));
   const write = valueRequest(request, target.value.key);
-  if (ttl !== null) write.headers.set("Cache-Control", `max-age=${ttl}`);
+  if (seconds <= TTL_SECONDS_MAX) write.headers.set("Cache-Control", `max-age=${seconds}`);
   // The driver calls every text JSON, so the type is corrected here.
   if (request.headers.get("Content-Type") === "application/json") write.headers.set("Content-Type", TEXT);
   return replyAfterBody(deps.timers, write, handleWrite(deps, write, waitUntil));
@@ -168,6 +168,7 @@ export const UNSTORAGE_ROUTE: Route = {
       id: "removeItem",
       summary: "Removes a value, or all keys below a path that ends in `/:`",
       scope: ["write", "purge"],
+      auditAction: ({ url }) => (url.endsWith("/:") ? "purge" : undefined),
       problems: [...DELETE.problems, "purge-incomplete"],
     },
   },

@@ -1,20 +1,64 @@
 // The lifetimes that libraries give in their own units.
 
 import { expect, test } from "vitest";
+import { haloSessionDriver } from "../../../adapters/astro.ts";
+import { HaloDriver } from "../../../adapters/bentocache.ts";
+import { haloCache } from "../../../adapters/cachified.ts";
 import { KeyvHalo } from "../../../adapters/keyv.ts";
+import { haloSessionStorage, type SessionStrategy } from "../../../adapters/react-router.ts";
 import unstorage from "../../../adapters/unstorage.ts";
+import type { Halo } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
-test.each([
-  [undefined, undefined],
-  [0, undefined],
-  [1.5, 2],
-  [60, 60],
-  [Number.MAX_SAFE_INTEGER, undefined],
-  [Number.POSITIVE_INFINITY, undefined],
-])("%s seconds become %s, and never less", async (given, kept) => {
+const YEAR_MS = 365 * 24 * 3_600_000;
+
+function sessions(halo: Halo, ttlSeconds?: number) {
+  const create = (strategy: SessionStrategy<object>) => ({ ...strategy, getSession: async () => ({ data: {} }) });
+  return haloSessionStorage(create, { halo, cookie: {}, ttlSeconds });
+}
+
+/** Each stores one value with a lifetime in seconds. */
+const WRITERS: Record<string, (halo: Halo, seconds: number) => Promise<unknown>> = {
+  unstorage: (halo, ttl) => unstorage({ halo }).setItem("k", "v", { ttl }),
+  Keyv: (halo, ttl) => new KeyvHalo(halo).set("k", "v", ttl * 1_000),
+  BentoCache: (halo, ttl) => new HaloDriver({ halo }).set("k", "v", ttl * 1_000),
+  cachified: (halo, ttl) =>
+    haloCache(halo).set("k", { value: 1, metadata: { createdTime: Date.now(), ttl: ttl * 1_000 } }),
+  Astro: (halo, ttlSeconds) => haloSessionDriver({ halo, ttlSeconds })().setItem("id", "v"),
+  "React Router": (halo, ttl) => sessions(halo, ttl).createData({ user: 7 }),
+  "React Router's cookie": (halo, ttl) => sessions(halo).createData({ user: 7 }, new Date(Date.now() + ttl * 1_000)),
+};
+
+const countIn = async (halo: Halo) => (await halo.scanPage()).items.length;
+
+test.for(Object.entries(WRITERS))("%s: a fractional lifetime is rounded up", async ([, write]) => {
   const halo = createTestHalo();
-  await unstorage({ halo }).setItem("unstorage", "v", given === undefined ? {} : { ttl: given });
-  await new KeyvHalo(halo).set("keyv", "v", given === undefined ? undefined : given * 1_000);
-  for (const key of ["unstorage", "keyv"]) expect((await halo.head(key))?.lifetimeSeconds).toBe(kept);
+  await write(halo, 100.5);
+  const [stored] = (await halo.scanPage()).items;
+  halo.clock.advance(102_000);
+  expect(Number(stored?.expiresMs) - Number(stored?.modifiedMs)).toBeGreaterThan(100_000);
+  expect(await countIn(halo)).toBe(0);
+});
+
+test.for(Object.entries(WRITERS))("%s: a lifetime beyond Halo's longest never ends", async ([, write]) => {
+  for (const seconds of [(11 * YEAR_MS) / 1_000, 2.5e11, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY]) {
+    const halo = createTestHalo();
+    await write(halo, seconds);
+    expect((await halo.scanPage()).items.map(({ expiresMs }) => expiresMs)).toEqual([undefined]);
+  }
+});
+
+test.for(Object.entries(WRITERS))("%s: a negative lifetime has ended", async ([, write]) => {
+  for (const seconds of [-5, -2e9]) {
+    const halo = createTestHalo();
+    await write(halo, seconds);
+    expect(await countIn(halo)).toBe(0);
+  }
+});
+
+test.each([undefined, 0])("a lifetime of %s is none", async (ttl) => {
+  const halo = createTestHalo();
+  await unstorage({ halo }).setItem("unstorage", "v", { ttl });
+  await new KeyvHalo(halo).set("keyv", "v", ttl);
+  expect((await halo.scanPage()).items.map(({ expiresMs }) => expiresMs)).toEqual([undefined, undefined]);
 });

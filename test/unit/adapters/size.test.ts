@@ -5,8 +5,8 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { projectRoot } from "../../../cluster/project.ts";
 
-/** Minified. The client has ten times as many. */
-const BYTES_MAX = 2_500;
+/** Minified, with the mapping of keys. The client has five times as many. */
+const BYTES_MAX = 5_000;
 
 test.each(["keyv", "unstorage", "bentocache", "cachified"])("%s adds almost nothing to a bundle", async (name) => {
   const entryPoints = [path.join(projectRoot, `adapters/${name}.ts`)];

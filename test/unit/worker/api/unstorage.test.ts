@@ -10,8 +10,8 @@ test.each([
   ["GET", "a?b=1", {}, "unexpected-query", /query/],
   ["GET", "%FF/:", {}, "malformed-key", /UTF-8/],
   ["PUT", ":", {}, "malformed-key", /PUT needs a key/],
-  ["PUT", "a", { "X-TTL": "1.5" }, "malformed-ttl", /whole seconds from 1 to 315360000/],
-  ["PUT", "a", { "X-TTL": "315360001" }, "malformed-ttl", /whole seconds/],
+  ["PUT", "a", { "X-TTL": "-1" }, "malformed-ttl", /positive number of seconds/],
+  ["PUT", "a", { "X-TTL": "soon" }, "malformed-ttl", /positive number of seconds/],
   ["DELETE", "", {}, "malformed-key", /the key is empty/],
   ["DELETE", ":", { "Halo-Namespace": "A" }, "malformed-namespace", /Halo-Namespace/],
 ] as const)("%s /v1/unstorage/%s %o is refused", async (method, path, headers, slug, detail) => {

@@ -1,0 +1,138 @@
+// The adapters accept the keys that their libraries accept, and keep instances and mounts apart.
+
+import { cachified } from "@epic-web/cachified";
+import fc from "fast-check";
+import { Keyv } from "keyv";
+import { Keyv as Keyv6 } from "keyv-6";
+import { createStorage } from "unstorage";
+import { beforeEach, describe, expect, test, vi } from "vitest";
+import { HaloDriver } from "../../../adapters/bentocache.ts";
+import { haloCache } from "../../../adapters/cachified.ts";
+import { headOf, keyOf } from "../../../adapters/keys.ts";
+import { KeyvHalo } from "../../../adapters/keyv.ts";
+import unstorageDriver from "../../../adapters/unstorage.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+import { checkKey } from "../../../worker/http/key.ts";
+
+const halo = createTestHalo();
+beforeEach(() => halo.clear());
+
+const LONG = "rose,".repeat(2_000);
+const KEYS = ["", ".", "a/../b", "a/./b", "\ud800", "\ud801", "a\0\nb", "ü".repeat(513), `${LONG}1`, `${LONG}2`];
+
+const pieces = fc.constantFrom(".", "/", "..", "a", ":", "…", "\ud83c", "\udf39", "€".repeat(149), "0".repeat(64));
+const names = fc.array(pieces, { maxLength: 8 }).map((parts) => parts.join(""));
+
+test("every name gets a key that Halo accepts, and that begins with the head of each of its prefixes", async () => {
+  await fc.assert(
+    fc.asyncProperty(names, names, async (prefix, rest) => {
+      const key = await keyOf(prefix + rest);
+      expect(checkKey(key).ok).toBe(true);
+      expect(key.startsWith(headOf(prefix))).toBe(true);
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+test("a name that looks like a hashed key does not reach that key", async () => {
+  const hashed = await keyOf(LONG);
+  expect(await keyOf(hashed)).not.toBe(hashed);
+});
+
+describe.each([
+  ["Keyv 5", Keyv],
+  ["Keyv 6", Keyv6 as unknown as typeof Keyv],
+])("%s", (_, Library) => {
+  const open = (store: KeyvHalo, namespace: string) => new Library({ store, namespace, throwOnErrors: true });
+
+  test("takes any key in every call", async () => {
+    const keyv = open(new KeyvHalo(halo), "n");
+    const keys = KEYS.filter((key) => key !== "");
+    await keyv.setMany(keys.map((key, value) => ({ key, value })));
+    expect(await keyv.getMany(keys)).toEqual([...keys.keys()]);
+    for (const [at, key] of keys.entries()) expect([await keyv.get(key), await keyv.has(key)]).toEqual([at, true]);
+    await keyv.deleteMany(keys.slice(0, 4));
+    expect(await keyv.hasMany(keys)).toEqual(keys.map((_, at) => at >= 4));
+    await keyv.clear();
+    expect((await halo.scanPage()).items).toEqual([]);
+  });
+
+  test("two instances on one store read their own values", async () => {
+    const store = new KeyvHalo(halo);
+    const [buyers, sellers] = [open(store, "buyers"), open(store, "sellers")];
+    await buyers.set("1", "a buyer");
+    await sellers.set("1", "a seller");
+    expect([await buyers.get("1"), await sellers.get("1")]).toEqual(["a buyer", "a seller"]);
+  });
+
+  test.each([
+    ["user", "users"],
+    [`${LONG}1`, `${LONG}2`],
+    ["a/./b", "a/../b"],
+  ])("clear spares a namespace with a similar name (%#)", async (one, other) => {
+    const [cleared, kept] = [open(new KeyvHalo(halo), one), open(new KeyvHalo(halo), other)];
+    for (const keyv of [cleared, kept]) await keyv.set("k", "v");
+    await cleared.clear();
+    expect([await cleared.get("k"), await kept.get("k")]).toEqual([undefined, "v"]);
+  });
+});
+
+test("Keyv 6 lists and clears one instance of a shared store", async () => {
+  const store = new KeyvHalo(halo);
+  const [user, users] = [new Keyv6({ store, namespace: "user" }), new Keyv6({ store, namespace: "users" })];
+  for (const keyv of [user, users]) await keyv.set(LONG, keyv.namespace);
+  const listed: unknown[] = [];
+  for await (const entry of user.iterator()) listed.push(entry);
+  expect(listed).toEqual([[LONG, "user"]]);
+  await user.clear();
+  expect([await user.get(LONG), await users.get(LONG)]).toEqual([undefined, "users"]);
+});
+
+test("Keyv 5 is refused a call that could reach the other instance of a shared store", async () => {
+  const store = new KeyvHalo(halo);
+  const open = (namespace: string, useKeyPrefix = true) =>
+    new Keyv({ store, namespace, useKeyPrefix, throwOnErrors: true });
+  const [buyers, bare, sellers] = [open("buyers"), open("bare", false), open("sellers")];
+  await sellers.set("1", "a seller");
+  await expect(buyers.clear()).rejects.toThrow("its own KeyvHalo");
+  await expect(bare.set("1", "other")).rejects.toThrow("its own KeyvHalo");
+  expect(await sellers.get("1")).toBe("a seller");
+});
+
+test("BentoCache's driver takes any key, and clears it with its parent namespace", async () => {
+  const parent = new HaloDriver({ halo, prefix: "bento" });
+  const child = parent.namespace("child");
+  for (const [at, key] of KEYS.entries()) await child.set(key, `${at}`);
+  for (const [at, key] of KEYS.entries()) expect(await child.get(key)).toBe(`${at}`);
+  expect(await child.pull(`${LONG}1`)).toBe("8");
+  await parent.clear();
+  expect((await halo.scanPage()).items).toEqual([]);
+});
+
+test.each(KEYS.map((key, at) => [at, key] as const))("cachified loads once with key %i", async (_, key) => {
+  const getFreshValue = vi.fn(() => "fresh");
+  for (let call = 0; call < 2; call++) await cachified({ cache: haloCache(halo), key, ttl: 60_000, getFreshValue });
+  expect(getFreshValue).toHaveBeenCalledTimes(1);
+});
+
+test("unstorage stores, lists and removes a long key, as text and as bytes", async () => {
+  const storage = createStorage({ driver: unstorageDriver({ halo }) });
+  const [textKey, rawKey] = [`a:${LONG}:text`, `a:${LONG}:raw`];
+  await storage.setItem(textKey, "two\nlines");
+  await storage.setItemRaw(rawKey, new Uint8Array([10, 0, 255]));
+  expect(await storage.getItems([textKey])).toEqual([{ key: textKey, value: "two\nlines" }]);
+  expect(await storage.getItemRaw(rawKey)).toEqual(new Uint8Array([10, 0, 255]));
+  expect((await storage.getKeys(`a:${LONG}`)).sort()).toEqual([rawKey, textKey]);
+  await storage.removeItem(rawKey);
+  expect(await storage.getKeys()).toEqual([textKey]);
+});
+
+test("two unstorage mounts on one client have their own keys", async () => {
+  const storage = createStorage();
+  for (const base of ["page", "pages"]) storage.mount(base, unstorageDriver({ halo, base }));
+  await storage.setItem("page:1", "one");
+  await storage.setItem("pages:1", "many");
+  expect((await storage.getKeys()).sort()).toEqual(["page:1", "pages:1"]);
+  await storage.clear("page");
+  expect([await storage.getItem("page:1"), await storage.getItem("pages:1")]).toEqual([null, "many"]);
+});
