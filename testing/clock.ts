@@ -2,7 +2,7 @@
 // request is under way, a timer of the platform waits for the earliest of them. At other times none does, so an idle
 // test Halo keeps no process alive.
 
-/** The clock of a test Halo. It follows `Date.now()`, also under fake timers, and never goes back. */
+/** The clock of a test Halo. It follows `Date.now()`, also under fake timers, and goes back only at `clear()`. */
 export interface TestClock {
   /** Milliseconds since the Unix epoch. */
   readonly nowMs: number;

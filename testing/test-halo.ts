@@ -22,7 +22,7 @@ export interface TestHalo extends Halo {
    */
   readonly binding: HaloBinding;
   /**
-   * Removes all values, locks, rate limits and faults. The clock keeps its time.
+   * Removes all values, locks, rate limits and faults, and sets the clock back to `Date.now()`.
    *
    * ```ts
    * beforeEach(() => halo.clear());
@@ -48,11 +48,12 @@ export interface TestHalo extends Halo {
  * production.
  */
 export function createTestHalo(options: ClientOptions = {}): TestHalo {
-  const clock = new SkippingClock();
   const faults = new Faults();
-  let cluster = createCluster(clock);
+  let current = emptyCluster();
   const binding: HaloBinding = {
     async request(request) {
+      // Race: `clear()` is called while this request is delayed. It must not reach the cluster of the next test.
+      const { clock, cluster } = current;
       const { delayMs, isRefused, isReplyLost } = faults.meet(request);
       return await clock.during(async () => {
         if (delayMs > 0) await new Promise<void>((resolve) => clock.after(delayMs, resolve));
@@ -64,15 +65,26 @@ export function createTestHalo(options: ClientOptions = {}): TestHalo {
     },
   };
   const client = new Halo({ ...options, retry: { attemptsMax: 1, ...options.retry }, binding });
+  const clock: TestClock = {
+    get nowMs() {
+      return current.clock.nowMs;
+    },
+    advance: (ms) => current.clock.advance(ms),
+  };
   return Object.assign(client, {
     clock,
     faults,
     binding,
     clear() {
       faults.clear();
-      cluster = createCluster(clock);
+      current = emptyCluster();
     },
   });
+}
+
+function emptyCluster() {
+  const clock = new SkippingClock();
+  return { clock, cluster: createCluster(clock) };
 }
 
 /**

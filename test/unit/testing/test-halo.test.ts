@@ -152,6 +152,24 @@ test("clear removes values, locks and faults", async () => {
   await halo.lock("job").acquire();
 });
 
+test("clear forgets skipped time", async () => {
+  halo.clock.advance(3_600_000);
+  halo.clear();
+  await halo.set("offer", "10 %", text, { expiresAt: new Date(Date.now() + 1_800_000) });
+  expect(await stored("offer")).toBe("10 %");
+  halo.clock.advance(1_801_000);
+  expect(await stored("offer")).toBeUndefined();
+});
+
+test("race: a write that is delayed across clear does not reach the next test", async () => {
+  halo.faults.delay(20);
+  const late = halo.set("k", "v", text);
+  await setImmediate();
+  halo.clear();
+  await late;
+  expect(await stored("k")).toBeUndefined();
+});
+
 test("values that are changed after a call stay as they were stored", async () => {
   const value = new Uint8Array(1_500_000);
   await halo.setStream("k", new Blob([value]));
