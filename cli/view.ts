@@ -14,17 +14,6 @@ export function waitingText({ waiting = [] }: ClusterView["moves"]): string | un
   return `slot ${first.slot} from shard ${first.from} to ${first.to}: ${first.reason}${others}`;
 }
 
-/**
- * Whether the group sleeps. A group without requests goes to sleep and then has no leader. The next request wakes it.
- */
-export function isAsleep({ replicas }: ShardView): boolean {
-  return replicas.some(({ error }) => error === null) && replicas.every(({ quiesced }) => quiesced !== false);
-}
-
-export function noLeaderText(shard: ShardView): string {
-  return isAsleep(shard) ? "asleep" : "none";
-}
-
 export function followerText(replica: ReplicaView): string {
   if (replica.error !== null) return `${replica.region} ${replica.health}`;
   const role = replica.role === "follower" ? "" : ` ${replica.role}`;

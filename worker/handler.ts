@@ -5,6 +5,11 @@ import { urlBelow } from "./base-path.ts";
 export interface HandlerOptions {
   /** Path of the host Worker below which Halo answers, such as `/cache`. Default: the root. */
   readonly basePath?: string | undefined;
+  /**
+   * Whether to serve the console at `/console`. Default: only without `basePath`, because a mounted console shares its
+   * origin with the application, whose scripts can open it and read the token that is typed into it.
+   */
+  readonly console?: boolean | undefined;
 }
 
 type Edge = typeof import("./edge.ts");
@@ -22,6 +27,8 @@ export const clientHandler = {
   },
 };
 
+const CONSOLE_URL = /^\w+:\/\/[^/]*\/console(?:[/?]|$)/;
+
 const operatorRoutes = async () => (await import("./operators.ts")).createOperatorRoutes;
 const proxy = () => import("./proxy/proxy.ts");
 
@@ -36,13 +43,17 @@ const proxy = () => import("./proxy/proxy.ts");
  *   scheduled: halo.scheduled,
  * };
  */
-export function createHandler({ basePath = "" }: HandlerOptions = {}) {
-  const base = basePath.replace(/\/+$/, "");
+export function createHandler(options: HandlerOptions = {}) {
+  const base = (options.basePath ?? "").replace(/\/+$/, "");
+  const hasConsole = options.console ?? base === "";
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
   return {
     async fetch(request: Request, env: object, context: ExecutionContext): Promise<Response> {
       const url = base === "" ? request.url : urlBelow(base, request.url);
       if (url === undefined) return new Response(`expected a path below ${base}/\n`, { status: 404 });
+      if (!hasConsole && CONSOLE_URL.test(url)) {
+        return new Response("the console is off; turn it on with createHandler({ console: true })\n", { status: 404 });
+      }
       edge ??= await import("./edge.ts");
       return await edge.serve(base === "" ? request : new Request(url, request), env, context, operatorRoutes, proxy);
     },

@@ -3,10 +3,11 @@
 import type { Command } from "commander";
 import type { ClusterView, ReplicaView, ShardView } from "../../worker/api/admin-schemas.ts";
 import type { Start } from "../run.ts";
+import { shardStatus } from "../shared/shard-status.ts";
 import type { Output } from "../terminal/output.ts";
 import type { Cell, Paint } from "../terminal/table.ts";
 import { formatBytes, formatCount, formatDuration, plural } from "../terminal/units.ts";
-import { followerText, lateStandbys, noLeaderText, placeOf, slotsOf, standbyRegions, waitingText } from "../view.ts";
+import { followerText, lateStandbys, placeOf, slotsOf, standbyRegions, waitingText } from "../view.ts";
 
 export function addStatus(program: Command, start: Start): void {
   program
@@ -91,7 +92,7 @@ function shardRow(out: Output): (shard: ShardView) => Cell[] {
       formatCount(shard.keys),
       formatBytes(shard.bytes),
       shard.term ?? "-",
-      leader === undefined ? { text: noLeaderText(shard), paint: out.paint("yellow") } : placeOf(leader),
+      leader === undefined ? { text: shardStatus(shard), paint: out.paint("yellow") } : placeOf(leader),
       others.some(isInDoubt)
         ? { text: others.map(followerText).join("  "), paint: out.paint("red") }
         : others.map(followerText).join("  "),
@@ -123,7 +124,7 @@ function replicaRow(out: Output): (replica: ReplicaView) => Cell[] {
     replica.shard,
     replica.replica,
     placeOf(replica),
-    replica.role === null ? "-" : `${replica.role}${replica.quiesced === true ? ", asleep" : ""}`,
+    replica.role === null ? "-" : `${replica.role}${replica.quiesced === true ? ", quiescent" : ""}`,
     { text: healthText(replica), paint: healthPaint(out, replica) },
     replica.term ?? "-",
     replica.commitIndex ?? "-",

@@ -2,8 +2,9 @@
 
 import type { ClusterConfig } from "../../routing/cluster-config.ts";
 import type { ClusterView, ReplicaView } from "../../worker/api/admin-schemas.ts";
+import { shardStatus } from "../shared/shard-status.ts";
 import { formatBytes, formatDuration, plural } from "../terminal/units.ts";
-import { isAsleep, shardNames, slotsOf, waitingText } from "../view.ts";
+import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 import { checkHome, checkPlacement, type PlacementSettings } from "./placement.ts";
 import { checkEra, checkStandby } from "./standby.ts";
@@ -130,8 +131,8 @@ function checkReplicas({ shards }: ClusterView): Check[] {
             advice,
           )
         : pass("replicas", `all ${replicas.length} answer`);
-  const headless = shards.filter((shard) => shard.leader === null && !isAsleep(shard));
-  const sleeping = shards.filter((shard) => shard.leader === null && isAsleep(shard));
+  const headless = shards.filter((shard) => shardStatus(shard) === "no leader");
+  const sleeping = shards.filter((shard) => shardStatus(shard) === "quiescent");
   const leaders =
     headless.length > 0
       ? fail(
@@ -143,7 +144,7 @@ function checkReplicas({ shards }: ClusterView): Check[] {
           "leaders",
           sleeping.length === 0
             ? "every shard has one"
-            : `${sleeping.length} of ${plural(shards.length, "shard")} asleep until the next request`,
+            : `${sleeping.length} of ${plural(shards.length, "shard")} quiescent until the next request`,
         );
   return [health, leaders];
 }

@@ -2,10 +2,11 @@
 
 import type { ClusterChange, ClusterView, ShardView } from "../../worker/api/admin-schemas.ts";
 import type { Rates, Sample } from "../shared/rates.ts";
+import { shardStatus } from "../shared/shard-status.ts";
 import { printable } from "../terminal/escape.ts";
 import { type Cell, type Paint, tableLines } from "../terminal/table.ts";
 import { formatBytes, formatCount, formatRate, formatShare, plural } from "../terminal/units.ts";
-import { followerText, isAsleep, noLeaderText, placeOf, slotsOf } from "../view.ts";
+import { followerText, placeOf, slotsOf } from "../view.ts";
 
 const NO_RATES: Rates = { reads: 0, writes: 0, batches: 0, elections: 0 };
 
@@ -123,7 +124,7 @@ function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, soso }: Paints)
     formatRate(rates.reads),
     formatRate(rates.writes),
     shard.term ?? "-",
-    leader === undefined ? { text: noLeaderText(shard), paint: soso } : placeOf(leader),
+    leader === undefined ? { text: shardStatus(shard), paint: soso } : placeOf(leader),
     isWell ? followers : { text: followers, paint: bad },
   ];
 }
@@ -131,7 +132,7 @@ function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, soso }: Paints)
 /** Formats the view as one line, for a file or for a terminal that cannot redraw. */
 export function viewLine({ view, rates }: Moment): string {
   const doubted = view.shards.flatMap((shard) => shard.replicas).filter(({ health }) => health !== "alive");
-  const leaderless = view.shards.filter((shard) => shard.leader === null && !isAsleep(shard)).length;
+  const leaderless = view.shards.filter((shard) => shardStatus(shard) === "no leader").length;
   const lags = view.shards.flatMap((shard) => shard.replicas.map(({ lag }) => lag ?? 0));
   const parts = [`epoch ${view.epoch}`, summaryOfLoad(view, rates), `lag ${Math.max(0, ...lags)}`];
   if (leaderless > 0) parts.push(`${plural(leaderless, "shard")} without a leader`);

@@ -1,10 +1,9 @@
 // Calls the API with the token of this tab, and turns problem replies (RFC 9457) into errors that the page can show.
-// The token is in sessionStorage and travels in a header. There is no cookie, which another site could make the browser
-// send.
+// The token is kept in memory only: a mounted console shares its origin, and so its storage, with every script of the
+// application. It travels in a header. There is no cookie, which another site could make the browser send.
 
 import { signal } from "@preact/signals";
 
-const TOKEN_NAME = "halo.token";
 /** The timeout of a request. It is longer than every deadline of the API, so no reply comes later. */
 const TIMEOUT_MS = 30_000;
 
@@ -24,7 +23,7 @@ export class ApiError extends Error {
 /** The path below which the Worker serves Halo. Empty: the root. */
 const BASE_PATH = location.pathname.replace(/\/console$/, "");
 
-export const token = signal(sessionStorage.getItem(TOKEN_NAME) ?? undefined);
+export const token = signal<string | undefined>(undefined);
 /** Why the user has to sign in again. */
 export const signedOutBecause = signal<string | undefined>(undefined);
 
@@ -75,13 +74,11 @@ export async function callJson<T>(path: string, options?: Call): Promise<T> {
 }
 
 export function signIn(accepted: string): void {
-  sessionStorage.setItem(TOKEN_NAME, accepted);
   signedOutBecause.value = undefined;
   token.value = accepted;
 }
 
 export function signOut(reason?: string): void {
-  sessionStorage.removeItem(TOKEN_NAME);
   signedOutBecause.value = reason;
   token.value = undefined;
 }

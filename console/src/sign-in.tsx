@@ -1,4 +1,4 @@
-// Signs in with a token, after checking it with the cluster. The browser keeps the token until the tab is closed.
+// Signs in with a token, after checking it with the cluster. The page keeps the token in memory until it is reloaded.
 
 import { useRef } from "preact/hooks";
 import { askWhoIs, me, type WhoAmI } from "./access.ts";
@@ -40,7 +40,7 @@ export function SignIn() {
           aria-describedby="token-note"
         />
         <p class="note" id="token-note">
-          One with the scope admin, or with observe to look only. It is kept in this tab until the tab is closed.
+          A token with the scope admin, or observe for read-only access. It is kept in memory until you reload the page.
         </p>
         <Problem text={action.problem} />
         <button type="submit" class="primary" disabled={action.isBusy}>

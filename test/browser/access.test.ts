@@ -13,6 +13,7 @@ import {
   openSignedIn,
   searchKeys,
   showView,
+  signIn,
   VIEWS,
 } from "./support/console-page.ts";
 
@@ -114,6 +115,7 @@ test("a choice of colours lasts, and choosing back follows the system again", as
   await page.getByRole("button", { name: "Dark colours" }).click();
   await page.reload();
   expect(await theme()).toBe("dark");
+  await signIn(page, cluster.token);
   await page.getByRole("button", { name: "Light colours" }).click();
   await page.emulateMedia({ colorScheme: "dark" });
   await page.getByRole("button", { name: "Light colours" }).waitFor();

@@ -79,16 +79,23 @@ describe("signing in", () => {
     expect(opened.problems).toEqual([]);
   });
 
-  test("the token stays in this tab: no cookie, nothing for other tabs, gone after signing out", async () => {
+  test("the token stays in memory: no cookie, no storage, gone after a reload or signing out", async () => {
     opened = await openSignedIn(browser, cluster);
     const { page } = opened;
-    await page.reload();
-    await shardRow(page, 0).waitFor();
     expect(await page.context().cookies()).toEqual([]);
-    expect(await page.evaluate("Object.values(localStorage).join()")).not.toContain(cluster.token);
+    expect(await page.evaluate("JSON.stringify([localStorage, sessionStorage])")).not.toContain(cluster.token);
+    await page.reload();
+    await signIn(page, cluster.token);
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByLabel("Token").waitFor();
-    expect(await page.evaluate("sessionStorage.length")).toBe(0);
+  });
+
+  test("a healthy cluster without requests shows no error", async () => {
+    opened = await openSignedIn(browser, cluster);
+    const { page } = opened;
+    await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
+    await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
+    expect(await page.locator(".tag.bad, .figure.bad").count()).toBe(0);
   });
 });
 

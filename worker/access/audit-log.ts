@@ -17,8 +17,9 @@ import { systemKey } from "../../durable/store/keyspace.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { BatchAnswer, FinalRefusal, ShardClient } from "../clients/operations.ts";
 import type { Timers } from "../clients/ports.ts";
-import type { Audit, AuditLogName, AuditReader } from "./audit.ts";
+import { type Audit, type AuditLogName, type AuditReader, FORBIDDEN } from "./audit.ts";
 import { type AuditEntry, type AuditRecord, auditEntrySchema } from "./audit-record.ts";
+import { DAY_MS } from "./token-limits.ts";
 
 /** The most records in each log. After that, each new record overwrites the oldest. */
 export const AUDIT_ENTRIES_MAX = 10_000;
@@ -29,6 +30,10 @@ export const AUDIT_TEXT_CHARS_MAX = 256;
 /** How long an administrative act waits until its record is written. Writing goes on after that. */
 export const AUDIT_WAIT_MS = 2_000;
 export const AUDIT_PAGE_DEFAULT = 50;
+/** The most refusals that a log stores in a day. Any token can cause refusals, so they must not flush the ring. */
+export const AUDIT_REFUSALS_PER_DAY_MAX = 500;
+/** The share of one principal in those refusals, counted in each isolate. */
+export const AUDIT_REFUSALS_PER_PRINCIPAL_MAX = 50;
 
 export interface AuditLog extends AuditReader {
   readonly append: Audit;
@@ -55,8 +60,10 @@ export function auditKey(log: AuditLogName, name: string): string {
 
 export function createAuditLog({ client, timers, now, onRecord, onUnwritten }: AuditLogDeps): AuditLog {
   let unwritten = 0;
+  const refusals = { admin: new RefusalQuota(client, "admin"), purge: new RefusalQuota(client, "purge") };
 
   const write = async (record: AuditRecord): Promise<void> => {
+    if (record.outcome === FORBIDDEN && !(await refusals[logOf(record.action)].take(record))) return;
     if (await isWritten(client, record)) return;
     unwritten += 1;
     onUnwritten(unwritten);
@@ -105,6 +112,36 @@ export function createAuditLog({ client, timers, now, onRecord, onUnwritten }: A
       };
     },
   };
+}
+
+/** Counts the refusals that one log stores, by UTC day. */
+class RefusalQuota {
+  readonly #client: AuditLogDeps["client"];
+  readonly #log: AuditLogName;
+  /** What this isolate has counted today. `byPrincipal` has at most AUDIT_REFUSALS_PER_DAY_MAX entries. */
+  #today = { day: 0, total: 0, byPrincipal: new Map<string, number>() };
+
+  constructor(client: AuditLogDeps["client"], log: AuditLogName) {
+    this.#client = client;
+    this.#log = log;
+  }
+
+  /** Counts a refusal, and returns whether to store it. Once a limit is reached, it makes no call. */
+  async take({ principal, atMs }: AuditRecord): Promise<boolean> {
+    const day = Math.floor(atMs / DAY_MS);
+    if (day !== this.#today.day) this.#today = { day, total: 0, byPrincipal: new Map() };
+    const today = this.#today;
+    const own = today.byPrincipal.get(principal) ?? 0;
+    if (own >= AUDIT_REFUSALS_PER_PRINCIPAL_MAX || today.total >= AUDIT_REFUSALS_PER_DAY_MAX) return false;
+    today.byPrincipal.set(principal, own + 1);
+    today.total += 1;
+    const key = auditKey(this.#log, `refusals/${day}`);
+    const increment = { kind: "increment", slot: slotOf(key), key, by: "1", ttlMs: DAY_MS } as const;
+    const counted = await this.#client.write(increment).catch(() => undefined);
+    if (counted?.status !== "ok" || counted.outcome.kind !== "number") return false;
+    today.total = Math.max(today.total, Number(counted.outcome.value));
+    return Number(counted.outcome.value) <= AUDIT_REFUSALS_PER_DAY_MAX;
+  }
 }
 
 function logOf(action: string): AuditLogName {

@@ -11,6 +11,9 @@ export const AUDIT_PAGE_MAX = 200;
 export const AUDIT_LOGS = ["admin", "purge"] as const;
 export type AuditLogName = (typeof AUDIT_LOGS)[number];
 
+/** The outcome of an action that was refused with 403. */
+export const FORBIDDEN = "forbidden";
+
 /** The arguments of the act, as a small JSON object. Never a value or a secret. */
 export type AuditDetail = Readonly<Record<string, unknown>>;
 

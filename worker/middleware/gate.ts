@@ -3,6 +3,7 @@
 //
 // For a root token, the gate awaits nothing and allocates next to nothing, because most requests have one.
 
+import { FORBIDDEN } from "../access/audit.ts";
 import { guardedClient } from "../access/guarded-client.ts";
 import { isFromInside } from "../access/insiders.ts";
 import { hasScope, type Principal, ROOT, type RouteScope } from "../access/principal.ts";
@@ -49,7 +50,9 @@ export function createGate({ authenticate, signedUrls, limits, edge }: GateDeps)
     if (operation === undefined) {
       return deny(methodNotAllowed(request.method, Object.keys(route.methods).join(", ")));
     }
-    if (!hasScope(principal, operation.scope)) return deny(scopeReply(operation.scope));
+    if (!hasScope(principal, operation.scope)) {
+      return auditRefusal(edge, principal, route, operation, request).then(() => deny(scopeReply(operation.scope)));
+    }
     if (token === undefined) return serveObserved(operation, edges.of(principal, operation), request, waitUntil);
     const serve = (verdict: Verdict) => {
       const deps = edges.of(principal, operation);
@@ -126,6 +129,18 @@ class EdgesOfPrincipals {
 function unauthorizedReply(found: Problem, request: Request): Response {
   const hasToken = found.slug === "unauthorized" && request.headers.has("Authorization");
   return problemReply(found, hasToken ? { "WWW-Authenticate": bearerChallenge('error="invalid_token"') } : {});
+}
+
+/** Records a purge or an administrative call whose token lacks the scope. The body is not read. */
+async function auditRefusal(
+  { audit }: EdgeDeps,
+  principal: Principal,
+  { path }: Route,
+  { id, scope, auditAction }: RouteOperation,
+  request: Request,
+): Promise<void> {
+  const action = auditAction?.(request) ?? (path.startsWith("/admin/") ? id : undefined);
+  if (action !== undefined) await audit(principal, action, path, { method: request.method, scope }, FORBIDDEN);
 }
 
 function scopeReply(wanted: RouteScope): Response {

@@ -3,7 +3,7 @@
 
 import type { PurgeScope } from "../../durable/store/command.ts";
 import type { BatchMutation, Provenance } from "../../durable/wire/protocol.ts";
-import type { AccessDeps } from "../access/audit.ts";
+import { type AccessDeps, FORBIDDEN } from "../access/audit.ts";
 import { keyRefusal, purgeRefusal } from "../access/guarded-client.ts";
 import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "../api/request-body.ts";
 import { resultOfItem } from "../api/results.ts";
@@ -62,11 +62,15 @@ export async function handlePurge(
     ...(all === true ? [{ kind: "prefix" as const, ...of, prefix: "" }] : []),
   ];
   const refused = refusalOf(deps, namespace.value, keys, scopes);
-  if (refused !== undefined) return refusalReply(refused);
+  const record = (outcome: string) => audited(deps, namespace.value, keys.length, scopes, soft === true, outcome);
+  if (refused !== undefined) {
+    await record(FORBIDDEN);
+    return refusalReply(refused);
+  }
   const purge = purgeAll(deps, namespace.value, keys, scopes, soft === true);
   // The reply does not wait for the audit log, because purges are part of serving data.
-  const record = (purged: Purged) => audited(deps, namespace.value, keys.length, scopes, soft === true, purged);
-  waitUntil(purge.then(record, () => undefined));
+  const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
+  waitUntil(purge.then(recordOutcome, () => undefined));
   const purged = await purge;
   // Race: followers and copies at other edges answer the proxy until its bound has passed.
   if (namespace.value === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
@@ -110,10 +114,10 @@ function audited(
   keys: number,
   scopes: readonly PurgeScope[],
   soft: boolean,
-  purged: Purged,
+  outcome: string,
 ): Promise<void> {
   const detail = { keys, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft };
-  return audit(principal, "purge", namespace, detail, isWhole(purged) ? "ok" : "purge-incomplete");
+  return audit(principal, "purge", namespace, detail, outcome);
 }
 
 async function purgeAll(

@@ -196,6 +196,7 @@ export const CLIENT_ROUTES: readonly Route[] = [
         id: "purge",
         summary: "Removes values by key, tag, prefix or namespace; `soft` makes them stale",
         scope: "purge",
+        auditAction: () => "purge",
         headers: NAMESPACE,
         body: { schema: purgeSchema },
         replies: { 200: { description: "Every shard has done it", body: purgeReplySchema } },

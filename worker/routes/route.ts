@@ -52,6 +52,11 @@ export interface RouteOperation {
   readonly summary: string;
   /** The scope that the token needs. The handler checks access to single keys. */
   readonly scope: RouteScope;
+  /**
+   * Returns the action under which the audit log records a request that lacks the scope. Undefined: it is not recorded.
+   * Default: `id` for paths below /admin/.
+   */
+  readonly auditAction?: (request: Request) => string | undefined;
   readonly query?: z.ZodObject;
   readonly headers: readonly HeaderName[];
   readonly body?: { readonly schema: z.ZodType | Content; readonly isOptional?: boolean };

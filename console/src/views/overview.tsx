@@ -1,6 +1,7 @@
 // The cluster at a glance: health, traffic and changes in progress.
 
 import { lagOf } from "../../../cli/shared/rates.ts";
+import { shardStatus } from "../../../cli/shared/shard-status.ts";
 import type { ClusterView, ShardView } from "../../../worker/api/admin-schemas.ts";
 import { bytes, count, plural, rate, share } from "../format.ts";
 import { samples, slots, slotsToMove, view } from "../live.ts";
@@ -39,7 +40,7 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
   const replicas = shards.flatMap((shard) => shard.replicas);
   const answering = replicas.filter(({ error, health }) => error === null && health === "alive").length;
   const owning = shards.filter(({ slots }) => slots > 0);
-  const led = owning.filter(({ leader }) => leader !== null).length;
+  const leaderless = owning.filter((shard) => shardStatus(shard) === "no leader").length;
   const lag = lagOf(replicas);
   return (
     <dl class="figures">
@@ -49,10 +50,10 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
       <Figure name="Keys" value={count(sum(shards.map(({ keys }) => keys)))} />
       <Figure name="Data" value={bytes(sum(shards.map((shard) => shard.bytes)))} />
       <Figure
-        name="Shards led"
-        value={`${led}/${owning.length}`}
-        state={led === owning.length ? "ok" : "bad"}
-        note={led === owning.length ? undefined : "no leader"}
+        name="Shards available"
+        value={`${owning.length - leaderless}/${owning.length}`}
+        state={leaderless === 0 ? "ok" : "bad"}
+        note={leaderless === 0 ? undefined : `${leaderless} without a leader`}
       />
       <Figure
         name="Replicas alive"
@@ -60,7 +61,7 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
         state={answering === replicas.length ? "ok" : underReplicated.length > 0 ? "bad" : "warn"}
         note={underReplicated.length > 0 ? `${plural(underReplicated.length, "shard")} short` : undefined}
       />
-      <Figure name="Lag, most" value={count(lag)} unit="entries" state={(lag ?? 0) > 1_000 ? "warn" : "ok"} />
+      <Figure name="Maximum lag" value={count(lag)} unit="entries" state={(lag ?? 0) > 1_000 ? "warn" : "ok"} />
       <Figure name="Slots to move" value={count(slotsToMove.value)} />
     </dl>
   );
@@ -115,8 +116,8 @@ function ShardTable({ cluster: { shards } }: { readonly cluster: ClusterView }) 
   );
 }
 
-function Leader({ shard: { leader, replicas, slots } }: { readonly shard: ShardView }) {
-  const found = replicas.find(({ name }) => name === leader);
+function Leader({ shard }: { readonly shard: ShardView }) {
+  const found = shard.replicas.find(({ name }) => name === shard.leader);
   if (found !== undefined) {
     return (
       <>
@@ -125,7 +126,8 @@ function Leader({ shard: { leader, replicas, slots } }: { readonly shard: ShardV
     );
   }
   // A shard without slots gets no requests, so it needs no leader.
-  return <span class={slots === 0 ? "quiet" : "tag bad"}>{slots === 0 ? "–" : "none"}</span>;
+  const status = shard.slots === 0 ? "–" : shardStatus(shard);
+  return <span class={status === "no leader" ? "tag bad" : "quiet"}>{status}</span>;
 }
 
 function sum(numbers: readonly number[]): number {

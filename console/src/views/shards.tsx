@@ -128,7 +128,7 @@ function ReplicaRow({ shard, replica, onDeed }: ShardPanelProps & { readonly rep
       </td>
       <td>
         <Role role={role} />
-        {replica.quiesced === true && <span class="quiet"> asleep</span>}
+        {replica.quiesced === true && <span class="quiet"> quiescent</span>}
       </td>
       <td class="number">{count(replica.term)}</td>
       <td class="number">{count(replica.appliedIndex)}</td>

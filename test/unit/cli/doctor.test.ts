@@ -53,7 +53,7 @@ describe("a healthy cluster", () => {
     const replicas = [0, 1, 2].map((replica) => replicaView({ replica, role: "follower", quiesced: true, lag: null }));
     expect(check("leaders", { shards: [shardView({ replicas }), shardView({ shard: 1 })] })).toMatchObject({
       verdict: "pass",
-      text: expect.stringContaining("1 of 2 shards asleep"),
+      text: expect.stringContaining("1 of 2 shards quiescent"),
     });
   });
 });

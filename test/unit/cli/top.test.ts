@@ -38,8 +38,8 @@ describe("a screen", () => {
       [0, 1, 2].map((replica) => replicaView({ replica, role: "follower", quiesced }));
     const sleeping = clusterView({ shards: [shardView({ replicas: replicas(true) })] });
     const headless = clusterView({ shards: [shardView({ replicas: replicas(false) })] });
-    expect(screenLines(moment({ view: sleeping }), PLAIN, 24).join("\n")).toContain("?asleep?");
-    expect(screenLines(moment({ view: headless }), PLAIN, 24).join("\n")).toContain("?none?");
+    expect(screenLines(moment({ view: sleeping }), PLAIN, 24).join("\n")).toContain("?quiescent?");
+    expect(screenLines(moment({ view: headless }), PLAIN, 24).join("\n")).toContain("?no leader?");
     expect(viewLine(moment({ view: sleeping }))).not.toContain("without a leader");
     expect(viewLine(moment({ view: headless }))).toContain("1 shard without a leader");
   });

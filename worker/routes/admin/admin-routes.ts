@@ -125,6 +125,7 @@ export const ADMIN_ROUTES: readonly Route[] = [
       POST: {
         handle: handleTransfer,
         id: "transferLeadership",
+        auditAction: () => "shard.transfer",
         summary: "Has a shard's leader hand over to another replica",
         scope: "admin",
         headers: [],
@@ -140,6 +141,7 @@ export const ADMIN_ROUTES: readonly Route[] = [
       POST: {
         handle: handleReplace,
         id: "replaceReplica",
+        auditAction: () => "topology.change",
         summary: "Puts a new replica in the place of one: the change replace_replica of the topology",
         scope: "admin",
         headers: [],
@@ -185,6 +187,7 @@ export const ADMIN_ROUTES: readonly Route[] = [
       POST: {
         handle: handleBackground,
         id: "pauseBackground",
+        auditAction: () => "background",
         summary: "Pauses moves of slots and the search for what has expired, for a while, or lets them go on",
         scope: "admin",
         headers: [],
@@ -325,6 +328,7 @@ export const ADMIN_ROUTES: readonly Route[] = [
       POST: {
         handle: handleTopologyChange,
         id: "changeTopology",
+        auditAction: () => "topology.change",
         summary: "Plans a change of the shape and publishes it, unless it is a dry run",
         scope: "admin",
         headers: NAMESPACE,
@@ -352,6 +356,7 @@ export const ADMIN_ROUTES: readonly Route[] = [
       DELETE: {
         handle: handleMovesCancel,
         id: "cancelMoves",
+        auditAction: () => "topology.change",
         summary: "Cancels all pending moves",
         scope: "admin",
         headers: [],

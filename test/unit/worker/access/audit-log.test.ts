@@ -7,6 +7,8 @@ import { slotOf } from "../../../../routing/slots.ts";
 import {
   AUDIT_DETAIL_CHARS_MAX,
   AUDIT_ENTRIES_MAX,
+  AUDIT_REFUSALS_PER_DAY_MAX,
+  AUDIT_REFUSALS_PER_PRINCIPAL_MAX,
   AUDIT_RETENTION_MS,
   AUDIT_TEXT_CHARS_MAX,
   AUDIT_WAIT_MS,
@@ -15,10 +17,12 @@ import {
 } from "../../../../worker/access/audit-log.ts";
 import type { AuditRecord } from "../../../../worker/access/audit-record.ts";
 import { ROOT } from "../../../../worker/access/principal.ts";
+import { DAY_MS } from "../../../../worker/access/token-limits.ts";
 import { ROUTES } from "../../../../worker/routes/all-routes.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { FakeClock, from, settle } from "../fake-world.ts";
 import { StoreClient } from "./store-client.ts";
+import { bearer, scoped, tokensVariable } from "./tokens.ts";
 
 function logOn(client: StoreClient, clock = new FakeClock()) {
   const records: AuditRecord[] = [];
@@ -204,6 +208,35 @@ describe("GET /admin/v1/audit", () => {
   });
 });
 
+describe("refusals", () => {
+  const refuse = ({ log }: ReturnType<typeof logOn>, id: string) =>
+    log.append({ ...ROOT, id }, "export", id, {}, "forbidden");
+  const countIn = async ({ log }: ReturnType<typeof logOn>) => {
+    const page = await log.read("admin", 1);
+    return page.status === "ok" ? page.entries[0]?.id : undefined;
+  };
+
+  test("one token fills only its share, and the Worker's log has the rest", async () => {
+    const isolate = logOn(new StoreClient(START_MS));
+    for (let at = 0; at < 2 * AUDIT_REFUSALS_PER_PRINCIPAL_MAX; at++) await refuse(isolate, "noisy");
+    await refuse(isolate, "other");
+    expect(await countIn(isolate)).toBe(AUDIT_REFUSALS_PER_PRINCIPAL_MAX + 1);
+    expect(isolate.records).toHaveLength(2 * AUDIT_REFUSALS_PER_PRINCIPAL_MAX + 1);
+  });
+
+  test("many tokens in many isolates stay within the day's limit, and other records are still stored", async () => {
+    const client = new StoreClient(START_MS);
+    for (let at = 0; at < AUDIT_REFUSALS_PER_DAY_MAX + 20; at++) await refuse(logOn(client), `signed:${at}`);
+    const isolate = logOn(client);
+    await refuse(isolate, "late");
+    await isolate.note("carried out");
+    expect(await countIn(isolate)).toBe(AUDIT_REFUSALS_PER_DAY_MAX + 1);
+    client.nowMs += DAY_MS;
+    await refuse(isolate, "tomorrow");
+    expect((await isolate.targets(2)).targets).toEqual(["tomorrow", "carried out"]);
+  });
+});
+
 describe("every administrative act that changes something", () => {
   const acts: [string, string, string | undefined, string][] = [
     ["POST", "/admin/v1/topology", JSON.stringify({ kind: "rebalance", epoch: 0 }), "topology.change"],
@@ -224,6 +257,41 @@ describe("every administrative act that changes something", () => {
     await settle();
     expect(audited.map((record) => record.action)).toEqual([action]);
     expect(audited[0]?.principal).toBe("root");
+  });
+
+  const alsoRefused: typeof acts = [
+    ["GET", "/admin/v1/export", undefined, "export"],
+    ["GET", "/admin/v1/cluster", undefined, "readCluster"],
+    ["DELETE", "/v1/unstorage/a/:", undefined, "purge"],
+  ];
+
+  test.each([...acts, ...alsoRefused])(
+    "%s %s is recorded if the token lacks the scope",
+    async (method, path, body, action) => {
+      const reader = scoped("reader", { scopes: ["read"] });
+      const { call, audited } = setUp(tokensVariable(reader));
+      expect((await call(method, path, bearer(reader.token), body)).status).toBe(403);
+      expect(audited).toMatchObject([{ principal: "token:reader", action, outcome: "forbidden" }]);
+    },
+  );
+
+  test.each([{ all: true }, { tags: ["t"] }, { keys: ["theirs"] }, { prefixes: ["m"] }])(
+    "a purge of %o beyond the token's prefixes is recorded",
+    async (scope) => {
+      const purger = scoped("purger", { scopes: ["purge"], prefixes: ["mine/"] });
+      const { call, audited } = setUp(tokensVariable(purger));
+      expect((await call("POST", "/v1/purge", bearer(purger.token), JSON.stringify(scope))).status).toBe(403);
+      expect(audited).toMatchObject([{ principal: "token:purger", action: "purge", outcome: "forbidden" }]);
+    },
+  );
+
+  test("a refused write of a value is not recorded", async () => {
+    const reader = scoped("reader", { scopes: ["read"] });
+    const { call, audited } = setUp(tokensVariable(reader));
+    for (const path of ["/v1/kv/a", "/v1/unstorage/a"]) {
+      expect((await call("DELETE", path, bearer(reader.token))).status).toBe(403);
+    }
+    expect(audited).toEqual([]);
   });
 
   test("a dry run changes nothing and is not recorded", async () => {

@@ -49,7 +49,8 @@ describe("an observer", () => {
     }
     // `inspectKey` also needs the scope `read`. The next test covers it.
     expect(letIn.sort()).toEqual(SEEN.filter((id) => id !== "inspectKey"));
-    expect([port.calls.filter(({ kind }) => kind === "write"), admin.current, audited]).toEqual([[], before, []]);
+    const carriedOut = audited.filter(({ outcome }) => outcome !== "forbidden");
+    expect([port.calls.filter(({ kind }) => kind === "write"), admin.current, carriedOut]).toEqual([[], before, []]);
   });
 
   test("inspects a key only if it may also read it", async () => {

@@ -117,7 +117,8 @@ describe("every route", () => {
         method === "GET" || method === "HEAD" ? undefined : "{}",
       );
       expect(reply.status).toBe(403);
-      expect([port.calls, admin.current, audited]).toEqual([[], before, []]);
+      const carriedOut = audited.filter(({ outcome }) => outcome !== "forbidden");
+      expect([port.calls, admin.current, carriedOut]).toEqual([[], before, []]);
     },
   );
 

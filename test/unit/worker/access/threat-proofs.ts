@@ -150,6 +150,7 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   29: {
     "test/unit/worker/access/audit-log.test.ts": [
       "%s %s is recorded, whether carried out or refused",
+      "%s %s is recorded if the token lacks the scope",
       "is on the list above",
     ],
   },
@@ -169,7 +170,7 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   },
   33: {
     "test/browser/console.test.ts": [
-      "the token stays in this tab: no cookie, nothing for other tabs, gone after signing out",
+      "the token stays in memory: no cookie, no storage, gone after a reload or signing out",
     ],
   },
   34: {
