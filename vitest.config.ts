@@ -1,9 +1,9 @@
-// Five kinds of test. `unit` and `simulation` run in plain Node, and `workerd` runs inside the real runtime. `cluster`
-// tests kill real processes, and `browser` tests use a real Chromium with such processes. The last two are slow and
-// need many ports, so their files run one after another.
+// The kinds of test, as listed in CONTRIBUTING.md. scripts/test.ts says which of them `npm test` runs, and which
+// `npm run test:slow`.
 
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";
+import { prebundle } from "./test/workerd/prebundle.ts";
 
 /**
  * Tokens for the tests in workerd, as hashes, like in a deployment. Each token is `halo_<id>_` and 32 times the letter
@@ -30,6 +30,8 @@ export default defineConfig({
     // By default, vitest leaves one core free. On a machine with two cores that is half, and most tests in workerd only
     // wait.
     maxWorkers: "100%",
+    // Prints the log lines of failed tests only.
+    silent: "passed-only",
     projects: [
       {
         test: {
@@ -51,8 +53,15 @@ export default defineConfig({
         },
       },
       {
+        test: { name: "smoke", include: ["test/smoke/*.test.ts"], environment: "node", testTimeout: 180_000 },
+      },
+      {
         plugins: [
+          prebundle(),
           cloudflareTest({
+            // A verbose runtime prints every error that crosses an RPC call as "uncaught exception", even if the caller
+            // expects it.
+            verbose: false,
             main: "./test/workerd/worker.ts",
             wrangler: { configPath: "./wrangler.toml" },
             miniflare: {
@@ -72,10 +81,6 @@ export default defineConfig({
         test: {
           name: "workerd",
           include: ["test/workerd/**/*.test.ts"],
-          // Builds the console first, because the Worker serves its files.
-          globalSetup: "./test/workerd/build-console.ts",
-          // itty-durable is a CommonJS package that requires ESM files, so it must be bundled to run here.
-          deps: { optimizer: { ssr: { enabled: true, include: ["itty-durable", "js-xxhash"] } } },
           testTimeout: 30_000,
           hookTimeout: 30_000,
         },

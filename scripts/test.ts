@@ -1,6 +1,6 @@
-// `npm test`: runs all checks: format and lint, types and purity fence, then unit, simulation, workerd, multi-process
-// and browser tests. It continues after a failure, so that one run reports everything. The last line is "N passed, N
-// failed", and the exit status is 0 only if nothing failed.
+// `npm test`, and with --slow `npm run test:slow`. Together they run every test of the gate. A run continues after a
+// failure, so that it reports everything. The last line is "N passed, N failed", and the exit status is 0 only if nothing
+// failed.
 
 import { spawn } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
@@ -31,12 +31,19 @@ const checks: readonly Step[] = [
   command("types: tests in workerd", "tsc", ["-p", "tsconfig.workerd-tests.json"]),
 ];
 
-/** Lanes run side by side. Tests in the first two wait a lot, and those in the last compute meanwhile. */
-const lanes: readonly (readonly Step[])[] = [
-  [vitest(["cluster"])],
-  [vitest(["workerd"]), vitest(["package", ...(mayTestBrowser() ? ["browser"] : [])])],
-  [vitest(["unit", "simulation"], { isBackground: true })],
-];
+/** Lanes run side by side. The steps of the last lane compute, while those of the others mostly wait. */
+function lanesOf(isSlow: boolean): readonly (readonly Step[])[] {
+  const background = { isBackground: true };
+  if (!isSlow) {
+    return [
+      [vitest(["workerd"], { coresPercent: 100 })],
+      [...checks, vitest(["smoke"])],
+      [vitest(["unit"], background)],
+    ];
+  }
+  const browser = mayTestBrowser() ? ["browser"] : [];
+  return [[vitest(["cluster"])], [vitest(["package", ...browser])], [vitest(["simulation"], background)]];
+}
 
 /** `npm ci` installs a Chromium for Linux only. On other systems the browser tests are optional, but not in CI. */
 function mayTestBrowser(): boolean {
@@ -52,14 +59,15 @@ function command(name: string, program: string, args: readonly string[]): Step {
   };
 }
 
-function vitest(projects: readonly string[], { isBackground = false } = {}): Step {
+function vitest(projects: readonly string[], { isBackground = false, coresPercent = 50 } = {}): Step {
   return {
     name: `tests: ${projects.join(", ")}`,
     run: async (workDir) => {
       const report = path.join(workDir, `${projects.join("-")}.json`);
       const selected = projects.flatMap((project) => ["--project", project]);
       const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-      const status = await execute("vitest", ["run", ...selected, ...reporters, "--maxWorkers=50%"], isBackground);
+      const maxWorkers = `--maxWorkers=${coresPercent}%`;
+      const status = await execute("vitest", ["run", ...selected, ...reporters, maxWorkers], isBackground);
       const counts = await readCounts(report);
       // A run can fail outside a test, for instance if a file does not load. Then it counts as one failure.
       return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts;
@@ -106,8 +114,7 @@ async function runInOrder(chosen: readonly Step[]): Promise<void> {
   }
 }
 
-await runInOrder(checks);
-await Promise.all(lanes.map(runInOrder));
+await Promise.all(lanesOf(process.argv.includes("--slow")).map(runInOrder));
 await rm(workDir, { recursive: true, force: true });
 if (failedSteps.length > 0) console.log(`\nfailed: ${failedSteps.join("; ")}`);
 console.log(`\n${passed} passed, ${failed} failed`);

@@ -1,0 +1,27 @@
+// One failover with real processes, for `npm test`. test/cluster/failover.test.ts has every kind of failure, under load.
+
+import { expect, onTestFinished, test } from "vitest";
+import { Halo, text } from "../../client/index.ts";
+import { leaderOf, readStatus } from "../../cluster/status.ts";
+import { startRegionCluster } from "../../cluster/supervisor.ts";
+import { newToken } from "../../cluster/token.ts";
+import { until } from "../../cluster/until.ts";
+
+test("an acknowledged write survives the kill of its leader's process, and writes continue", async () => {
+  const cluster = await startRegionCluster({ regions: ["weur", "enam", "apac"], shards: 1, token: newToken() });
+  onTestFinished(() => cluster.stop());
+  const halo = new Halo({ url: cluster.url, token: cluster.token });
+  const writeAndFindLeader = (value: string) =>
+    until("a leader", 60_000, async () => {
+      await halo.set(value, value, text);
+      return leaderOf(await readStatus(cluster), 0);
+    });
+
+  const first = await writeAndFindLeader("before");
+  await cluster.kill(first.region);
+  const second = await writeAndFindLeader("after");
+
+  expect(second.region).not.toBe(first.region);
+  const entries = await halo.getMany(["before", "after"], text, { consistency: "strong" });
+  expect(entries.map((entry) => entry?.value)).toEqual(["before", "after"]);
+});
