@@ -2,6 +2,7 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { Halo, text } from "../../client/index.ts";
+import type { Machine } from "../../cluster/machines.ts";
 import { leaderOf, readStatus } from "../../cluster/status.ts";
 import { startRegionCluster } from "../../cluster/supervisor.ts";
 import { newToken } from "../../cluster/token.ts";
@@ -12,16 +13,15 @@ test("an acknowledged write survives the kill of its leader's process, and write
   onTestFinished(() => cluster.stop());
   const halo = new Halo({ url: cluster.url, token: cluster.token });
   const writeAndFindLeader = (value: string) =>
-    until("a leader", 60_000, async () => {
-      await halo.set(value, value, text);
-      return leaderOf(await readStatus(cluster), 0);
+    until("a leader", () => halo.set(value, value, text).then(async () => leaderOf(await readStatus(cluster), 0)), {
+      timeoutMs: 60_000,
     });
 
   const first = await writeAndFindLeader("before");
-  await cluster.kill(first.region);
+  await cluster.kill(first.region as Machine);
   const second = await writeAndFindLeader("after");
 
   expect(second.region).not.toBe(first.region);
-  const entries = await halo.getMany(["before", "after"], text, { consistency: "strong" });
+  const entries = await halo.getMany(["before", "after"], text);
   expect(entries.map((entry) => entry?.value)).toEqual(["before", "after"]);
 });

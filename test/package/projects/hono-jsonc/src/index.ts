@@ -5,7 +5,7 @@ import { type Context, Hono } from "hono";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
 
-const cache = createHandler({ basePath: "/cache" });
+const cache = createHandler({ basePath: "/cache", console: true });
 const app = new Hono<{ Bindings: Env }>();
 
 app.put("/prices/:name", async (c) => {

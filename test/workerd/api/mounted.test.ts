@@ -1,0 +1,23 @@
+// Halo's handler below a path of another Worker.
+
+import { createExecutionContext } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { expect, test } from "vitest";
+import { createHandler, type HandlerOptions } from "../../../worker/handler.ts";
+
+async function statusOf(options: HandlerOptions, path: string): Promise<number> {
+  const request = new Request(`https://halo.test${path}`);
+  const reply = await createHandler(options).fetch(request, env, createExecutionContext());
+  await reply.body?.cancel();
+  return reply.status;
+}
+
+test.each(["/console", "/console?x=1", "/console/app.js"])(
+  "%s is served below a path only if asked for",
+  async (path) => {
+    expect(await statusOf({ basePath: "/cache", console: true }, `/cache${path}`)).toBe(200);
+    expect(await statusOf({ basePath: "/cache" }, `/cache${path}`)).toBe(404);
+    expect(await statusOf({}, path)).toBe(200);
+    expect(await statusOf({ console: false }, path)).toBe(404);
+  },
+);
