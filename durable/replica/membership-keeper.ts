@@ -8,6 +8,7 @@ import { isMembershipOf, type MemberHealth, nextMembershipStep } from "../replic
 import { NO_NAMESPACES, namespacesReadEverywhere } from "../store/namespace-settings.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { ReplicaContext } from "./replica-context.ts";
+import type { LimitPath } from "./requests/limit-path.ts";
 
 /** Minimum time between two checks of the plan while members change. */
 const LOOK_INTERVAL_MS = 20;
@@ -20,6 +21,7 @@ const TRANSFER_INTERVAL_MS = 3_000;
 
 export class MembershipKeeper {
   readonly #context: ReplicaContext;
+  readonly #limits: Pick<LimitPath, "closeAll">;
   readonly #catchUp: CatchUp;
   /** Namespaces whose strong reads every region answers, by the deployment's settings. */
   readonly #everywhere: readonly string[];
@@ -34,7 +36,11 @@ export class MembershipKeeper {
   /** The epoch and the membership entry for which nothing is left to do. */
   #settled: { readonly epoch: number; readonly index: number } | undefined;
 
-  constructor(context: ReplicaContext) {
+  /** A transfer of leadership that waits for the rate limits. */
+  #transfer: { readonly to: string; readonly term: number } | undefined;
+
+  constructor(context: ReplicaContext, limits: Pick<LimitPath, "closeAll">) {
+    this.#limits = limits;
     this.#context = context;
     this.#catchUp = new CatchUp(context.options.timing.electionMinMs);
     this.#everywhere = namespacesReadEverywhere(context.options.storage?.namespaces ?? NO_NAMESPACES);
@@ -55,9 +61,32 @@ export class MembershipKeeper {
     );
   }
 
+  /**
+   * Transfers leadership to the voter `to`, as soon as the allowances of rate limits are settled: the successor would
+   * count them as used up. Must run within a turn. False: this replica does not lead, or `to` is not another voter.
+   */
+  transferLeadership(to: string, nowMs: number): boolean {
+    const { core } = this.#context;
+    if (core.role !== "leader" || to === core.id || !core.membership.voters.includes(to)) return false;
+    this.#transfer = { to, term: core.term };
+    this.#maybeTransfer(nowMs);
+    return true;
+  }
+
+  #maybeTransfer(nowMs: number): void {
+    const { core } = this.#context;
+    const transfer = this.#transfer;
+    if (transfer === undefined) return;
+    const isCurrent = core.role === "leader" && core.term === transfer.term;
+    if (isCurrent && !this.#limits.closeAll(nowMs)) return;
+    this.#transfer = undefined;
+    if (isCurrent) core.transferLeadership(transfer.to, nowMs);
+  }
+
   /** Called at the end of a turn. Takes the next step if there is one and the last one is committed. */
   maybeStep(nowMs: number): void {
     const { core, options, ports } = this.#context;
+    this.#maybeTransfer(nowMs);
     if (core.leaderState === undefined || core.asleep) return;
     const { epoch } = ports.ownership;
     const isSettled = this.#settled?.epoch === epoch && this.#settled.index === core.membershipIndex;
@@ -82,7 +111,7 @@ export class MembershipKeeper {
     if (step.kind === "change") core.changeMembership(step.change, nowMs);
     if (step.kind === "transfer" && nowMs - this.#lastTransferMs >= TRANSFER_INTERVAL_MS) {
       this.#lastTransferMs = nowMs;
-      core.transferLeadership(step.to, nowMs);
+      this.transferLeadership(step.to, nowMs);
     }
   }
 

@@ -135,9 +135,9 @@ export class ShardReplica {
       activity,
     );
     this.#watch = new RequestWatch(this.#context);
-    this.#members = new MembershipKeeper(this.#context);
     this.#reads = new ReadPath(this.#context);
     this.#writes = new WritePath(this.#context);
+    this.#members = new MembershipKeeper(this.#context, this.#writes.limits);
     this.#batches = new BatchPath(this.#context, this.#reads, this.#writes);
     this.#fills = new FillPath(this.#context, this.#reads, this.#writes);
     this.#purges = new PurgePath(this.#context, this.#writes);
@@ -318,7 +318,7 @@ export class ShardReplica {
     let started = false;
     if (target !== undefined) {
       driver.turn((nowMs) => {
-        started = core.transferLeadership(target, nowMs);
+        started = this.#members.transferLeadership(target, nowMs);
       });
     }
     return started;
@@ -426,6 +426,7 @@ export class ShardReplica {
     this.#members.maybeStep(nowMs);
     this.#mover.turnEnded(nowMs);
     this.#writes.settleMoved();
+    this.#writes.limits.turnEnded(nowMs);
     this.#transactions.turnEnded(nowMs);
     this.#writes.proposeBatches(nowMs);
     this.#reads.turnEnded(nowMs);

@@ -289,9 +289,14 @@ export class SimStorage implements ReplicaStorage {
     this.#write(() => {});
   }
 
+  /** By index: entries that compaction has removed since a checker last cleared this map. */
+  readonly compactedEntries = new Map<number, LogEntry>();
+
   compactLog(meta: SnapshotMeta): void {
     for (const { entry } of this.content.rows) {
-      if (entry.index <= meta.index) this.logBytes -= entry.data.byteLength;
+      if (entry.index > meta.index) continue;
+      this.logBytes -= entry.data.byteLength;
+      this.compactedEntries.set(entry.index, entry);
     }
     this.#write(compactLog(meta));
     this.coverage?.count("log compacted");

@@ -283,7 +283,7 @@ export class SlotMover {
     const sender = new CopySender(this.#context, this.#writes, steps, id, copy);
     await sender.begin(from);
     await sender.sendWhileWritten();
-    await this.#untilNoPurgeWaits(steps);
+    await this.#untilFreezable(steps, slot);
     if (!this.#isWanted(move)) throw new BrokenOff();
     const frozenMs = ports.timers.now();
     steps.isUrgent = true;
@@ -316,8 +316,9 @@ export class SlotMover {
     return view.movesFrom(from).some((listed) => listed.slot === slot && listed.epoch === epoch);
   }
 
-  async #untilNoPurgeWaits(steps: Steps): Promise<void> {
-    while (this.#writes.hasWaitingPurge) await steps.pause(LOOK_INTERVAL_MS);
+  /** Waits until no purge waits, and the rows of the slot's rate limits have everything that was taken from memory. */
+  async #untilFreezable(steps: Steps, slot: number): Promise<void> {
+    while (this.#writes.hasWaitingPurge || !this.#writes.limits.isSettled(slot)) await steps.pause(LOOK_INTERVAL_MS);
   }
 
   async #finish(steps: Steps, move: SlotMove): Promise<void> {

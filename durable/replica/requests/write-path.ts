@@ -52,7 +52,7 @@ export class WritePath {
   readonly #context: ReplicaContext;
   readonly #queue: WriteQueue;
   readonly #moving = new MoveWaiters();
-  readonly #limits: LimitPath;
+  readonly limits: LimitPath;
   /**
    * By log index: batches that this replica has proposed, so that it need not decode them again when they are
    * committed.
@@ -73,11 +73,14 @@ export class WritePath {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
     this.#timing = new BatchTiming(context, this.#queue);
-    this.#limits = new LimitPath(context);
+    this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
+      this.#submitOne(mutation, deadlineMs, isBackground ? { step: "bulk" } : {}),
+    );
   }
 
   get isBusy(): boolean {
-    return this.#queue.waiting > 0 || this.#queue.inFlight > 0 || this.#moving.size + this.#context.locks.waiting > 0;
+    const waiting = this.#queue.waiting + this.#moving.size + this.#context.locks.waiting;
+    return waiting > 0 || this.#queue.inFlight > 0 || this.limits.isBusy;
   }
 
   get waitingWork(): WaitingWork {
@@ -89,7 +92,7 @@ export class WritePath {
       "writes that wait for a move": this.#moving.size,
       "bytes of writes that wait for a move": this.#moving.bytes,
       "callers that watch a key": this.watch.size,
-      "requests that wait for their rate limit": this.#limits.waiting,
+      "requests that wait for their rate limit": this.limits.waiting,
     };
   }
 
@@ -122,13 +125,10 @@ export class WritePath {
     if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
     if (admitted.status !== "admitted") return admitted;
     if (request.trace !== undefined) this.#waitingTrace = request.trace;
-    const log = async (logged: KeyMutation): Promise<WriteResult> => {
-      const [result] = this.submit([logged], deadlineMs);
-      if (result === undefined) throw new Error("halo: a mutation got no result");
-      return result;
-    };
     const { mutation: wanted } = admitted;
-    const result = await (wanted.kind === "limit" ? this.#limits.take(wanted, log) : log(wanted));
+    const result = await (wanted.kind === "limit"
+      ? this.limits.take(wanted, deadlineMs)
+      : this.#submitOne(wanted, deadlineMs));
     if (result.status === "overloaded") return result;
     const reply = this.#replyOf(result, request.epoch);
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
@@ -136,8 +136,7 @@ export class WritePath {
 
   /** Writes a step of a transaction into the log. */
   async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
-    const [result] = this.submit([step], deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
-    if (result === undefined) throw new Error("halo: a mutation got no result");
+    const result = this.#submitOne(step, deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
     // A repetition may come through an edge with any topology, so the reply names all former owners.
     return this.#replyOf(await result, 0);
   }
@@ -350,6 +349,12 @@ export class WritePath {
     if (step !== undefined) this.#turnSoon();
     else driver.turn();
     return results;
+  }
+
+  #submitOne(mutation: Mutation, deadlineMs: number, options?: SubmitOptions): Promise<WriteResult> {
+    const [result] = this.submit([mutation], deadlineMs, options);
+    if (result === undefined) throw new Error("halo: a mutation got no result");
+    return result;
   }
 
   #turnSoon(): void {

@@ -13,8 +13,9 @@
 // Each combination of name, limit, window and algorithm has its own row, and is counted separately.
 //
 // While many requests come, the leader logs an allowance for those of the next second, and takes from it without a log
-// entry. Its next entry says what it has taken. If another replica leads by then, the whole allowance counts as taken, at
-// the latest possible time. So after a failover, a request may be refused early, but the limit is never exceeded.
+// entry. A later entry settles the allowance: it lists what was taken, and releases the rest. If the leader fails before
+// that, the whole allowance counts as taken, at the latest possible time. So after a failover, a request may be refused
+// early, but the limit is never exceeded.
 
 import type { Entry } from "../entry.ts";
 import { bytes, count, oneOf, optional, Row } from "../fields.ts";
@@ -37,10 +38,17 @@ export interface LimitMutation extends MutationHeader {
   /** How much more the leader wants to allow within ALLOWANCE_MS without a log entry. Absent: nothing. */
   readonly ahead?: number | undefined;
   /**
-   * What the leader has taken from the allowance in the row, as `encodeTakes` returns it. The rest is given back. Absent:
-   * the leader does not know, so the whole allowance counts as taken.
+   * Settles the allowance in the row, even if the request is refused or costs nothing. Absent, or for another version of
+   * the row: the whole allowance counts as taken.
    */
-  readonly spent?: Uint8Array | undefined;
+  readonly spent?: Spent | undefined;
+}
+
+export interface Spent {
+  /** Version of the row that has the allowance. */
+  readonly version: number;
+  /** Everything that the leader has taken from the allowance, as `encodeTakes` returns it. */
+  readonly takes: Uint8Array;
 }
 
 /** How long a leader may take from an allowance. */
@@ -95,7 +103,7 @@ export const limit: Command<LimitMutation> = {
     cost: count(0, LIMIT_MAX),
     algorithm: oneOf("fixed_window", "sliding_window"),
     ahead: optional(count(1, LIMIT_MAX)),
-    spent: optional(bytes(SPENT_BYTES_MAX)),
+    spent: optional(new Row<Spent>({ version: count(), takes: bytes(SPENT_BYTES_MAX) })),
   }),
   keys: ["limit", "quota"],
   heedsConditions: false,
@@ -111,12 +119,13 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
   const key = limitKey(mutation);
   const { present, current } = targetOf(work, { slot, key });
   const nowMs = work.clockMs;
-  const taken = spent === undefined ? undefined : decodeTakes(spent).takes;
+  const taken = spent !== undefined && spent.version === current?.version ? decodeTakes(spent.takes).takes : undefined;
   const { isAllowed, remaining, resetMs, takes } = decideLimit(mutation, current, nowMs, taken);
   const outcome: Outcome = { kind: "limited", isAllowed, remaining, resetMs };
-  // A refusal need not record what was taken: without this entry, it counts as taken with the rest of the allowance.
-  if (!isAllowed || cost === 0) return outcome;
-  const ahead = Math.min(mutation.ahead ?? 0, limit - sumOf(takes));
+  const hasTaken = isAllowed && cost > 0;
+  if (!hasTaken && taken === undefined) return outcome;
+  const { spanMs } = measuresOf(mutation);
+  const ahead = hasTaken ? Math.min(mutation.ahead ?? 0, limit - sumOf(takes)) : 0;
   const untilMs = ahead === 0 ? 0 : allowanceEndMs(mutation, nowMs);
   const entry: Entry = {
     slot,
@@ -127,10 +136,15 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
     createdMs: current?.createdMs ?? nowMs,
     modifiedMs: nowMs,
     // The row can be deleted after this time: the whole budget is then available, as without a row.
-    expiresMs: Math.max(resetMs, ahead === 0 ? 0 : untilMs + measuresOf(mutation).spanMs),
+    expiresMs: Math.max(wholeMs(takes, spanMs, nowMs), ahead === 0 ? 0 : untilMs + spanMs),
   };
   work.put(entry, present);
   return outcome;
+}
+
+/** Whether the row of a limit has an allowance that is not settled. */
+export function hasAllowance(row: Entry): boolean {
+  return decodeTakes(row.value).ahead > 0;
 }
 
 /** First millisecond at which the leader may not take from an allowance any more: it ends with a fixed window. */

@@ -102,7 +102,7 @@ function instance({ name = "a", term = 1, isZombie = false, disk: content = disk
     label: name,
     isZombie,
     core,
-    storage: { content },
+    storage: { content, compactedEntries: new Map() },
     seenApplied: 0,
     seenTerm: 1,
     durableUnits: 0,

@@ -23,9 +23,11 @@ export class StateMachineChecker {
     const appliedIndex = core.appliedIndex;
     if (appliedIndex < instance.seenApplied) this.#report(`${instance.label} went back to ${appliedIndex}`);
     for (let index = instance.seenApplied + 1; index <= appliedIndex; index++) {
-      const entry = storage.content.row(index)?.entry;
+      // One event may have several turns, so an entry can be applied and compacted before this check runs.
+      const entry = storage.content.row(index)?.entry ?? storage.compactedEntries.get(index);
       instance.unpublished.push({ entry, index, unit: instance.writtenUnits });
     }
+    storage.compactedEntries.clear();
     const hasPassed = Math.floor(appliedIndex / COMPARE_EVERY) > Math.floor(instance.seenApplied / COMPARE_EVERY);
     instance.seenApplied = appliedIndex;
     this.publish(instance, truth);

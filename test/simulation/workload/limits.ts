@@ -38,7 +38,7 @@ export class RateLimit implements WorkloadObject {
       slot: slotOf(this.#key),
       key: this.#key,
       ...actor.random.pick(this.#limits),
-      cost: 1 + actor.random.below(2),
+      cost: actor.random.pick([0, 1, 1, 2]),
     });
     if (told?.kind === "limited")
       actor.world.coverage.count(told.isAllowed ? "request allowed" : "request over its limit");

@@ -22,7 +22,7 @@ class KeptGroup {
     this.#listed = { members: listed, since: 0 };
     const { ownership } = this;
     const parts = { core: this.leader.core, options: { shard: 0, timing: T }, ports: { ownership } };
-    this.#keeper = new MembershipKeeper(parts as unknown as ReplicaContext);
+    this.#keeper = new MembershipKeeper(parts as unknown as ReplicaContext, { closeAll: () => true });
     group.pass(T.heartbeatMs * 2);
   }
 

@@ -181,7 +181,13 @@ export function keyMutationsOf(keys: Keys): fc.Arbitrary<KeyMutation> {
     cost: fc.nat({ max: 3 }),
     algorithm: fc.constantFrom("fixed_window" as const, "sliding_window" as const),
     ahead: seldom(1, fc.constantFrom(1, 3)),
-    spent: seldom(1, fc.constantFrom(encodeTakes([]), encodeTakes([{ atMs: 1_001, cost: 1 }]))),
+    spent: seldom(
+      1,
+      fc.record({
+        version: fc.integer({ min: 1, max: 6 }),
+        takes: fc.constantFrom(encodeTakes([]), encodeTakes([{ atMs: 1_001, cost: 1 }])),
+      }),
+    ),
   });
   const uploaded = fc.constantFrom(...VALUE_KEYS.slice(0, 2));
   const kinds = fc.oneof(

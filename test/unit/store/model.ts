@@ -363,7 +363,8 @@ export class StoreModel {
       if (same === undefined) log.push([atMs, one]);
       else same[1] += one;
     };
-    for (const take of spent === undefined ? untold : countedIn(spent).takes) note(take);
+    const isSettled = spent !== undefined && spent.version === current?.version;
+    for (const take of isSettled ? countedIn(spent.takes).takes : untold) note(take);
     log = log.filter(([atMs]) => atMs + spanMs > this.clockMs);
     const usedAt = (nowMs: number) => log.reduce((sum, [atMs, one]) => (atMs + spanMs > nowMs ? sum + one : sum), 0);
     const isAllowed = usedAt(this.clockMs) + cost <= limit;
@@ -371,17 +372,16 @@ export class StoreModel {
     const most = isAllowed || cost > limit ? 0 : limit - cost;
     const endsMs = log.map(([atMs]) => atMs + spanMs).sort((one, other) => one - other);
     const resetMs = [this.clockMs, ...endsMs].find((atMs) => usedAt(atMs) <= most) ?? this.clockMs;
-    if (isAllowed && cost > 0) {
-      const granted = Math.min(ahead, limit - usedAt(this.clockMs));
+    if ((isAllowed && cost > 0) || isSettled) {
+      const granted = isAllowed && cost > 0 ? Math.min(ahead, limit - usedAt(this.clockMs)) : 0;
       const windowEndMs = isFixed ? (Math.floor(this.clockMs / windowMs) + 1) * windowMs : Number.POSITIVE_INFINITY;
       const untilMs = granted === 0 ? 0 : Math.min(this.clockMs + 1_000, windowEndMs);
-      const expiresMs = granted === 0 ? resetMs : Math.max(resetMs, untilMs + spanMs);
+      const expiresMs = Math.max(this.clockMs, ...endsMs, granted === 0 ? 0 : untilMs + spanMs);
       this.#write({ ...mutation, key }, bytesOfTakes({ takes: log, ahead: granted, untilMs }), "", {
         current,
         expiresMs,
       });
     }
-    // What was taken from an allowance counts twice if a request that can be repeated was logged at the same moment.
     return { kind: "limited", isAllowed, remaining: Math.max(0, limit - usedAt(this.clockMs)), resetMs };
   }
 

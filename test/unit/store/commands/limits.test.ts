@@ -217,6 +217,25 @@ describe("an allowance", () => {
   const spanMs = WINDOW_MS - 50;
   const ask = (atMs: number, more: Partial<LimitMutation>) => shard.apply(atMs, limit("l", { ...rate, ...more }))[0];
 
+  const spentOf = (cost: number) => ({
+    version: shard.row(limitKey(limit("l", rate)))?.version ?? 0,
+    takes: encodeTakes([{ atMs: START_MS + 100, cost }]),
+  });
+
+  it.each([0, 8])("is settled by a request of cost %i, which takes nothing itself", (cost) => {
+    ask(START_MS, { ahead: 9 });
+    expect(ask(START_MS + 200, { spent: spentOf(2), cost })).toMatchObject({ isAllowed: cost === 0, remaining: 7 });
+    expect(ask(START_MS + 300, { cost: 0 })).toMatchObject({ remaining: 7 });
+    expect(ask(START_MS + 99 + spanMs, { cost: 0 })).toMatchObject({ remaining: 8 });
+  });
+
+  it("is not settled by what was taken from an earlier one", () => {
+    ask(START_MS, { ahead: 3 });
+    const late = spentOf(1);
+    ask(START_MS + 200, { ahead: 4 });
+    expect(ask(START_MS + 300, { spent: late, cost: 0 })).toMatchObject({ remaining: 1 });
+  });
+
   it("does not show in the outcome, and at most as much is granted as the limit leaves", () => {
     expect(ask(START_MS, { ahead: 99 })).toEqual(limited(true, 9, START_MS + spanMs));
     const row = shard.row(limitKey(limit("l", rate)));
@@ -226,7 +245,7 @@ describe("an allowance", () => {
 
   it("counts as what its leader says it has taken, at the time of each request", () => {
     ask(START_MS, { ahead: 9 });
-    const spent = encodeTakes([{ atMs: START_MS + 100, cost: 2 }]);
+    const spent = spentOf(2);
     expect(ask(START_MS + 200, { spent, cost: 7 })).toMatchObject({ isAllowed: true, remaining: 0 });
     expect(ask(START_MS + spanMs, { cost: 2 })).toMatchObject({ isAllowed: false });
     expect(ask(START_MS + 100 + spanMs, { cost: 3 })).toMatchObject({ isAllowed: true });
