@@ -51,7 +51,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     entries: unused,
     configEntries: () => [],
     entry: () => undefined,
-    head: () => undefined,
+    peek: () => undefined,
     idempotency: () => undefined,
     records: () => [],
     heads: () => [],

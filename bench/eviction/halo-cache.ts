@@ -69,6 +69,8 @@ class MemoryTable implements CheckpointReader {
     return this.#rows[this.#placeOf(key)];
   }
 
+  readonly peek = this.entry;
+
   headsAfter({ key }: RowPosition, limit: number): readonly EntryHead[] {
     const heads: EntryHead[] = [];
     for (let place = this.#placeOf(key) + 1; place < this.#rows.length && heads.length < limit; place++) {
@@ -87,7 +89,7 @@ class MemoryTable implements CheckpointReader {
 
   // The simulation has no idempotency records and no marks, and never scans.
   readonly idempotency = () => undefined;
-  readonly head = () => undefined;
+
   readonly records = () => [];
   readonly heads = () => [];
   readonly marks = () => [];

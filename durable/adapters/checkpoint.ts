@@ -11,7 +11,9 @@ import type {
   EntryHead,
   IdempotencyRecord,
   Mark,
+  RecordName,
   RowPosition,
+  StoredRow,
   StoreState,
 } from "../store/entry.ts";
 import type { KeyRange } from "../store/keyspace.ts";
@@ -31,6 +33,7 @@ import {
   recordFromRow,
   recordKey,
   slotKey,
+  storedRowFromRow,
   tableOf,
   toTreeRows,
 } from "../store/tree/checkpoint-codec.ts";
@@ -119,9 +122,9 @@ export class Checkpoint implements CheckpointReader {
     return row && entryFromRow(row);
   }
 
-  head(slot: number, key: string): EntryHead | undefined {
+  peek(slot: number, key: string): StoredRow | undefined {
     const row = this.#tree.get(slotKey(ENTRIES, slot, key));
-    return row && headFromRow(row);
+    return row && storedRowFromRow(row);
   }
 
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
@@ -130,13 +133,13 @@ export class Checkpoint implements CheckpointReader {
     return record === undefined || this.#isForgotten(record) ? undefined : record;
   }
 
-  records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
-    const records: IdempotencyRecord[] = [];
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
+    const records: RecordName[] = [];
     const from = successor(recordKey(slot, after.key, after.id));
     for (const row of this.#tree.scan(from, slotKey(RECORDS, slot + 1, ""))) {
       if (records.length >= limit) break;
       const record = recordFromRow(row);
-      if (!this.#isForgotten(record)) records.push(record);
+      if (!this.#isForgotten(record)) records.push({ key: record.key, id: record.id });
     }
     return records;
   }

@@ -19,7 +19,9 @@ import type {
   EntryHead,
   IdempotencyRecord,
   Mark,
+  RecordName,
   RowPosition,
+  StoredRow,
   StoreState,
 } from "../store/entry.ts";
 import type { KeyRange } from "../store/keyspace.ts";
@@ -159,15 +161,15 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return this.#checked(() => this.#checkpoint.entry(slot, key));
   }
 
-  head(slot: number, key: string): EntryHead | undefined {
-    return this.#checked(() => this.#checkpoint.head(slot, key));
+  peek(slot: number, key: string): StoredRow | undefined {
+    return this.#checked(() => this.#checkpoint.peek(slot, key));
   }
 
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
     return this.#checked(() => this.#checkpoint.idempotency(slot, key, id));
   }
 
-  records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
     return this.#checked(() => this.#checkpoint.records(slot, after, limit));
   }
 

@@ -116,6 +116,7 @@ export class ShardReplica {
         this.#writes.apply(entry);
         this.#states.applied(entry.index);
         this.#standby.applied(entry);
+        this.#checkpoints.applied(entry.index);
       },
       readConfirmed: (id, index) => this.#reads.confirm(id, index),
       snapshotNeeded: (id) => this.#checkpoints.sendSnapshot(id),

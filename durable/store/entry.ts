@@ -52,6 +52,15 @@ export interface EntryHead extends Omit<Entry, "value"> {
   readonly size: number;
 }
 
+/** An entry whose large value is still on disk. That is enough to replace or delete it. */
+export interface StoredHead extends EntryHead {
+  /** `rowChecksum` of the whole entry. */
+  readonly checksum: number;
+}
+
+/** A row as commands see it. They get its value only from `Workspace.load`, which counts the bytes. */
+export type StoredRow = Entry | StoredHead;
+
 /** The remembered outcome of a mutation that carried an idempotency key. */
 export interface IdempotencyRecord {
   readonly slot: number;
@@ -64,6 +73,8 @@ export interface IdempotencyRecord {
   /** Number of the record in the sequence of its caller's group: see outcome-numbers.ts. */
   readonly sequence: number;
 }
+
+export type RecordName = Pick<IdempotencyRecord, "key" | "id">;
 
 /** Number of keys and size of one namespace. Dead rows count until they are deleted. */
 export interface Usage {
@@ -179,11 +190,11 @@ export interface RowPosition {
 /** Reads the state of the last checkpoint, synchronously: from SQLite in the object, from a map in tests. */
 export interface CheckpointReader {
   entry(slot: number, key: string): Entry | undefined;
-  /** The entry without its value, which is then not read if it is large. */
-  head(slot: number, key: string): EntryHead | undefined;
+  /** Like `entry`, but does not read a large value. */
+  peek(slot: number, key: string): StoredRow | undefined;
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined;
-  /** At most `limit` records of one slot after (`key`, `id`), in order. */
-  records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[];
+  /** Names of at most `limit` records of one slot after `after`, in order. Their outcomes may be large. */
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[];
   /** At most `limit` rows of one slot within `range`, in order of `compareKeys`. */
   heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[];
   /** At most `limit` rows of any slot after `after`, in order. */

@@ -70,6 +70,20 @@ export const TRANSACTION_VALUE_BYTES_MAX = VALUE_BYTES_MAX;
 /** Maximum number of bytes of a transaction, which must fit into one log entry together with other mutations. */
 export const TRANSACTION_BYTES_MAX = 1_200_000;
 
+/** Maximum number of bytes of stored values that one branch of a transaction reads, to return or to rewrite them. */
+export const TRANSACTION_READ_BYTES_MAX = 4 * VALUE_BYTES_MAX;
+/**
+ * Once a log entry has read this many bytes of stored values, its remaining commands are refused and can be sent again.
+ * Leaders plan entries with less (write-queue.ts). Affects outcomes, so it must be the same on all replicas.
+ */
+export const ENTRY_READ_BYTES_MAX = 4 * VALUE_BYTES_MAX;
+/**
+ * Upper bound of the stored bytes that applying one log entry reads. The command that crosses ENTRY_READ_BYTES_MAX still
+ * runs, and a transaction ends with the operation that crosses its own limit. A `prepare` runs two branches, but each
+ * writes only INTENT_BYTES_MAX and returns only VALUE_BYTES_MAX before that operation.
+ */
+export const APPLY_BYTES_MAX = ENTRY_READ_BYTES_MAX + TRANSACTION_READ_BYTES_MAX + 3 * VALUE_BYTES_MAX;
+
 /** Maximum number of bytes of the keys and changed rows in one intent, which must fit into a chunk of a snapshot. */
 export const INTENT_BYTES_MAX = TRANSACTION_BYTES_MAX;
 /** Maximum number of intents in a shard, and of their bytes. They are all in memory. */

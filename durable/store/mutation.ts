@@ -118,7 +118,10 @@ export type StepOutcome =
   | { readonly kind: "decision"; readonly record?: CommitRecord | undefined }
   /** `keys`: those that were locked until now, and may have changed. */
   | { readonly kind: "finished"; readonly keys: readonly string[] }
-  /** Nothing was changed: a key is locked, there is no room for an intent, or the attempt was aborted. Try again. */
+  /**
+   * Nothing was changed: a key is locked, there is no room for an intent, the attempt was aborted, or the log entry has
+   * reached ENTRY_READ_BYTES_MAX. Try again.
+   */
   | { readonly kind: "conflict" };
 
 /**

@@ -3,7 +3,7 @@
 // changed row's checksum is computed. A sum does not depend on the order of rows. So a replica that replayed the log
 // and one that received a snapshot have the same hashes.
 
-import type { Entry } from "./entry.ts";
+import type { Entry, StoredRow } from "./entry.ts";
 import { rowChecksum } from "./row-checksum.ts";
 
 /**
@@ -31,7 +31,7 @@ export class RangeHashes {
     this.#add(entry.slot, checksum);
   }
 
-  removed(entry: Entry, checksum = rowChecksum(entry)): void {
+  removed(entry: StoredRow, checksum = rowChecksum(entry)): void {
     this.#add(entry.slot, -checksum);
   }
 

@@ -12,14 +12,15 @@ import type { Outcome, ReturnedValue } from "./mutation.ts";
  */
 const ACCOUNTED_ROW_BYTES = 64;
 
-export function accountedBytes({ key, value, contentType, extras }: Entry): number {
-  const bytes = ACCOUNTED_ROW_BYTES + key.length + value.byteLength + contentType.length;
-  return extras === undefined ? bytes : bytes + extrasLength(extras);
+/** Number of bytes of the row's own value, whether that was read or not. 0 if the value is stored in parts. */
+export function valueSize(row: Entry | EntryHead): number {
+  return "value" in row ? row.value.byteLength : row.size;
 }
 
-/** Size of a row whose value was not read. Equals `accountedBytes` of the whole row. */
-export function accountedHeadBytes({ key, size, contentType, extras }: EntryHead): number {
-  const bytes = ACCOUNTED_ROW_BYTES + key.length + size + contentType.length;
+/** Size of a row as budgets and quotas count it. */
+export function accountedBytes(row: Entry | EntryHead): number {
+  const { key, contentType, extras } = row;
+  const bytes = ACCOUNTED_ROW_BYTES + key.length + valueSize(row) + contentType.length;
   return extras === undefined ? bytes : bytes + extrasLength(extras);
 }
 

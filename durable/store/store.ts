@@ -13,19 +13,26 @@ import type { Batch, Idempotency, KeyMutation, Mutation, Outcome } from "./comma
 import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
 import { reclaim } from "./commands/reclaim.ts";
-import { commandOf } from "./commands/table.ts";
 import { aliveAt } from "./commands/target.ts";
-import type { CheckpointDelta, CheckpointReader, Entry, IdempotencyRecord, RowPosition, StoreState } from "./entry.ts";
+import type {
+  CheckpointDelta,
+  CheckpointReader,
+  Entry,
+  IdempotencyRecord,
+  RowPosition,
+  StoredRow,
+  StoreState,
+} from "./entry.ts";
 import { encodeMark } from "./entry-codec.ts";
-import { IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS, VALUE_BYTES_MAX } from "./limits.ts";
+import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS } from "./limits.ts";
 import { Marks, mayConcern } from "./marks.ts";
 import { groupOf, groupOfOwner, NO_OUTCOMES, OutcomeNumbers } from "./outcome-numbers.ts";
 import { RangeHashes } from "./range-hashes.ts";
 import { RememberedOutcomes } from "./remembered-outcomes.ts";
 import { rowChecksum } from "./row-checksum.ts";
-import { bytesReturned, entryBytes, removalBytes } from "./sizes.ts";
+import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import type { ImportMutation } from "./slot-mutation.ts";
-import { abort, finish, forget } from "./transactions/apply.ts";
+import { abort, CONFLICT, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
 
 /** Default size of the cache. All objects of an isolate share its 128 MB: see memory-budget.ts. */
@@ -81,6 +88,7 @@ export class Store implements MoveWorkspace {
   readonly #outcomes: RememberedOutcomes;
   /** Id of the caller whose mutation is being applied: see shares.ts. */
   #owner: string | undefined;
+  #readBytes = 0;
 
   /** Opens the state of the last checkpoint. `state`: as it was saved with the checkpoint that `reader` reads. */
   constructor(reader: CheckpointReader, state: StoreState, options: StoreOptions = {}) {
@@ -151,6 +159,11 @@ export class Store implements MoveWorkspace {
     return this.#changedRows;
   }
 
+  /** Number of bytes of stored values and outcomes that the last batch has read. At most APPLY_BYTES_MAX. */
+  get readBytes(): number {
+    return this.#readBytes;
+  }
+
   /**
    * Applies the next committed batch, and returns an outcome for each mutation, in order. Keeps the values without
    * copying them, so the caller must not change them. Does not check the mutations: that must happen before they are
@@ -161,6 +174,7 @@ export class Store implements MoveWorkspace {
     // would exist again.
     if (batch.stampMs > this.#clockMs) this.#clockMs = batch.stampMs;
     this.#changedRows = [];
+    this.#readBytes = 0;
     const outcomes: Outcome[] = [];
     for (const mutation of batch.mutations) {
       this.#owner = callerOf(this.marks, mutation);
@@ -199,45 +213,38 @@ export class Store implements MoveWorkspace {
 
   /** The outcome of the earlier mutation that this one repeats. Undefined: it is new, and would be applied. */
   answerBefore({ slot, key, idempotency }: KeyMutation): Outcome | undefined {
-    const known = idempotency === undefined ? undefined : this.remembered(slot, key, idempotency.id);
-    if (known === undefined) return undefined;
-    return known.fingerprint === idempotency?.fingerprint ? known.outcome : { kind: "idempotency_conflict" };
+    const known = idempotency && this.remembered(slot, key, idempotency.id);
+    return known && answerOf(known, idempotency);
   }
 
   isUnwritten(key: string): boolean {
     return this.#upserts.has(key) || this.#removals.has(key);
   }
 
-  /**
-   * Size of the stored values that the mutation would return or copy. It counts towards the size of a batch. Otherwise
-   * a thousand small mutations that each return a large value would fill the memory of every replica.
-   */
-  returnableBytes(mutation: Mutation): number {
-    if ("transaction" in mutation) return this.returnableBytes(mutation.transaction);
-    if (!("key" in mutation)) return 0;
-    const { idempotency } = mutation;
-    const read = commandOf(mutation.kind)?.reads(mutation as KeyMutation) ?? [];
-    if (read.length === 0) return 0;
-    const found = read.reduce((sum, { slot, key }) => sum + (this.sizeOf(slot, key) ?? 0), 0);
-    const bytes = Math.min(found, VALUE_BYTES_MAX);
-    const known = idempotency === undefined ? undefined : this.#outcomes.find(mutation as KeyMutation, idempotency.id);
-    return known === undefined ? bytes : Math.max(bytes, bytesReturned(known.outcome));
+  /** The stored row with its value, even if it has expired or was purged. It is not put into the cache. */
+  find(slot: number, key: string): Entry | undefined {
+    return this.#find(slot, key, false);
   }
 
   // --- Workspace ---
 
-  find(slot: number, key: string): Entry | undefined {
-    // The entry is not put into the cache, because a mutation will soon replace its value.
-    return this.#find(slot, key, false);
+  peek(slot: number, key: string): StoredRow | undefined {
+    if (this.#removals.has(key)) return undefined;
+    return this.#upserts.get(key) ?? this.#cache.peek(key) ?? this.#reader.peek(slot, key);
+  }
+
+  load(row: StoredRow): Entry {
+    this.#readBytes += valueSize(row);
+    if ("value" in row) return row;
+    const { size: _size, checksum: _checksum, ...head } = row;
+    const stored = this.#reader.entry(row.slot, row.key);
+    if (stored === undefined) throw new Error("halo: a row without its value is in the checkpoint");
+    return { ...head, value: stored.value };
   }
 
   sizeOf(slot: number, key: string): number | undefined {
-    const { slots } = this.marks;
-    if (this.#removals.has(key)) return undefined;
-    const known = this.#upserts.get(key) ?? this.#cache.peek(key);
-    if (known !== undefined) return slots.isOfPresent(known) ? known.value.byteLength : undefined;
-    const head = this.#reader.head(slot, key);
-    return head !== undefined && slots.isOfPresent(head) ? head.size : undefined;
+    const row = this.peek(slot, key);
+    return row !== undefined && this.marks.slots.isOfPresent(row) ? valueSize(row) : undefined;
   }
 
   hasRoomFor(key: string): boolean {
@@ -249,7 +256,7 @@ export class Store implements MoveWorkspace {
     return this.#revision;
   }
 
-  put(entry: Entry, present: Entry | undefined): void {
+  put(entry: Entry, present: StoredRow | undefined): void {
     // Counts the new row before it subtracts the old one. Otherwise a namespace with a single row would be deleted for
     // a moment, and get another owner.
     this.usage.added(entry, this.#owner);
@@ -263,7 +270,7 @@ export class Store implements MoveWorkspace {
     this.#dirtyBytes += entryBytes(entry);
   }
 
-  remove(present: Entry): void {
+  remove(present: StoredRow): void {
     const { slot, key } = present;
     this.#uncount(present);
     this.#forgetUnwritten(key);
@@ -353,10 +360,15 @@ export class Store implements MoveWorkspace {
     // here.
     const refusal = slotsRefusal(this.marks, mutation);
     if (refusal !== undefined) return { kind: refusal };
-    const { idempotency } = mutation;
+    // Race: values may have grown since the leader sized the entry, through entries of an earlier leader or intents.
+    if (this.#readBytes > ENTRY_READ_BYTES_MAX) return CONFLICT;
+    const { slot, key, idempotency } = mutation;
     if (idempotency === undefined) return change(this, mutation, step);
-    const before = this.answerBefore(mutation);
-    if (before !== undefined) return before;
+    const known = this.remembered(slot, key, idempotency.id);
+    if (known !== undefined) {
+      this.#readBytes += bytesReturned(known.outcome);
+      return answerOf(known, idempotency);
+    }
     const outcome = change(this, mutation, step);
     if (!isPassing(outcome)) this.#remember(mutation, idempotency, outcome);
     return outcome;
@@ -386,7 +398,7 @@ export class Store implements MoveWorkspace {
     this.#outcomes.keep({ slot, key, id, fingerprint, outcome, expiresMs }, groupOfOwner(owner));
   }
 
-  #uncount(present: Entry): void {
+  #uncount(present: StoredRow): void {
     this.usage.removed(present);
     this.#ranges.removed(present, this.#checksums.get(present.key));
   }
@@ -420,4 +432,8 @@ export class Store implements MoveWorkspace {
   *#removalPositions(): Iterable<RowPosition> {
     for (const [key, slot] of this.#removals) yield { slot, key };
   }
+}
+
+function answerOf({ fingerprint, outcome }: IdempotencyRecord, repeated: Idempotency | undefined): Outcome {
+  return fingerprint === repeated?.fingerprint ? outcome : { kind: "idempotency_conflict" };
 }

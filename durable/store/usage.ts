@@ -1,7 +1,7 @@
 // Pure. Counts rows and bytes, in total and by namespace. Dead rows count until a mutation removes them. Parts of large
 // values count towards the bytes of their namespace. Locks and limits count towards no namespace.
 
-import type { Entry, StoreState, Usage } from "./entry.ts";
+import type { Entry, StoredRow, StoreState, Usage } from "./entry.ts";
 import { isSystemKey, namespaceOf, parsePartKey } from "./keyspace.ts";
 import { NAMESPACES_MAX } from "./limits.ts";
 import { Shares } from "./shares.ts";
@@ -35,7 +35,7 @@ export class UsageCounter {
     this.#count(entry, 1, owner);
   }
 
-  removed(entry: Entry): void {
+  removed(entry: StoredRow): void {
     this.#count(entry, -1, undefined);
   }
 
@@ -57,7 +57,7 @@ export class UsageCounter {
     return usage.sort((left, right) => (left.namespace < right.namespace ? -1 : 1));
   }
 
-  #count(entry: Entry, sign: 1 | -1, writer: string | undefined): void {
+  #count(entry: StoredRow, sign: 1 | -1, writer: string | undefined): void {
     const bytes = sign * accountedBytes(entry);
     this.bytes += bytes;
     if (entry.expiresMs !== undefined) this.expiring += sign;

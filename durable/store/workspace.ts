@@ -1,8 +1,9 @@
 // Pure. The state that commands read and change. Usually that is the store itself. A transaction works on a draft over
 // the store, which it can discard as a whole.
 
-import type { Entry } from "./entry.ts";
+import type { Entry, StoredRow } from "./entry.ts";
 import type { Marks } from "./marks.ts";
+import { valueSize } from "./sizes.ts";
 
 export interface Workspace {
   /** The shard's clock, in milliseconds since the Unix epoch. */
@@ -10,17 +11,22 @@ export interface Workspace {
   /** Number of changes so far. */
   readonly revision: number;
   readonly marks: Marks;
-  /** Returns the stored row, even if it has expired or was purged. */
-  find(slot: number, key: string): Entry | undefined;
+  /** Returns the stored row, even if it has expired or was purged. Does not read a large value. */
+  peek(slot: number, key: string): StoredRow | undefined;
+  /**
+   * Returns the row with its value, and counts the bytes towards ENTRY_READ_BYTES_MAX, also if they are in memory: all
+   * replicas must count the same. The command must declare the row in `Command.reads`.
+   */
+  load(row: StoredRow): Entry;
   /** Returns the size of the row's value, without reading the value. */
   sizeOf(slot: number, key: string): number | undefined;
   /** Whether the key may be written. False if it would need a new namespace and there are too many. */
   hasRoomFor(key: string): boolean;
   /** Increases the revision, and returns it as the version of the next change. */
   nextVersion(): number;
-  /** Writes `entry`. `present`: the row that it replaces, as `find` returned it. */
-  put(entry: Entry, present: Entry | undefined): void;
-  remove(present: Entry): void;
+  /** Writes `entry`. `present`: the row that it replaces, as `peek` returned it. */
+  put(entry: Entry, present: StoredRow | undefined): void;
+  remove(present: StoredRow): void;
   /** Notes that the key was written, deleted or purged. Values that were loaded before `version` are refused since then. */
   noteChange(key: string, version: number): void;
 }
@@ -40,6 +46,8 @@ export class Draft implements Workspace {
   readonly #noted = new Set<string>();
   /** Number of bytes of the values that were written. */
   valueBytes = 0;
+  /** Number of bytes of the values that were loaded. */
+  readBytes = 0;
 
   constructor(base: Workspace) {
     this.#base = base;
@@ -65,8 +73,13 @@ export class Draft implements Workspace {
     return this.#base.marks;
   }
 
-  find(slot: number, key: string): Entry | undefined {
-    return this.#rows.has(key) ? this.#rows.get(key) : this.#base.find(slot, key);
+  peek(slot: number, key: string): StoredRow | undefined {
+    return this.#rows.has(key) ? this.#rows.get(key) : this.#base.peek(slot, key);
+  }
+
+  load(row: StoredRow): Entry {
+    this.readBytes += valueSize(row);
+    return this.#base.load(row);
   }
 
   sizeOf(slot: number, key: string): number | undefined {
@@ -86,13 +99,13 @@ export class Draft implements Workspace {
     return this.#base.nextVersion();
   }
 
-  put(entry: Entry, present: Entry | undefined): void {
+  put(entry: Entry, present: StoredRow | undefined): void {
     this.valueBytes += entry.value.byteLength;
     this.#rows.set(entry.key, entry);
     this.#steps.push((base) => base.put(entry, present));
   }
 
-  remove(present: Entry): void {
+  remove(present: StoredRow): void {
     this.#rows.set(present.key, undefined);
     this.#steps.push((base) => base.remove(present));
   }

@@ -15,8 +15,8 @@ const AGES: readonly Mutant[] = [
     name: "orphans-counted-anew",
     mistake: "each pass counts anew for how long a part has belonged to no value: it is never swept",
     file: "durable/replica/upkeep/housekeeper.ts",
-    find: "this.#noteOrphan(row.key, sinceMs, accountedHeadBytes(row));",
-    replace: "this.#noteOrphan(row.key, clockMs, accountedHeadBytes(row));",
+    find: "this.#noteOrphan(row.key, sinceMs, accountedBytes(row));",
+    replace: "this.#noteOrphan(row.key, clockMs, accountedBytes(row));",
     workload: "ages",
   },
   {

@@ -96,12 +96,12 @@ export const COMMANDS: readonly Mutant[] = [
     mistake: "a touch gives an expired entry another life",
     file: "durable/store/commands/touch.ts",
     find: `const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(mutation, current);
+  const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
   // The purge is noted`,
     replace: `const { present } = targetOf(work, mutation);
   const current = present;
-  const refusal = refusalOf(mutation, current);
+  const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
   // The purge is noted`,
   },

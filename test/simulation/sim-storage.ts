@@ -15,6 +15,7 @@ import type {
   EntryHead,
   IdempotencyRecord,
   Mark,
+  RecordName,
   RowPosition,
   StoreState,
 } from "../../durable/store/entry.ts";
@@ -136,10 +137,8 @@ export class SimStorage implements ReplicaStorage {
     return this.#checkedEntry(this.content.tables.entries.get(key));
   }
 
-  head(_slot: number, key: string): EntryHead | undefined {
-    this.assertNotFenced();
-    const entry = this.content.tables.entries.get(key);
-    return this.#headsOf(entry === undefined ? [] : [entry])[0];
+  peek(slot: number, key: string): Entry | undefined {
+    return this.entry(slot, key);
   }
 
   idempotency(_slot: number, key: string, id: string): IdempotencyRecord | undefined {
@@ -147,11 +146,11 @@ export class SimStorage implements ReplicaStorage {
     return this.#checkedRecord(this.content.tables.idempotency.get(idempotencyRowKey(key, id)));
   }
 
-  records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
     this.assertNotFenced();
     const records = this.content.tables.records(slot, after, limit);
     for (const record of records) this.#checkedRecord(record);
-    return records;
+    return records.map(({ key, id }) => ({ key, id }));
   }
 
   heads(slot: number, { from, to }: KeyRange, limit: number): readonly EntryHead[] {

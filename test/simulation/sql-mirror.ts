@@ -12,10 +12,13 @@ import type {
   EntryHead,
   IdempotencyRecord,
   Mark,
+  RecordName,
   RowPosition,
+  StoredRow,
   StoreState,
 } from "../../durable/store/entry.ts";
 import { compareKeys, type KeyRange } from "../../durable/store/keyspace.ts";
+import { rowChecksum } from "../../durable/store/row-checksum.ts";
 import type { SimStorage } from "./sim-storage.ts";
 
 export class SqlMirror implements ReplicaStorage {
@@ -74,13 +77,18 @@ export class SqlMirror implements ReplicaStorage {
   entry(slot: number, key: string): Entry | undefined {
     return this.#readRows("entry", (storage) => storage.entry(slot, key));
   }
-  head(slot: number, key: string): EntryHead | undefined {
-    return this.#readRows("head", (storage) => storage.head(slot, key));
+  peek(slot: number, key: string): StoredRow | undefined {
+    // Only SQLite leaves out large values. The checksum covers all fields, and the value too.
+    this.#readRows("peek", (storage) => {
+      const row = storage.peek(slot, key);
+      return row && rowChecksum(row);
+    });
+    return this.#sql.peek(slot, key);
   }
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
     return this.#readRows("idempotency", (storage) => storage.idempotency(slot, key, id));
   }
-  records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
     return this.#readRows("records", (storage) => storage.records(slot, after, limit));
   }
   heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[] {

@@ -10,13 +10,7 @@
 import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord } from "../../store/entry.ts";
-import {
-  accountedBytes,
-  accountedHeadBytes,
-  entryBytes,
-  idempotencyRecordBytes,
-  removalBytes,
-} from "../../store/sizes.ts";
+import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from "../../store/sizes.ts";
 import type { ImportMutation } from "../../store/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize } from "../../wire/protocol.ts";
@@ -189,7 +183,7 @@ export class SlotCopy {
     for (const at of this.#shownHeads()) {
       if (at === undefined) yield undefined;
       else {
-        const accounted = "value" in at ? accountedBytes(at) : accountedHeadBytes(at);
+        const accounted = accountedBytes(at);
         bytes += accounted;
         if (isKept(at.key)) keptBytes += accounted;
       }

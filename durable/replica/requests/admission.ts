@@ -253,7 +253,7 @@ export class Admission {
   }
 
   #presentBytes({ slot, key, rowKey = key }: Growth): number {
-    const present = this.#context.store.find(slot, rowKey);
+    const present = this.#context.store.peek(slot, rowKey);
     return present === undefined ? 0 : accountedBytes(present);
   }
 

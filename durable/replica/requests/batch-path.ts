@@ -15,6 +15,7 @@ import {
 } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { readClaim } from "../transactions/lock-queue.ts";
+import { mayReturnValues } from "./read-estimates.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 import type { WritePath } from "./write-path.ts";
 import type { WriteResult } from "./write-queue.ts";
@@ -23,6 +24,9 @@ import type { WriteResult } from "./write-queue.ts";
 export const BATCH_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost, or the key stayed locked" };
+
+const NO_ROOM_IN_REPLY: BatchItem = { kind: "not_done", reason: "the reply has no room for the previous value" };
+const OUTCOME_LEFT_OUT: BatchItem = { kind: "unknown", reason: "the reply has no room for the first outcome" };
 
 const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try again a little later" };
 const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
@@ -58,11 +62,15 @@ export class BatchPath {
     const { store } = this.#context;
     const items = reply.status === "ok" ? reply.items : operations.map(() => SHED);
     let found = 0;
+    let bytes = returnedBytesOf(items);
     const answered = operations.map((operation, at): BatchItem => {
       const item = items[at] ?? SHED;
       const outcome = isDone(item) || operation.kind === "get" ? undefined : store.answerBefore(operation);
       if (outcome === undefined) return item;
       found += 1;
+      const size = bytesReturned(outcome);
+      if (bytes + size > BATCH_REPLY_BYTES_MAX) return OUTCOME_LEFT_OUT;
+      bytes += size;
       return { kind: "outcome", outcome };
     });
     if (reply.status === "ok") return found === 0 ? reply : { ...reply, items: answered };
@@ -217,7 +225,15 @@ export class BatchPath {
     const admitted: { mutation: KeyMutation; at: number }[] = [];
     const nowMs = this.#context.ports.timers.now();
     const clockMs = this.#context.clockAt(nowMs);
+    let returnedBytes = 0;
     for (const { mutation, at } of mutations) {
+      // The leader holds all outcomes of the batch until it replies.
+      const bytes = mayReturnValues(mutation) ? this.#writes.estimates.of(mutation) : 0;
+      if (returnedBytes + bytes > BATCH_REPLY_BYTES_MAX) {
+        items[at] = NO_ROOM_IN_REPLY;
+        continue;
+      }
+      returnedBytes += bytes;
       this.#context.hotKeys.noteWrite(mutation.key, nowMs);
       const filled = this.#context.fills.admit(mutation, clockMs);
       if ("outcome" in filled) {
@@ -243,7 +259,7 @@ export class BatchPath {
     const { eviction, hits, hotKeys, locks, store } = this.#context;
     const clockMs = this.#context.clockAt(nowMs);
     const bytesMax = Math.min(replyBytesMax ?? BATCH_REPLY_BYTES_MAX, BATCH_REPLY_BYTES_MAX);
-    let bytes = done.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
+    let bytes = returnedBytesOf(done);
     const items = operations.map((operation, at): BatchItem => {
       const item = done[at];
       if (item !== undefined) return item;
@@ -262,6 +278,10 @@ export class BatchPath {
     });
     return { status: "ok", items, level, clockMs, from: this.#context.provenance(epoch) };
   }
+}
+
+function returnedBytesOf(items: readonly (BatchItem | undefined)[]): number {
+  return items.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
 }
 
 function isMoved({ status }: WriteResult): boolean {

@@ -20,6 +20,7 @@ import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
+import { mayReturnValues, ReadEstimates } from "./read-estimates.ts";
 import { type PendingWrite, WriteQueue, type WriteResult } from "./write-queue.ts";
 
 /**
@@ -59,6 +60,7 @@ export class WritePath {
    */
   readonly #proposed = new Map<number, Proposed>();
   readonly #timing: BatchTiming;
+  readonly estimates: ReadEstimates;
   /** Wakes callers that wait for a key to change. */
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
@@ -72,6 +74,7 @@ export class WritePath {
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
+    this.estimates = new ReadEstimates(context);
     this.#timing = new BatchTiming(context, this.#queue);
     this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
       this.#submitOne(mutation, deadlineMs, isBackground ? { step: "bulk" } : {}),
@@ -323,21 +326,24 @@ export class WritePath {
     deadlineMs: number,
     { step }: SubmitOptions = {},
   ): readonly Promise<WriteResult>[] {
-    const { core, driver, ports, store } = this.#context;
+    const { core, driver, ports } = this.#context;
     if (core.role !== "leader") {
       const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
       return mutations.map(() => Promise.resolve(lost));
     }
     // Computes the sizes before any promise exists. Race: if a newer instance has replaced this one, the storage is
     // lost, and this line fails. If promises existed by then, their rejections would have no handler.
-    const sized = mutations.map((mutation) => ({
-      mutation,
-      bytes: mutationBytes(mutation) + store.returnableBytes(mutation),
-    }));
+    const sized = mutations.map((mutation) => {
+      this.estimates.begin(mutation);
+      const readBytes = this.estimates.of(mutation);
+      return { mutation, readBytes, bytes: mutationBytes(mutation) + (mayReturnValues(mutation) ? readBytes : 0) };
+    });
     const writes: PendingWrite[] = [];
     const results = sized.map(
       (write) => new Promise<WriteResult>((settle) => writes.push({ ...write, deadlineMs, settle })),
     );
+    // A write may be settled twice, but its promise resolves once.
+    for (const [at, mutation] of mutations.entries()) void results[at]?.then(() => this.estimates.end(mutation));
     this.#enqueueUnlocked(writes);
     const nowMs = ports.timers.now();
     this.#timing.noteArrival(nowMs);

@@ -2,6 +2,7 @@
 // its batch is applied. If it is unclear whether that will happen, the answer is `unknown`. Platform-free.
 
 import type { Mutation, Outcome } from "../../store/command.ts";
+import { ENTRY_READ_BYTES_MAX } from "../../store/limits.ts";
 
 /** The result of one mutation. */
 export type WriteResult =
@@ -14,7 +15,10 @@ export type WriteResult =
 
 export interface PendingWrite {
   readonly mutation: Mutation;
+  /** Size of the mutation, and of the values that its outcome may return. */
   readonly bytes: number;
+  /** Estimated size of the stored values that applying it reads: see read-estimates.ts. */
+  readonly readBytes: number;
   readonly deadlineMs: number;
   readonly settle: (result: WriteResult) => void;
 }
@@ -30,6 +34,9 @@ export const BATCH_MUTATIONS_MAX = 1_024;
 
 /** Maximum size of one log entry. A row holds 2 MB, so a mutation of the largest size always fits beside others. */
 export const BATCH_BYTES_MAX = 1_500_000;
+
+/** Maximum of the estimated reads of one log entry. The rest of the store's limit is for estimates that are too low. */
+export const BATCH_READ_BYTES_MAX = (3 / 4) * ENTRY_READ_BYTES_MAX;
 
 /** Maximum number of mutations that wait. Further ones are refused. */
 export const QUEUE_MUTATIONS_MAX = 8_192;
@@ -104,11 +111,11 @@ export class WriteQueue {
   /** Removes the writes of the next batch from the queue and returns them, in order of arrival. */
   takeBatch(): readonly PendingWrite[] {
     const { batchMutationsMax, batchBytesMax } = this.limits;
-    let bytes = 0;
-    let count = 0;
+    let [bytes, readBytes, count] = [0, 0, 0];
     for (const write of this.#waiting) {
       bytes += write.bytes;
-      if (count > 0 && (bytes > batchBytesMax || count >= batchMutationsMax)) break;
+      readBytes += write.readBytes;
+      if (count > 0 && (bytes > batchBytesMax || readBytes > BATCH_READ_BYTES_MAX || count >= batchMutationsMax)) break;
       count++;
     }
     const batch = this.#waiting.splice(0, count);

@@ -85,5 +85,7 @@ export function latchPart(
 
 /** Whether a comparison of the part fails by what this replica knows. */
 export function failsNow({ locks, ports }: ReplicaContext, { compare }: TransactionMutation): boolean {
-  return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, ports.timers.now())));
+  return compare.some(
+    (one) => !conditionsHold(one, locks.read(one.slot, one.key, ports.timers.now()), (entry) => entry),
+  );
 }

@@ -69,3 +69,8 @@ export const MERGE_PAUSE_MS = 5;
  * the checkpoint is written in small steps.
  */
 export const FAST_CHECKPOINT_FACTOR = 2;
+
+/** Size of the unwritten changes at which a replica takes a checkpoint before it applies the next log entry. */
+export function dirtyBytesMax({ dirtyBytes, snapshotHoldBytes }: CheckpointLimits): number {
+  return Math.max(FAST_CHECKPOINT_FACTOR * dirtyBytes, snapshotHoldBytes);
+}

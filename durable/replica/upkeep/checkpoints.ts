@@ -14,6 +14,7 @@ import {
   CHECKPOINT_STAGGER,
   type CheckpointLimits,
   DEFAULT_CHECKPOINT_LIMITS,
+  dirtyBytesMax,
   FAST_CHECKPOINT_FACTOR,
   MERGE_PAUSE_MS,
   STANDBY_LOG_FACTOR,
@@ -45,6 +46,8 @@ export class Checkpoints {
   #isDue = false;
   /** Whether the checkpoint that is due only shortens the next start. Read replicas may still need the log before it. */
   #keepsLog = false;
+  /** Whether a checkpoint was saved in the middle of a turn, where the core's log must not change. */
+  #isCompactionDue = false;
   #wasAsleep = false;
   #isTidying = false;
   /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
@@ -88,8 +91,22 @@ export class Checkpoints {
     return this.#isDue || this.#isTidying;
   }
 
+  /**
+   * Called after each applied entry. One turn may apply any number of entries, after a restart or while a follower
+   * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
+   */
+  applied(index: number): void {
+    if (this.#context.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+    if (this.#writer !== undefined) this.#finish(this.#writer);
+    this.#finish(this.#begin(index));
+    // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.
+    if (this.#context.isReadReplica) this.#compactLog();
+    else this.#isCompactionDue = true;
+  }
+
   /** Called at the end of a turn. Schedules a checkpoint if one is due. */
   turnEnded(): void {
+    if (this.#isCompactionDue) this.#compactLog();
     if (this.#context.isReadReplica) this.#dropAppliedLog();
     this.#maybeSchedule();
   }
@@ -153,9 +170,9 @@ export class Checkpoints {
     this.#context.driver.backgroundTurn(() => this.#write(this.#begin()));
   }
 
-  #begin(): CheckpointWriter {
-    const { core, ports, store } = this.#context;
-    this.#writer = new CheckpointWriter(ports.storage, store.checkpointDelta(), core.appliedIndex, this.#limits);
+  #begin(index = this.#context.core.appliedIndex): CheckpointWriter {
+    const { ports, store } = this.#context;
+    this.#writer = new CheckpointWriter(ports.storage, store.checkpointDelta(), index, this.#limits);
     return this.#writer;
   }
 
@@ -184,21 +201,30 @@ export class Checkpoints {
 
   /** Writes one turn's part of the checkpoint, or all the rest if memory fills too fast or the caller wants it. */
   #write(writer: CheckpointWriter, isWhole = false): void {
-    const { counters, driver, ports, store } = this.#context;
+    const { driver, ports, store } = this.#context;
     const isLate = isWhole || store.dirtyBytes >= FAST_CHECKPOINT_FACTOR * this.#limits.dirtyBytes;
     let isSaved = writer.step();
     while (isLate && !isSaved) isSaved = writer.step();
     if (isSaved) {
-      counters.checkpoints++;
-      store.markCheckpointed(writer.delta);
+      this.#saved(writer);
       if (!this.#keepsLog) this.#compactLog();
-      this.#end();
       return;
     }
     ports.timers.after(CHECKPOINT_PAUSE_MS, () => {
       // Race: a snapshot may have replaced the state meanwhile.
       if (this.#writer === writer) driver.backgroundTurn(() => this.#write(writer));
     });
+  }
+
+  #finish(writer: CheckpointWriter): void {
+    while (!writer.step());
+    this.#saved(writer);
+  }
+
+  #saved({ delta }: CheckpointWriter): void {
+    this.#context.counters.checkpoints++;
+    this.#context.store.markCheckpointed(delta);
+    this.#end();
   }
 
   #end(): void {
@@ -222,6 +248,7 @@ export class Checkpoints {
   #compactLog(): void {
     const { core, ports } = this.#context;
     const { storage } = ports;
+    this.#isCompactionDue = false;
     if (this.#context.isReadReplica) {
       const index = storage.checkpointIndex;
       const term = core.log.term(index);

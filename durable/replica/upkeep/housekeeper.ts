@@ -11,7 +11,7 @@ import type { EntryHead } from "../../store/entry.ts";
 import { Sweep } from "../../store/eviction/sweep.ts";
 import { namespaceOf, parsePartKey, partKey } from "../../store/keyspace.ts";
 import { exists } from "../../store/lifetime.ts";
-import { accountedHeadBytes } from "../../store/sizes.ts";
+import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { nameOf, Removals } from "./removals.ts";
@@ -304,7 +304,7 @@ export class Housekeeper {
     const part = parsePartKey(row.key);
     if (part === undefined) return false;
     this.#context.admission.mayHaveParts = true;
-    const owner = this.#context.store.find(row.slot, part.key);
+    const owner = this.#context.store.peek(row.slot, part.key);
     if (owner?.extras?.parts?.upload === part.upload) {
       this.#forgetOrphan(row.key);
       return false;
@@ -319,7 +319,7 @@ export class Housekeeper {
     this.#forgetOrphan(row.key);
     if (clockMs - sinceMs >= (this.#context.admission.hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS))
       return true;
-    this.#noteOrphan(row.key, sinceMs, accountedHeadBytes(row));
+    this.#noteOrphan(row.key, sinceMs, accountedBytes(row));
     return false;
   }
 

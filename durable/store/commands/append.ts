@@ -7,7 +7,7 @@ import { VALUE_BYTES_MAX } from "../limits.ts";
 import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY } from "./command.ts";
+import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
 import { bytesOf, refusalOf, rewrite, roomRefusal, targetOf } from "./target.ts";
 
 export interface AppendMutation extends MutationHeader, Lifetime {
@@ -29,20 +29,21 @@ export const append: Command<AppendMutation> = {
   },
   wakes: ITS_KEY,
   // The command copies the existing value to append to it.
-  reads: (mutation) => [mutation],
+  reads: ITS_ROW,
   apply,
 };
 
 function apply(work: Workspace, mutation: AppendMutation): Outcome {
   const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(mutation, current);
+  const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
   const bytes = bytesOf(current) + mutation.value.byteLength;
   if (bytes > VALUE_BYTES_MAX || current?.extras?.parts !== undefined) return { kind: "too_large", bytes };
   const noRoom = roomRefusal(work, mutation.key, present);
   if (noRoom !== undefined) return noRoom;
+  const before = current && work.load(current);
   const value = new Uint8Array(bytes);
-  if (current !== undefined) value.set(current.value, 0);
+  if (before !== undefined) value.set(before.value, 0);
   value.set(mutation.value, bytes - mutation.value.byteLength);
-  return rewrite(work, mutation, { present, current }, value, mutation.contentType);
+  return rewrite(work, mutation, { present, current: before }, value, mutation.contentType);
 }

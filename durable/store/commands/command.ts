@@ -47,7 +47,10 @@ export interface Command<M extends KeyedMutation> {
   growthsOf(mutation: M): readonly Growth[];
   /** Keys whose waiting readers must look again after the mutation. */
   wakes(mutation: M): readonly string[];
-  /** Positions of the values that the mutation copies, or that its outcome returns. */
+  /**
+   * Rows whose values `apply` may load, once for each load. The leader sizes log entries by them. A comparison with
+   * `ifValue` is not listed: it loads no more bytes than the mutation has.
+   */
   reads(mutation: M): readonly RowPosition[];
   apply(work: Workspace, mutation: M): Outcome;
 }
@@ -56,6 +59,7 @@ export type MutationOf<C> = C extends Command<infer M> ? M : never;
 
 export const NO_PROBLEM = (): undefined => undefined;
 export const NONE = (): readonly never[] => [];
+export const ITS_ROW = (mutation: KeyedMutation): readonly RowPosition[] => [mutation];
 export const ITS_KEY = ({ key }: KeyedMutation): readonly string[] => [key];
 
 /** Position of the first field of the command itself, after number, slot, key and header. */

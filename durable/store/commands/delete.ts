@@ -25,9 +25,9 @@ export const remove: Command<DeleteMutation> = {
 
 function apply(work: Workspace, mutation: DeleteMutation): Outcome {
   const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(mutation, current);
+  const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
-  const previous = returned(mutation.returnPrevious, current);
+  const previous = returned(work, mutation.returnPrevious, current);
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
   // The change is noted even if there is no entry. Otherwise a value that was loaded before the deletion could be stored
   // after it.

@@ -7,8 +7,8 @@ import { LIFETIME, lifetimeProblem } from "../header.ts";
 import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY, NONE } from "./command.ts";
-import { refusalOf, rewrite, roomRefusal, targetOf } from "./target.ts";
+import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
+import { bytesOf, refusalOf, rewrite, roomRefusal, targetOf } from "./target.ts";
 
 /** Adds `by` to the value. The lifetime is used only if the entry does not exist yet. */
 export interface IncrementMutation extends MutationHeader, Lifetime {
@@ -69,7 +69,7 @@ export const increment: Command<IncrementMutation> = {
   },
   growthsOf: ({ slot, key }) => [{ slot, key, rowBytes: accountedBytes(NUMBER_ROW) + key.length, valueBytes: 0 }],
   wakes: ITS_KEY,
-  reads: NONE,
+  reads: ITS_ROW,
   apply,
 };
 
@@ -78,19 +78,26 @@ function isAbove(left: string, right: string, isFloat: boolean): boolean {
 }
 
 function apply(work: Workspace, mutation: IncrementMutation): Outcome {
-  const target = targetOf(work, mutation);
-  const { current } = target;
-  const refusal = refusalOf(mutation, current);
+  const { present, current: row } = targetOf(work, mutation);
+  const refusal = refusalOf(work, mutation, row);
   if (refusal !== undefined) return refusal;
+  if (row !== undefined && bytesOf(row) > NUMBER_CHARS_MAX) return { kind: "not_a_number", version: row.version };
+  const current = row && work.load(row);
   const before = current === undefined ? (mutation.initial ?? ZERO) : numberTextOf(current.value);
   const isReadable = before !== undefined && isNumberText(before, mutation.isFloat === true);
   if (!isReadable || current?.extras?.parts !== undefined)
     return { kind: "not_a_number", version: current?.version ?? 0 };
   const after = mutation.isFloat === true ? addFloats(before, mutation) : addIntegers(before, mutation);
   if (after === undefined) return { kind: "out_of_range", value: before };
-  const noRoom = roomRefusal(work, mutation.key, target.present);
+  const noRoom = roomRefusal(work, mutation.key, present);
   if (noRoom !== undefined) return noRoom;
-  const { version, created, expiresMs } = rewrite(work, mutation, target, bytesOfNumber(after), CONTENT_TYPE);
+  const { version, created, expiresMs } = rewrite(
+    work,
+    mutation,
+    { present, current },
+    bytesOfNumber(after),
+    CONTENT_TYPE,
+  );
   return { kind: "number", value: after, version, created, expiresMs };
 }
 

@@ -110,7 +110,7 @@ export const limit: Command<LimitMutation> = {
   problemOf: NO_PROBLEM,
   growthsOf: NONE,
   wakes: NONE,
-  reads: NONE,
+  reads: (mutation) => [{ slot: mutation.slot, key: limitKey(mutation) }],
   apply,
 };
 
@@ -120,7 +120,7 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
   const { present, current } = targetOf(work, { slot, key });
   const nowMs = work.clockMs;
   const taken = spent !== undefined && spent.version === current?.version ? decodeTakes(spent.takes).takes : undefined;
-  const { isAllowed, remaining, resetMs, takes } = decideLimit(mutation, current, nowMs, taken);
+  const { isAllowed, remaining, resetMs, takes } = decideLimit(mutation, current && work.load(current), nowMs, taken);
   const outcome: Outcome = { kind: "limited", isAllowed, remaining, resetMs };
   const hasTaken = isAllowed && cost > 0;
   if (!hasTaken && taken === undefined) return outcome;

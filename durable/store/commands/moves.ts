@@ -3,7 +3,7 @@
 
 import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { Entry, IdempotencyRecord } from "../entry.ts";
+import type { Entry, IdempotencyRecord, StoredRow } from "../entry.ts";
 import type { Outcome } from "../mutation.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slot-mutation.ts";
 import type { SlotMark } from "../slots.ts";
@@ -140,8 +140,8 @@ export function importRows(
   if (chunk > known.chunks + 1) return outcomeOf(work, slot, false);
   let count = known.rows;
   let digest = known.digest;
-  const take = (key: string): Entry | undefined => {
-    const present = work.find(slot, key);
+  const take = (key: string): StoredRow | undefined => {
+    const present = work.peek(slot, key);
     if (present === undefined || !marks.slots.isOfPresent(present)) return present;
     count -= 1;
     digest = (digest - rowDigest(present)) >>> 0;

@@ -1,6 +1,6 @@
 // Pure. Stores a value under a key.
 
-import type { Entry } from "../entry.ts";
+import type { Entry, StoredRow } from "../entry.ts";
 import { bytes, count, flag, isText, optional, Row, text } from "../fields.ts";
 import { fillRevision } from "../fill-token.ts";
 import { contentType, LIFETIME, lifetimeProblem, PARTS, TAGS } from "../header.ts";
@@ -73,12 +73,12 @@ function apply(work: Workspace, mutation: PutMutation): Outcome {
   const { slot, key, value, contentType, metadata, tags, sourceVersion, parts } = mutation;
   const { present, current } = targetOf(work, mutation);
   const refusal =
-    refusalOf(mutation, current) ??
+    refusalOf(work, mutation, current) ??
     fillRefusal(work, mutation, current) ??
     partsRefusal(work, mutation) ??
     roomRefusal(work, key, present);
   if (refusal !== undefined) return refusal;
-  const previous = returned(mutation.returnPrevious, current);
+  const previous = returned(work, mutation.returnPrevious, current);
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
   const nowMs = work.clockMs;
   const { expiresMs, ...times } = timesFrom(mutation, nowMs);
@@ -99,7 +99,7 @@ function apply(work: Workspace, mutation: PutMutation): Outcome {
 }
 
 /** Refuses a loaded value if its key was written, deleted or purged since the right to load it was granted. */
-function fillRefusal(work: Workspace, mutation: PutMutation, current: Entry | undefined): Outcome | undefined {
+function fillRefusal(work: Workspace, mutation: PutMutation, current: StoredRow | undefined): Outcome | undefined {
   const { tags = [], fillToken, replacedTags } = mutation;
   if (fillToken === undefined) return undefined;
   // Counts purges by tags of the old value, too: for the caller of the purge, they have purged this key.

@@ -1,6 +1,6 @@
 // Pure. Deletes rows that the leader found dead or worth evicting. Also writes the effect of soft purges into rows.
 
-import type { Entry } from "../entry.ts";
+import type { StoredRow } from "../entry.ts";
 import { parsePartKey } from "../keyspace.ts";
 import type { Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
@@ -31,14 +31,14 @@ export interface ReclaimMutation {
 export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutation): Outcome {
   let changed = 0;
   for (const { slot, key, version } of rows) {
-    const present = work.find(slot, key);
+    const present = work.peek(slot, key);
     if (present?.version !== version) continue;
     const survivor = softens === true ? aliveAt(work, present, work.clockMs) : undefined;
     // A row of an arriving slot must stay as it came, because the target counts and hashes it.
     const maySoften = survivor !== undefined && survivor !== present && !work.marks.slots.isArriving(slot);
     if (softens === true ? !maySoften : !mayReclaim(work, present, evicts === true)) continue;
     if (survivor === undefined) work.remove(present);
-    else work.put(survivor, present);
+    else work.put(work.load(survivor), present);
     changed += 1;
   }
   return { kind: "reclaimed", rows: changed };
@@ -48,7 +48,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
  * Whether the row may be deleted. Race: a put that names the upload may have been under way while the leader looked at
  * its parts.
  */
-function mayReclaim(work: Workspace, row: Entry, evicts: boolean): boolean {
+function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   const { slots } = work.marks;
   if (!slots.isOfPresent(row)) return true;
   // The target counts the rows of an arriving slot until the move is decided, so they must stay.
@@ -61,7 +61,7 @@ function mayReclaim(work: Workspace, row: Entry, evicts: boolean): boolean {
   // A transaction has read this value. It may extend its lifetime, and then needs the parts.
   if (work.marks.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
   if (part === undefined) return evicts || aliveAt(work, row, work.clockMs) === undefined;
-  const owner = work.find(row.slot, part.key);
+  const owner = work.peek(row.slot, part.key);
   const living = owner === undefined ? undefined : aliveAt(work, owner, work.clockMs);
   return living?.extras?.parts?.upload !== part.upload;
 }

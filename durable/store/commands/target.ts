@@ -1,9 +1,10 @@
 // Pure. Finds the entry that a command changes, and does what several commands on values have in common.
 
 import { conditionsHold } from "../conditions.ts";
-import type { Entry } from "../entry.ts";
+import type { Entry, StoredRow } from "../entry.ts";
 import { exists, extrasOf, timesFrom, withoutPurgeRevision } from "../lifetime.ts";
-import type { Lifetime, MutationHeader, Outcome, ReturnedValue } from "../mutation.ts";
+import type { Conditions, Lifetime, MutationHeader, Outcome, ReturnedValue } from "../mutation.ts";
+import { valueSize } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 
 /**
@@ -11,12 +12,12 @@ import type { Workspace } from "../workspace.ts";
  * same entry, but only if neither is the case.
  */
 export interface Target {
-  readonly present: Entry | undefined;
-  readonly current: Entry | undefined;
+  readonly present: StoredRow | undefined;
+  readonly current: StoredRow | undefined;
 }
 
 export function targetOf(work: Workspace, { slot, key }: { readonly slot: number; readonly key: string }): Target {
-  const present = work.find(slot, key);
+  const present = work.peek(slot, key);
   return { present, current: present === undefined ? undefined : aliveAt(work, present, work.clockMs) };
 }
 
@@ -26,24 +27,28 @@ export function aliveAt<T extends Omit<Entry, "value">>({ marks }: Workspace, en
 }
 
 /** The outcome if the conditions do not hold. Undefined: they hold. */
-export function refusalOf(conditions: MutationHeader, current: Entry | undefined): Outcome | undefined {
-  if (conditionsHold(conditions, current)) return undefined;
+export function refusalOf(
+  work: Workspace,
+  conditions: Conditions,
+  current: StoredRow | undefined,
+): Outcome | undefined {
+  if (conditionsHold(conditions, current, (row) => work.load(row))) return undefined;
   return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
 }
 
 /** The outcome if there is no room for a new row. `present`: the row that the new one replaces. */
-export function roomRefusal(work: Workspace, key: string, present: Entry | undefined): Outcome | undefined {
+export function roomRefusal(work: Workspace, key: string, present: StoredRow | undefined): Outcome | undefined {
   return present !== undefined || work.hasRoomFor(key) ? undefined : { kind: "table_full" };
 }
 
 /**
  * Replaces the value of an entry, and keeps its other attributes. If the entry does not exist, creates it with the
- * mutation's lifetime.
+ * mutation's lifetime. `current` must be loaded.
  */
 export function rewrite(
   work: Workspace,
   mutation: MutationHeader & Lifetime,
-  { present, current }: Target,
+  { present, current }: Target & { readonly current: Entry | undefined },
   value: Uint8Array,
   contentType: string,
 ): Extract<Outcome, { kind: "stored" }> {
@@ -69,8 +74,8 @@ export function rewrite(
 }
 
 /** Size of the whole value, even if it is stored in parts. */
-export function bytesOf(entry: Entry | undefined): number {
-  return entry?.extras?.parts?.bytes ?? entry?.value.byteLength ?? 0;
+export function bytesOf(row: StoredRow | undefined): number {
+  return row === undefined ? 0 : (row.extras?.parts?.bytes ?? valueSize(row));
 }
 
 export function returnedValue({ version, value, contentType }: Entry): ReturnedValue {
@@ -79,9 +84,10 @@ export function returnedValue({ version, value, contentType }: Entry): ReturnedV
 
 /** The field `previous` of an outcome. Undefined: it was not requested, or the entry does not exist. */
 export function returned(
+  work: Workspace,
   isWanted: boolean | undefined,
-  current: Entry | undefined,
+  current: StoredRow | undefined,
 ): ReturnedValue | "too_large" | undefined {
   if (isWanted !== true || current === undefined) return undefined;
-  return current.extras?.parts === undefined ? returnedValue(current) : "too_large";
+  return current.extras?.parts === undefined ? returnedValue(work.load(current)) : "too_large";
 }

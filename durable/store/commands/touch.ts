@@ -1,12 +1,12 @@
 // Pure. Changes the lifetime of an entry, or marks it stale.
 
-import type { Entry } from "../entry.ts";
+import type { StoredRow } from "../entry.ts";
 import { flag, Row } from "../fields.ts";
 import { LIFETIME, lifetimeProblem } from "../header.ts";
 import { isAccessDue, softened, timesFrom, withTimes } from "../lifetime.ts";
 import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, NONE } from "./command.ts";
+import { type Command, ITS_ROW, NONE } from "./command.ts";
 import { refusalOf, type Target, targetOf } from "./target.ts";
 
 /**
@@ -42,13 +42,14 @@ export const touch: Command<TouchMutation> = {
   },
   growthsOf: NONE,
   wakes: ({ key, softens }) => (softens === true ? [key] : []),
-  reads: NONE,
+  // The row is written again, with its value.
+  reads: ITS_ROW,
   apply,
 };
 
 function apply(work: Workspace, mutation: TouchMutation): Outcome {
   const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(mutation, current);
+  const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
   // The purge is noted even if there is no entry, because a value may be on its way that was loaded before.
   if (mutation.softens === true) work.noteChange(mutation.key, work.nextVersion());
@@ -63,12 +64,13 @@ function apply(work: Workspace, mutation: TouchMutation): Outcome {
   const { expiresMs } = times;
   // `current.extras` reflects soft purges. With these extras in its row, the entry stays stale, whatever its new
   // lifetime is.
-  work.put({ ...current, expiresMs, extras: withTimes(current.extras, times) }, present);
+  work.put({ ...work.load(current), expiresMs, extras: withTimes(current.extras, times) }, present);
   return { kind: "touched", version, expiresMs };
 }
 
-function soften(work: Workspace, { present, current }: { present: Target["present"]; current: Entry }): Outcome {
+function soften(work: Workspace, { present, current }: { present: Target["present"]; current: StoredRow }): Outcome {
   const { version, expiresMs, extras } = current;
-  if (extras?.purgedMs === undefined) work.put({ ...current, extras: softened(extras, work.clockMs) }, present);
+  if (extras?.purgedMs === undefined)
+    work.put({ ...work.load(current), extras: softened(extras, work.clockMs) }, present);
   return { kind: "touched", version, expiresMs };
 }

@@ -1,18 +1,23 @@
 // Pure. Compares entries, then applies one of two lists of operations. Either all operations of the list are applied
 // or none. In the log, all keys belong to this shard: ../transactions/ has the steps for keys of several shards.
 
-import { conditionsHold } from "../conditions.ts";
 import type { RowPosition } from "../entry.ts";
 import { count, type Field, isObject, listOf, Row, shown } from "../fields.ts";
 import { asArray, MalformedBytesError, UnknownCodecVersionError, type Wire } from "../framing.ts";
 import { CONDITIONS, storedKeyField } from "../header.ts";
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPERATIONS_MAX, VALUE_BYTES_MAX } from "../limits.ts";
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_KEYS_MAX,
+  TRANSACTION_OPERATIONS_MAX,
+  TRANSACTION_READ_BYTES_MAX,
+  VALUE_BYTES_MAX,
+} from "../limits.ts";
 import type { Comparison, GetOperation, MutationHeader, Outcome } from "../mutation.ts";
 import { bytesReturned, MUTATION_OVERHEAD_BYTES } from "../sizes.ts";
 import { Draft, type Workspace } from "../workspace.ts";
 import { type Command, type KeyedMutation, keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "./command.ts";
 import { OPERATIONS, type OperationMutation } from "./operations.ts";
-import { returnedValue, targetOf } from "./target.ts";
+import { refusalOf, returnedValue, targetOf } from "./target.ts";
 
 export type TransactionOperation = GetOperation | OperationMutation;
 
@@ -160,7 +165,7 @@ export interface PlacedOutcome {
 }
 
 export function comparisonsHold(work: Workspace, { compare }: TransactionMutation): boolean {
-  return compare.every((one) => conditionsHold(one, targetOf(work, one).current));
+  return compare.every((one) => refusalOf(work, one, targetOf(work, one).current) === undefined);
 }
 
 /** Applies all operations of a branch, or none if one of them, or of `others`, has failed. */
@@ -198,6 +203,8 @@ export function runBranch(
     returnedBytes += bytesReturned(outcome);
     if (returnedBytes > VALUE_BYTES_MAX) return [...results, { kind: "too_large", bytes: returnedBytes }];
     if (draft.valueBytes > writtenBytesMax) return [...results, { kind: "too_large", bytes: draft.valueBytes }];
+    if (draft.readBytes > TRANSACTION_READ_BYTES_MAX)
+      return [...results, { kind: "too_large", bytes: draft.readBytes }];
     results.push(outcome);
     if (isFailure(outcome)) break;
   }
@@ -211,5 +218,5 @@ function perform(work: Workspace, one: TransactionOperation): Outcome {
 function find(work: Workspace, target: { readonly slot: number; readonly key: string }): Outcome {
   const { current } = targetOf(work, target);
   if (current?.extras?.parts !== undefined) return { kind: "too_large", bytes: current.extras.parts.bytes };
-  return { kind: "value", found: current === undefined ? undefined : returnedValue(current) };
+  return { kind: "value", found: current === undefined ? undefined : returnedValue(work.load(current)) };
 }

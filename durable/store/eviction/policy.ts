@@ -6,7 +6,7 @@
 
 import type { EntryHead } from "../entry.ts";
 import { isSystemKey } from "../keyspace.ts";
-import { accountedHeadBytes } from "../sizes.ts";
+import { accountedBytes } from "../sizes.ts";
 import { AdaptiveWindow } from "./adaptive-window.ts";
 import { FrequencySketch } from "./frequency-sketch.ts";
 
@@ -21,7 +21,7 @@ const SIZE_EXPONENT = 0.5;
 
 /** Number of bytes that evicting the row frees, its parts included. */
 export function bytesFreed(row: EntryHead): number {
-  return accountedHeadBytes(row) + (row.extras?.parts?.bytes ?? 0);
+  return accountedBytes(row) + (row.extras?.parts?.bytes ?? 0);
 }
 
 export class EvictionPolicy {

@@ -96,9 +96,9 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
   // Race: the slot of a part that has ended may have moved here, where another part still has its intent.
   if (intent?.slot !== slot) return { kind: "finished", keys: [] };
   const { rows, removed, noted } = changesOf(intent, commit) ?? NO_CHANGES;
-  for (const row of rows) work.put(row, work.find(row.slot, row.key));
+  for (const row of rows) work.put(row, work.peek(row.slot, row.key));
   for (const key of removed) {
-    const present = work.find(slotOf(key), key);
+    const present = work.peek(slotOf(key), key);
     if (present !== undefined) work.remove(present);
   }
   for (const key of noted) work.noteChange(key, work.nextVersion());

@@ -4,7 +4,7 @@
 //   1  slot (2 bytes)    key                  entries
 //   2  slot (2 bytes)    key  00  id          idempotency records
 
-import type { CheckpointRows, Entry, EntryHead, IdempotencyRecord, Mark } from "../entry.ts";
+import type { CheckpointRows, Entry, EntryHead, IdempotencyRecord, Mark, StoredRow } from "../entry.ts";
 import { decodeMark, encodeMark, extrasFromWire, extrasToWire, markKindNumber } from "../entry-codec.ts";
 import {
   asArray,
@@ -17,6 +17,7 @@ import {
   trimmed,
 } from "../framing.ts";
 import { compareKeys } from "../keyspace.ts";
+import { rowChecksum } from "../row-checksum.ts";
 import { recordFromWire, recordToWire } from "../row-codec.ts";
 import { compareBytes, type Row } from "./row.ts";
 import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./utf8.ts";
@@ -109,7 +110,7 @@ function entryToRow(entry: Entry, bodyBytes: number): Row {
   const knownType = CONTENT_TYPES.indexOf(contentType);
   const type = knownType === -1 ? contentType : knownType;
   const fields = [version, isApart ? value.byteLength : value, type, createdMs, laterMs, expiresMs];
-  const wire = trimmed([...fields, extras === undefined ? undefined : extrasToWire(extras)]);
+  const wire = trimmed([...fields, extras && extrasToWire(extras), isApart ? rowChecksum(entry) : undefined]);
   return {
     key: slotKey(ENTRIES, slot, key),
     value: encodeFrame(VALUE_CODEC_VERSION, wire),
@@ -129,7 +130,18 @@ export function headFromRow(row: Row): EntryHead {
   return { ...head, size: value instanceof Uint8Array ? value.byteLength : asCount("size", value) };
 }
 
-function fieldsOf(row: Row): { readonly head: Omit<Entry, "value">; readonly value: unknown } {
+/** Decodes an entry without reading a value that has a block of its own. */
+export function storedRowFromRow(row: Row): StoredRow {
+  if (row.body === undefined) return entryFromRow(row);
+  const { head, value, checksum } = fieldsOf(row);
+  return { ...head, size: asCount("size", value), checksum: asCount("checksum", checksum) };
+}
+
+function fieldsOf(row: Row): {
+  readonly head: Omit<Entry, "value">;
+  readonly value: unknown;
+  readonly checksum: unknown;
+} {
   const fields = decodeFrame("entry", VALUE_CODEC_VERSION, row.value ?? NOTHING);
   const [type, extras] = [fields[2], fields[6]];
   const createdMs = asCount("createdMs", fields[3]);
@@ -143,7 +155,7 @@ function fieldsOf(row: Row): { readonly head: Omit<Entry, "value">; readonly val
     expiresMs: asOptionalCount("expiresMs", fields[5]),
     extras: extras === undefined || extras === null ? undefined : extrasFromWire(asArray("extras", extras)),
   };
-  return { head, value: fields[1] };
+  return { head, value: fields[1], checksum: fields[7] };
 }
 
 const NOTHING = new Uint8Array(0);

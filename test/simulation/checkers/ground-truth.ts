@@ -50,7 +50,7 @@ export interface SharedTruth {
 
 const NOTHING_STORED: CheckpointReader = {
   entry: () => undefined,
-  head: () => undefined,
+  peek: () => undefined,
   idempotency: () => undefined,
   records: () => [],
   heads: () => [],

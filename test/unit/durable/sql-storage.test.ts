@@ -270,7 +270,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   entries: (storage) => storage.entries(1, 2, ALL),
   configEntries: (storage) => storage.configEntries(),
   entry: (storage) => storage.entry(3, "k"),
-  head: (storage) => storage.head(3, "k"),
+  peek: (storage) => storage.peek(3, "k"),
   idempotency: (storage) => storage.idempotency(3, "k", "id"),
   records: (storage) => storage.records(3, { key: "", id: "" }, 9),
   heads: (storage) => storage.heads(3, { from: "" }, 9),

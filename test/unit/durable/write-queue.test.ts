@@ -26,7 +26,10 @@ interface Watched {
 
 function watched(bytes = 100, deadlineMs = 1_000): Watched {
   const results: WriteResult[] = [];
-  return { results, write: { mutation: MUTATION, bytes, deadlineMs, settle: (result) => results.push(result) } };
+  return {
+    results,
+    write: { mutation: MUTATION, bytes, readBytes: 0, deadlineMs, settle: (result) => results.push(result) },
+  };
 }
 
 /** A queue that has proposed `writes` as one batch. */

@@ -8,10 +8,12 @@ import type {
   IdempotencyRecord,
   Mark,
   RowPosition,
+  StoredRow,
   StoreState,
 } from "../../../durable/store/entry.ts";
 import { compareKeys, type KeyRange } from "../../../durable/store/keyspace.ts";
 import { RangeHashes } from "../../../durable/store/range-hashes.ts";
+import { rowChecksum } from "../../../durable/store/row-checksum.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk, type SnapshotChunk } from "../../../durable/store/snapshot-codec.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
 import { idempotencyRowKey, Tables } from "../../simulation/disk.ts";
@@ -20,15 +22,20 @@ export class CheckpointTable implements CheckpointReader {
   state: StoreState = EMPTY_STORE_STATE;
   /** Number of calls of `headsAfter`. */
   headReads = 0;
+  /** Number of bytes of the values that `entry` has returned. */
+  valueBytesRead = 0;
   readonly #tables = new Tables();
 
   entry(_slot: number, key: string): Entry | undefined {
-    return this.#tables.entries.get(key);
+    const entry = this.#tables.entries.get(key);
+    this.valueBytesRead += entry?.value.byteLength ?? 0;
+    return entry;
   }
 
-  head(slot: number, key: string): EntryHead | undefined {
-    const entry = this.entry(slot, key);
-    return entry && headOf(entry);
+  /** Treats every value as a large one, so a command that forgets to load a value fails. */
+  peek(_slot: number, key: string): StoredRow | undefined {
+    const entry = this.#tables.entries.get(key);
+    return entry && { ...headOf(entry), checksum: rowChecksum(entry) };
   }
 
   idempotency(_slot: number, key: string, id: string): IdempotencyRecord | undefined {

@@ -65,11 +65,12 @@ describe("large outcomes", () => {
   const batch = { stampMs: START_MS, mutations: [put("a", "", { value: new Uint8Array(MIB) }), calm, ...flood] };
   const keptBy = (store: Store) => ids.filter((id) => store.remembered(SLOT, "a", id) !== undefined);
   const apply = (store: Store, ...mutations: Mutation[]) => store.apply({ stampMs: START_MS, mutations });
+  const inTurn = (store: Store) => batch.mutations.flatMap((one) => apply(store, one));
 
   it("are limited in bytes, and displace only the oldest of their own caller", () => {
     const table = new CheckpointTable();
     const store = new Store(table, EMPTY_STORE_STATE, OPTIONS);
-    const [, first, ...large] = store.apply(batch);
+    const [, first, ...large] = inTurn(store);
     expect(large.map(bytesReturned)).toEqual(ids.map(() => MIB));
     expect(keptBy(store)).toEqual(ids.slice(-4));
     table.write(store.checkpointDelta());
@@ -81,7 +82,7 @@ describe("large outcomes", () => {
 
   it("count as much in the shard to which their slot moves", () => {
     const source = new Store(new CheckpointTable(), EMPTY_STORE_STATE);
-    source.apply(batch);
+    inTurn(source);
     const target = new Store(new CheckpointTable(), EMPTY_STORE_STATE, OPTIONS);
     const move = { slot: SLOT, move: 1, attempt: 1 };
     apply(
@@ -96,7 +97,8 @@ describe("large outcomes", () => {
   it("get the same numbers in the model", () => {
     const store = new Store(new CheckpointTable(), EMPTY_STORE_STATE, OPTIONS);
     const model = new StoreModel(OPTIONS.idempotencyRecordsMax);
-    for (const one of [store, model]) one.apply(batch);
+    inTurn(store);
+    model.apply(batch);
     expect(store.state.outcomes).toEqual(model.state.outcomes);
     expect(model.remembered.filter(({ isForgotten }) => !isForgotten).map(({ id }) => id)).toEqual([
       "i",

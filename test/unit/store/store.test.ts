@@ -2,11 +2,11 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Conditions, KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
 import type { CheckpointReader } from "../../../durable/store/entry.ts";
 import { partKey } from "../../../durable/store/keyspace.ts";
-import { IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS, VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
+import { IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import { OUTCOME_GROUPS } from "../../../durable/store/outcome-numbers.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
-import { append, prefix, purge, put, remove, SLOT, START_MS, stage, tag, transaction } from "./one-shard.ts";
+import { prefix, purge, put, remove, SLOT, START_MS, stage, tag } from "./one-shard.ts";
 
 // Seconds of work, beside whatever else the machine does.
 vi.setConfig({ testTimeout: 60_000 });
@@ -304,42 +304,6 @@ describe("reclaiming", () => {
   });
 });
 
-describe("returnableBytes", () => {
-  const bytes = { value: new Uint8Array(1_000) };
-  const get = (key: string) => ({ kind: "get", slot: SLOT, key }) as const;
-
-  it.each<[string, KeyMutation, number]>([
-    ["a plain put", put("big", "1"), 0],
-    ["a put that returns", put("big", "1", { returnPrevious: true }), 1_000],
-    ["a delete that returns", remove("big", { returnPrevious: true }), 1_000],
-    ["a delete that returns what is not there", remove("none", { returnPrevious: true }), 0],
-    ["an append, which copies", append("big", "1"), 1_000],
-    [
-      "a transaction of both branches",
-      transaction({ onSuccess: [get("big")], onFailure: [get("big"), put("big", "1")] }),
-      2_000,
-    ],
-    [
-      "a transaction that would return more than any may",
-      transaction({ onSuccess: new Array(2_000).fill(get("big")) }),
-      VALUE_BYTES_MAX,
-    ],
-  ])("of %s", (_what, mutation, expected) => {
-    apply(START_MS, put("big", "", bytes));
-    expect(store.returnableBytes(mutation)).toBe(expected);
-    checkpoint();
-    store = new Store(table, table.state);
-    expect(store.returnableBytes(mutation)).toBe(expected);
-  });
-
-  it("of a retry are those of the remembered outcome", () => {
-    const once = remove("big", { returnPrevious: true, idempotency: { id: "i", fingerprint: "x" } });
-    apply(START_MS, put("big", "", bytes), once);
-    expect(store.returnableBytes(once)).toBe(1_000);
-    expect(store.returnableBytes(remove("big", { returnPrevious: true }))).toBe(0);
-  });
-});
-
 describe("checkpoints", () => {
   it("writes every changed key once, with its last value, and only what changed", () => {
     apply(START_MS, put("a", "1"), put("b", "1"), put("c", "1"));
@@ -370,7 +334,7 @@ describe("checkpoints", () => {
     table.write(store.checkpointDelta());
     let reads = 0;
     const counting: CheckpointReader = {
-      head: () => undefined,
+      peek: () => undefined,
       records: () => [],
       heads: () => [],
       headsAfter: () => [],

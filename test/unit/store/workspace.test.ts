@@ -12,9 +12,9 @@ beforeEach(() => {
 });
 
 function rewrite(text: string): void {
-  const present = draft.find(SLOT, "a");
+  const present = draft.peek(SLOT, "a");
   const value = new TextEncoder().encode(text);
-  if (present !== undefined) draft.put({ ...present, value, version: draft.nextVersion() }, present);
+  if (present !== undefined) draft.put({ ...draft.load(present), value, version: draft.nextVersion() }, present);
 }
 
 describe("a draft", () => {
@@ -22,7 +22,7 @@ describe("a draft", () => {
     const { state } = shard.store;
     rewrite("longer");
     draft.noteChange("b", 9);
-    expect([draft.find(SLOT, "a")?.value.byteLength, draft.sizeOf(SLOT, "a")]).toEqual([6, 6]);
+    expect([draft.peek(SLOT, "a"), draft.sizeOf(SLOT, "a")]).toMatchObject([{ value: { length: 6 } }, 6]);
     expect([shard.text("a"), shard.store.usage.bytes]).toEqual(["one", state.bytes]);
     expect(draft.marks.changes.mayHaveChangedSince("b", 8)).toBe(false);
   });
@@ -39,10 +39,10 @@ describe("a draft", () => {
   });
 
   it("finds neither entry nor size of a deleted key", () => {
-    const present = draft.find(SLOT, "a");
+    const present = draft.peek(SLOT, "a");
     if (present !== undefined) draft.remove(present);
-    expect([draft.find(SLOT, "a"), draft.sizeOf(SLOT, "a")]).toEqual([undefined, undefined]);
-    expect([draft.find(SLOT, "c"), draft.sizeOf(SLOT, "c")]).toEqual([undefined, undefined]);
+    expect([draft.peek(SLOT, "a"), draft.sizeOf(SLOT, "a")]).toEqual([undefined, undefined]);
+    expect([draft.peek(SLOT, "c"), draft.sizeOf(SLOT, "c")]).toEqual([undefined, undefined]);
     draft.commit();
     expect(shard.store.state).toMatchObject({ keys: 0, bytes: 0 });
   });
