@@ -7,10 +7,11 @@ import type { Region } from "../routing/region.ts";
 import { STANDBY_REGIONS } from "../routing/standby.ts";
 import { type CopiesView, copiesSchema } from "../worker/api/admin-schemas.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
-import { placeOf, variablesOf } from "./init/requirements.ts";
+import { variablesOf } from "./init/requirements.ts";
 import { isLoopback } from "./profiles.ts";
 import type { Change, Config } from "./project/change.ts";
 import { type Configuration, editedText, findConfiguration, writeConfiguration } from "./project/configuration.ts";
+import { checkEnvironment, placeOf } from "./project/environments.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
 import { formatCount, formatDuration, plural } from "./terminal/units.ts";
@@ -103,8 +104,9 @@ export function lossText({ atMs, copies }: Pick<CopiesView, "atMs" | "copies">):
   return empty.length === 0 ? writes : `${writes} and all data of ${plural(empty.length, "shard")}`;
 }
 
-async function configurationOf({ config }: RecoverOptions): Promise<Configuration> {
+async function configurationOf({ config, env }: RecoverOptions): Promise<Configuration> {
   const found = await findConfiguration(config);
+  checkEnvironment(found?.config, env);
   if (found !== undefined) return found;
   throw usageError("this folder has no Wrangler configuration: run it where the cluster is deployed from");
 }

@@ -26,6 +26,7 @@ const LIBRARY = {
   "react-router": "adapters/react-router.ts",
 };
 const WORKER = { worker: "worker/index.ts" };
+const VITEST = { vitest: "cli/vitest.ts" };
 const COMMAND = { cli: "cli/main.ts" };
 
 const COMMON = {
@@ -62,6 +63,8 @@ const builds = await Promise.all([
   build({
     ...COMMON,
     entryPoints: WORKER,
+    // cli/vitest.ts loads all modules of this folder.
+    chunkNames: "worker/[name]-[hash]",
     platform: "browser",
     conditions: ["workerd", "worker", "browser"],
     external: ["cloudflare:*", "node:*", "http", "url"],
@@ -74,10 +77,11 @@ const builds = await Promise.all([
   }),
   // `module` first: the CommonJS form of jsonc-parser cannot be bundled.
   build({ ...COMMON, entryPoints: COMMAND, platform: "node", mainFields: ["module", "main"], banner }),
+  build({ ...COMMON, entryPoints: VITEST, platform: "node", external: ["wrangler"] }),
 ]);
 withoutBareImports(builds[1].metafile);
 writeLicences([...consoleSources, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))]);
-writeDeclarations({ ...LIBRARY, ...WORKER });
+writeDeclarations({ ...LIBRARY, ...WORKER, ...VITEST });
 
 /**
  * Removes the imports that import no name. esbuild writes them for their side effects. These modules have none, as
@@ -111,8 +115,9 @@ function writeLicences(sources: readonly string[]): void {
 function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void {
   const all = mkdtempSync(path.join(tmpdir(), "halo-types-"));
   const compiler = path.join(projectRoot, "node_modules/typescript/bin/tsc");
-  const args = [compiler, "-p", "tsconfig.package.json", "--outDir", all];
-  execFileSync(process.execPath, args, { cwd: projectRoot, stdio: "inherit" });
+  // Two runs, because the types of workerd and of Node do not fit into one program.
+  for (const project of ["tsconfig.package.json", "cli/tsconfig.package.json"])
+    execFileSync(process.execPath, [compiler, "-p", project, "--outDir", all], { cwd: projectRoot, stdio: "inherit" });
   const files = new Set(Object.values(entryPoints).map((source) => source.replace(/\.ts$/, ".d.ts")));
   // This loop also reaches the files that it adds to the set.
   for (const file of files) {

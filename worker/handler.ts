@@ -12,6 +12,11 @@ export interface HandlerOptions {
   readonly console?: boolean | undefined;
 }
 
+/** What the handler needs of a request's context. The `ctx` of a Worker has it, and so has Hono's `c.executionCtx`. */
+export interface HandlerContext {
+  waitUntil(promise: Promise<unknown>): void;
+}
+
 type Edge = typeof import("./edge.ts");
 
 /**
@@ -48,17 +53,18 @@ export function createHandler(options: HandlerOptions = {}) {
   const hasConsole = options.console ?? base === "";
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
   return {
-    async fetch(request: Request, env: object, context: ExecutionContext): Promise<Response> {
+    async fetch(request: Request, env: object, context: HandlerContext): Promise<Response> {
       const url = base === "" ? request.url : urlBelow(base, request.url);
       if (url === undefined) return new Response(`expected a path below ${base}/\n`, { status: 404 });
       if (!hasConsole && CONSOLE_URL.test(url)) {
         return new Response("the console is off; turn it on with createHandler({ console: true })\n", { status: 404 });
       }
       edge ??= await import("./edge.ts");
-      return await edge.serve(base === "" ? request : new Request(url, request), env, context, operatorRoutes, proxy);
+      const below = base === "" ? request : new Request(url, request);
+      return await edge.serve(below, env, context as ExecutionContext, operatorRoutes, proxy);
     },
 
-    async scheduled(_controller: ScheduledController, env: object): Promise<void> {
+    async scheduled(_controller: ScheduledController, env: object, _context?: HandlerContext): Promise<void> {
       const { runSweep } = await import("./run-sweep.ts");
       await runSweep(env);
     },

@@ -8,7 +8,7 @@ import { answerBinding } from "./entrypoint.ts";
 import { createHandler, clientHandler as handler } from "./handler.ts";
 import { CALLER_CONTEXT, offerShortcut } from "./shortcut.ts";
 
-export { createHandler, type HandlerOptions } from "./handler.ts";
+export { createHandler, type HandlerContext, type HandlerOptions } from "./handler.ts";
 
 type ObjectClass = new (context: DurableObjectState, env: object) => DurableObject<object>;
 

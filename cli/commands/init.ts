@@ -1,7 +1,7 @@
 // `halo init`: prepares the user's Worker for Halo, or writes a separate Worker that is only Halo.
 
 import type { Command } from "commander";
-import type { InitOptions } from "../init/init.ts";
+import type { InitOptions } from "../init/answers.ts";
 import type { Start } from "../run.ts";
 
 export function addInit(program: Command, start: Start): void {
@@ -21,7 +21,7 @@ export function addInit(program: Command, start: Start): void {
     .option("--home <region>", "region where the cluster lives, near most writers")
     .option("--placement <form>", "home: all replicas live there; spread: the others in the nearest regions")
     .option("--consistency <level>", "default consistency level of reads")
-    .option("--force", "replaces existing tokens")
+    .option("--force", "replaces the existing root tokens; other secrets stay")
     .action(
       start(async (session, options: InitOptions) => {
         // Imported on demand: it loads parsers that no other command needs.

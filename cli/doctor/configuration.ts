@@ -8,6 +8,7 @@ import type { ClusterConfig } from "../../routing/cluster-config.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
 import { CliError } from "../exit.ts";
+import { EXPORT_LINE } from "../init/entry-lines.ts";
 import {
   CLASSES,
   ENTRYPOINT,
@@ -19,11 +20,13 @@ import {
   undeclaredClasses,
   variablesOf,
 } from "../init/requirements.ts";
-import { secretsFileIn } from "../init/secrets.ts";
+import { developmentFiles, secretsFileIn } from "../init/secrets.ts";
 import type { Config } from "../project/change.ts";
-import { type Configuration, linesFor } from "../project/configuration.ts";
+import { type Configuration, lineFor } from "../project/configuration.ts";
 import { type Entry, readEntry } from "../project/entry.ts";
-import { readWithWrangler } from "../project/wrangler.ts";
+import { hideFromAssets } from "../project/exposure.ts";
+import { named, realPathOf, textOf } from "../project/files.ts";
+import { isRefusal, readWithWrangler } from "../project/wrangler.ts";
 import { plural } from "../terminal/units.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 
@@ -39,11 +42,12 @@ export interface Configured {
 
 export async function checkConfiguration(found: Configuration, environment?: string): Promise<Configured> {
   const directory = path.dirname(found.file);
-  const entry = await readEntry(found, [...CLASSES, ENTRYPOINT]);
+  const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
   const suffix = environment === undefined ? "" : `.${environment}`;
   const secrets = [
     await checkDevelopmentSecrets(path.join(directory, `.dev.vars${suffix}`), entry),
     ...(await checkDeployedSecrets(secretsFileIn(directory, environment))),
+    ...(await checkExposure(found, environment)),
   ];
   try {
     const config = await readWithWrangler(found.file, environment);
@@ -52,7 +56,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
       ...(read.ok ? [configured(clusterOf(read.settings))] : [misconfigured(read.problems.join("; "))]),
       ...unknown(config),
       ...problemsOf(config, undefined).map(({ text, remedy }) =>
-        fail("platform", text, `change it to ${oneLine(linesFor(found.file, [remedy]))}`),
+        fail("platform", text, `change it to ${lineFor(found.file, [remedy])}`),
       ),
       declared(config, found.file),
       exported(entry),
@@ -63,22 +67,13 @@ export async function checkConfiguration(found: Configuration, environment?: str
     const usable = read.ok ? { cluster: clusterOf(read.settings), settings: read.settings, hasSweep } : undefined;
     return { config: usable, checks };
   } catch (error) {
-    if (!isConfigurationError(error)) throw error;
+    if (!(error instanceof CliError || isRefusal(error))) throw error;
     const check =
       error instanceof CliError
         ? fail("wrangler", error.message, "this command reads the configuration with your project's Wrangler")
         : misconfigured(error.message);
     return { config: undefined, checks: [check, ...secrets] };
   }
-}
-
-/**
- * Whether the error comes from the configuration, so that the user can correct it. Wrangler does not export its error
- * classes, so this recognizes them by name.
- */
-function isConfigurationError(error: unknown): error is Error {
-  if (error instanceof CliError) return true;
-  return error instanceof Error && (error.name === "UserError" || error.name === "ParseError");
 }
 
 function misconfigured(problem: string): Check {
@@ -100,42 +95,39 @@ function unknown(config: Config): Check[] {
 }
 
 function declared(config: Config, file: string): Check {
-  const missing = undeclaredClasses(config, (field) => [field]);
+  const missing = undeclaredClasses(config, undefined);
   if (missing.length === 0) return pass("classes", `${CLASSES.join(" and ")} are declared`);
   const wanted = { environment: undefined, variables: {}, knowsExports: true };
   const lines = missingParts(config, wanted).filter(({ path: [field] }) => field !== "triggers");
   return fail(
     "classes",
     `${path.basename(file)} does not declare ${missing.join(" and ")}`,
-    `\`npx halo-cache init\` adds ${oneLine(linesFor(file, lines))}`,
+    `\`npx halo-cache init\` adds ${lineFor(file, lines)}`,
   );
 }
 
-function exported({ exportsClasses, main, ownClass }: Entry): Check {
+function exported({ exportsClasses, main, ownClass, obstacle }: Entry): Check {
   if (ownClass !== undefined)
     return fail("entry", `${main} has a class ${ownClass} of its own`, "rename it, because Halo's class has that name");
   if (exportsClasses) return pass("entry", `${main} exports Halo's classes`);
-  const line = `export { ${[...CLASSES, ENTRYPOINT].join(", ")} } from "halo-cache/worker";`;
-  return fail("entry", `${main || "the Worker"} does not export all of Halo's classes`, `it needs the line: ${line}`);
+  if (obstacle !== undefined)
+    return fail("entry", obstacle, "`npx halo-cache init --beside` gives Halo its own Worker");
+  return fail("entry", `${main} does not export all of Halo's classes`, `it needs the line: ${EXPORT_LINE}`);
 }
 
-function scheduled(config: Config, { sweeps, main }: Entry, file: string): Check {
+function scheduled(config: Config, { scheduled: handler, main }: Entry, file: string): Check {
   const crons = cronsOf(config);
   if (crons.length === 0) {
-    const line = oneLine(linesFor(file, [{ path: ["triggers", "crons"], item: SWEEP_CRON }]));
+    const line = lineFor(file, [{ path: ["triggers", "crons"], item: SWEEP_CRON }]);
     return warn("sweep", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
   }
-  if (sweeps) return pass("sweep", `planned: ${crons.join("; ")}`);
+  if (handler === "halo" || handler === "calls-halo") return pass("sweep", `planned: ${crons.join("; ")}`);
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
   return warn("sweep", `the handler \`scheduled\` in ${main} does not start it`, advice);
 }
 
 function cronsOf(config: Config): readonly unknown[] {
   return listAt(config, ["triggers", "crons"]);
-}
-
-function oneLine(lines: string): string {
-  return lines.replaceAll(/\s+/g, " ").trim();
 }
 
 async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise<Check> {
@@ -173,11 +165,29 @@ async function checkDeployedSecrets(file: string): Promise<Check[]> {
     secrets = JSON.parse(await readFile(file, "utf8"));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    return [fail(name, `${file} cannot be read as JSON`, "`npx halo-cache init --http --force` writes a new one")];
+    return [
+      fail(name, `${file} cannot be read as JSON`, "correct it, or delete it and run `npx halo-cache init --http`"),
+    ];
   }
   const wrong = secretProblems(Object(secrets));
   if (wrong.length === 0) return [pass(name, `${path.basename(file)} has acceptable ones`)];
   return [fail(name, `${path.basename(file)}: ${wrong.join("; ")}`, `correct ${file}`)];
+}
+
+/** Finds tokens that a deployment would publish: the user may have added static assets after `init`. */
+async function checkExposure(found: Configuration, environment: string | undefined): Promise<Check[]> {
+  const name = "published secrets";
+  const files = [secretsFileIn(path.dirname(found.file), environment), ...developmentFiles(found, environment)];
+  const texts = await Promise.all(files.map((file) => textOf(file).catch(() => undefined)));
+  const withToken = files.filter((_, at) => texts[at]?.includes(TOKEN_VARIABLE)).map(realPathOf);
+  try {
+    const edits = await hideFromAssets(withToken, [found]);
+    const advice = "run `npx halo-cache init --http`; if it is deployed already, add --force and deploy the new token";
+    return edits.map(({ file }) => fail(name, `${named(file)} does not exclude the files with HALO_TOKEN`, advice));
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    return [fail(name, error.message, "if it is deployed already, replace the token")];
+  }
 }
 
 function secretProblems(variables: Readonly<Record<string, unknown>>): string[] {

@@ -11,6 +11,7 @@ import type { Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
 import { findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 import { plural } from "../terminal/units.ts";
@@ -54,6 +55,7 @@ export async function doctor(session: Session, options: DoctorOptions): Promise<
 
 async function checkFiles({ config, env }: DoctorOptions): Promise<Configured> {
   const found = await findConfiguration(config ?? (existsSync(BESIDE) ? BESIDE : undefined));
+  checkEnvironment(found?.config, env);
   if (found !== undefined) return checkConfiguration(found, env);
   return { config: undefined, checks: [skip("configuration", "this folder has no Wrangler configuration")] };
 }

@@ -22,6 +22,14 @@ export interface SizeOptions {
   readonly http?: boolean;
 }
 
+export interface InitOptions extends SizeOptions {
+  readonly config?: string;
+  readonly env?: string | undefined;
+  readonly beside?: boolean;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
 type Vars = Readonly<Record<string, string>>;
 type Plan = "free" | "paid";
 /** Returns what is wrong with an answer; undefined if it is valid. */
@@ -131,6 +139,13 @@ export async function chooseSize(
     set("HALO_HOME", await questions.answer(undefined, "Home", usual, problemWith));
   }
   return vars;
+}
+
+export function asksForHttp(questions: Questions): Promise<boolean> {
+  return questions.isYes(
+    "Use the cache over HTTP too, with a token? The console and the command line need that.",
+    false,
+  );
 }
 
 function guessedRegion(): string | undefined {

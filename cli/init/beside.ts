@@ -5,58 +5,82 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
 import { type Change, fieldAt } from "../project/change.ts";
-import { type Configuration, findConfiguration, linesFor } from "../project/configuration.ts";
+import { type Configuration, configurationsIn, lineFor } from "../project/configuration.ts";
+import { readEntry } from "../project/entry.ts";
+import { checkEnvironment, environmentsOf, placeOf, workerNameOf } from "../project/environments.ts";
+import { named } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
 import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
-import { chooseSize, nameProblem, Questions } from "./answers.ts";
-import { applyChanges, asksForHttp, type InitOptions, named, report, textsOf } from "./init.ts";
-import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, placeOf, variablesOf } from "./requirements.ts";
-import { writeSecrets } from "./secrets.ts";
+import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
+import { type Plan, planConfiguration } from "./plan.ts";
+import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
+import { planSecrets } from "./secrets.ts";
 
 const FOLDER = "halo";
 const BINDING = "HALO";
 const WORKER = "node_modules/halo-cache/dist/worker.js";
 
-export async function initBeside(
+/** Plans Halo as a Worker of its own. `app`: the configuration of the user's Worker; undefined: there is none. */
+export async function planBeside(
   session: Session,
-  options: InitOptions,
+  questions: Questions,
   app: Configuration | undefined,
-): Promise<void> {
-  const directory = app === undefined ? process.cwd() : path.dirname(app.file);
-  const questions = new Questions(session);
-  const worker = await workerConfiguration(directory, app, options);
-  const name = String(fieldAt(worker.config, ["name"]));
-  const service = options.env === undefined ? name : `${name}-${options.env}`;
-  const binding = app === undefined ? [] : bindingTo(service, app, options.env);
-  const current = textsOf(variablesOf(worker.config ?? {}, options.env));
-  const variables = await chooseSize(questions, options, current, current.HALO_REPLICAS === undefined);
-  const wanted = { environment: options.env, variables, knowsExports: knowsExports(worker.file) };
-  const isOpen = options.http ?? (await asksForHttp(questions, worker, options.env));
-  const isDryRun = options.dryRun === true;
-  const written = [
-    ...(await applyChanges(session, questions, worker, missingParts(worker.config ?? {}, wanted), isDryRun)),
-    ...(app === undefined ? [] : await applyChanges(session, questions, app, binding, isDryRun)),
+  options: InitOptions,
+): Promise<Plan> {
+  const environment = options.env;
+  const worker = await workerConfiguration(app, options);
+  const config = worker.config ?? {};
+  // The application's configuration defines which environments exist. Without one, Halo's own does.
+  if (app === undefined) checkEnvironment(worker.config, environment);
+  const binding = app === undefined ? [] : bindingTo(workerNameOf(config, environment), app, environment);
+  const current = settingsOf(config, environment);
+  const isNew = current.HALO_REPLICAS === undefined;
+  const variables = await chooseSize(questions, options, current, isNew);
+  const isOpen = options.http ?? (isNew && (await asksForHttp(questions)));
+  const changes = [
+    ...missingParts(config, { environment, variables, knowsExports: knowsExports(worker.file) }),
+    ...(isOpen ? requiredSecret(config, environment) : []),
   ];
-  if (isDryRun) return;
-  const secrets = isOpen
-    ? await writeSecrets(path.dirname(worker.file), options.env, options.force === true)
-    : undefined;
-  const files = [...written, ...(secrets?.written ?? [])];
-  const next = nextCommands(worker, app, options, secrets?.deployed);
-  if (session.out.isJson) session.out.json({ written: files, next });
-  else report(session, files, [], "", next);
+  const edits = [
+    ...(await planConfiguration(session, worker, changes)),
+    ...(app === undefined ? [] : await planConfiguration(session, app, binding)),
+  ];
+  const secrets = isOpen ? await planSecrets(worker, options, app === undefined ? [] : [app]) : undefined;
+  return {
+    edits: [...edits, ...(secrets?.edits ?? [])],
+    advice: {
+      place: "your Vitest configuration, if it has Cloudflare's plugin",
+      lines: app === undefined ? [] : vitestLines(environment),
+    },
+    notes: secrets?.notes ?? [],
+    next: nextCommands(worker, app, options, secrets?.deployed),
+  };
 }
 
-/** Returns the configuration in the new folder, or the first lines of a new one. */
-async function workerConfiguration(
-  directory: string,
-  app: Configuration | undefined,
-  options: InitOptions,
-): Promise<Configuration> {
+/** Without these, the application's tests do not start: workerd does not find the service of the binding. */
+function vitestLines(environment: string | undefined): readonly string[] {
+  const options = environment === undefined ? "" : `{ environment: ${JSON.stringify(environment)} }`;
+  return [
+    'import { haloWorker } from "halo-cache/vitest";',
+    "// In the options of `cloudflareTest`:",
+    `miniflare: { workers: [haloWorker(${options})] },`,
+  ];
+}
+
+/**
+ * Returns the configuration in Halo's folder, or the first lines of a new one. Throws a usage error if the folder has
+ * another Worker.
+ */
+async function workerConfiguration(app: Configuration | undefined, options: InitOptions): Promise<Configuration> {
+  const directory = app === undefined ? process.cwd() : path.dirname(app.file);
+  const [existing] = await configurationsIn(path.join(directory, FOLDER));
+  if (existing !== undefined) {
+    const { exportsClasses } = await readEntry(existing, [ENTRYPOINT], options.env);
+    if (exportsClasses || existing.config === undefined) return existing;
+    throw usageError(`${named(existing.file)} describes a Worker without Halo: rename its folder`);
+  }
   const file = path.join(directory, FOLDER, "wrangler.jsonc");
-  const existing = existsSync(file) ? await findConfiguration(file) : undefined;
-  if (existing !== undefined) return existing;
   const appName = fieldAt(app?.config, ["name"]) ?? path.basename(directory).toLowerCase();
   const name = options.name ?? `${appName}-halo`;
   const problem = nameProblem(name);
@@ -86,14 +110,16 @@ function upTo(directory: string, file: string): string {
 }
 
 function bindingTo(service: string, { file, config = {} }: Configuration, environment?: string): readonly Change[] {
+  if ([undefined, ...environmentsOf(config)].some((each) => workerNameOf(config, each) === service))
+    throw usageError(
+      `Halo's Worker would replace yours, because both are named ${service}: choose another with --name`,
+    );
   const place = placeOf(config, environment, "services");
   const wanted = { binding: BINDING, service, entrypoint: ENTRYPOINT };
   const known = listAt(config, place).find((each) => fieldAt(each, ["binding"]) === BINDING);
   if (known === undefined) return [{ path: place, item: wanted }];
   if (fieldAt(known, ["service"]) === service && fieldAt(known, ["entrypoint"]) === ENTRYPOINT) return [];
-  const line = linesFor(file, [{ path: place, item: wanted }])
-    .replaceAll(/\s+/g, " ")
-    .trim();
+  const line = lineFor(file, [{ path: place, item: wanted }]);
   throw usageError(`${path.basename(file)} has another service with the binding ${BINDING}: change it to ${line}`);
 }
 
@@ -110,7 +136,7 @@ function nextCommands(
     ...(existsSync(path.join(path.dirname(worker.file), String(fieldAt(worker.config, ["main"]))))
       ? []
       : ["npm install halo-cache"]),
-    `npx wrangler dev${both} -c ${named(worker.file)}`,
+    `npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
     `${deploy}${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}   # before your Worker`,
   ];
 }

@@ -2,29 +2,31 @@
 // init` adds what is missing, and `halo doctor` reports it.
 
 import { type Change, type Config, fieldAt, isObject } from "../project/change.ts";
+import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/environments.ts";
 
 /** Classes of Halo's Durable Objects. The entry file exports them. */
 export const CLASSES: readonly string[] = ["HaloReplica", "HaloDirectory"];
 export const ENTRYPOINT = "HaloEntrypoint";
 export const SWEEP_CRON = "*/10 * * * *";
 export const TOKEN_VARIABLE = "HALO_TOKEN";
-/** The earliest compatibility date with which `ctx.exports` has the classes of the Worker. */
+/**
+ * The earliest compatibility date, from which `ctx.exports` has the classes of the Worker. The flag
+ * `enable_ctx_exports` is no substitute: earlier dates also turn off RPC and more.
+ */
 const DATE_MIN = "2025-11-17";
 /** The compatibility date with which Halo is tested. */
 export const DATE_TESTED = "2026-11-01";
-/** The compatibility flag that turns `ctx.exports` on for earlier dates. */
-const EXPORTS_FLAG = "enable_ctx_exports";
+/** Compatibility flags with which Halo does not run, and what each of them takes away. */
+const INCOMPATIBLE_FLAGS: ReadonlyMap<unknown, string> = new Map([
+  ["python_workers", "a JavaScript entry file"],
+  ["disable_ctx_exports", "ctx.exports"],
+  ["disallow_importable_env", "the exports of cloudflare:workers"],
+  ["no_rpc", "RPC"],
+  ["url_original", "the standard URL class"],
+  ["streams_disable_constructors", "the constructors of streams"],
+  ["no_handle_cross_request_promise_resolution", "promises that several requests share"],
+]);
 const DECLARATION = { type: "durable-object", storage: "sqlite" } as const;
-
-/** Fields that a named environment takes from the top level if it has none of its own. Wrangler inherits no others. */
-const INHERITED: readonly string[] = ["exports", "migrations", "triggers", "compatibility_date", "compatibility_flags"];
-
-/** Returns the path of the field that applies to this environment. */
-export function placeOf(config: Config, environment: string | undefined, field: string): readonly string[] {
-  if (environment === undefined) return [field];
-  const own = ["env", environment, field];
-  return INHERITED.includes(field) && fieldAt(config, own) === undefined ? [field] : own;
-}
 
 export interface Wanted {
   readonly environment: string | undefined;
@@ -32,33 +34,51 @@ export interface Wanted {
    * The variables that the configuration must have, by name. A variable that already has its value causes no change.
    */
   readonly variables: Readonly<Record<string, string>>;
+  /** The cron trigger of the health check. Default: `SWEEP_CRON`. */
+  readonly cron?: string;
   /** Whether the user's Wrangler knows the field `exports`. Older versions do not. */
   readonly knowsExports: boolean;
 }
 
-export function missingParts(config: Config, { environment, variables, knowsExports }: Wanted): readonly Change[] {
-  const place = (field: string) => placeOf(config, environment, field);
+/**
+ * Returns the changes that the environment needs. Those for a named environment lie within it, so they cannot affect
+ * another: an inherited field is first copied.
+ */
+export function missingParts(config: Config, wanted: Wanted): readonly Change[] {
+  const { environment, variables, cron = SWEEP_CRON } = wanted;
   const vars = variablesOf(config, environment);
+  const hasCron = listAt(valueIn(config, environment, "triggers"), ["crons"]).includes(cron);
+  const trigger = { path: [...ownPlaceOf(environment, "triggers"), "crons"], item: cron };
   return [
-    ...missingClasses(config, place, knowsExports),
-    ...(listAt(config, [...place("triggers"), "crons"]).includes(SWEEP_CRON)
-      ? []
-      : [{ path: [...place("triggers"), "crons"], item: SWEEP_CRON }]),
+    ...missingClasses(config, wanted),
+    ...(hasCron ? [] : [...copyOfInherited(config, environment, "triggers"), trigger]),
     ...Object.entries(variables)
       .filter(([name, value]) => String(vars[name] ?? "") !== value)
-      .map(([name, value]) => ({ path: [...place("vars"), name], value })),
+      .map(([name, value]) => ({ path: [...ownPlaceOf(environment, "vars"), name], value })),
   ];
 }
 
 export function variablesOf(config: Config, environment: string | undefined): Config {
-  const vars = fieldAt(config, placeOf(config, environment, "vars"));
+  const vars = valueIn(config, environment, "vars");
   return isObject(vars) ? vars : {};
 }
 
+/** Returns Halo's variables as strings, because users may write them as numbers. */
+export function settingsOf(config: Config, environment: string | undefined): Readonly<Record<string, string>> {
+  const own = Object.entries(variablesOf(config, environment)).filter(([name]) => name.startsWith("HALO_"));
+  return Object.fromEntries(own.map(([name, value]) => [name, String(value)]));
+}
+
+/** Whether the value of the field `exports` declares a Durable Object. Wrangler then refuses migrations. */
+export function hasExportedObjects(exports: unknown): boolean {
+  return isObject(exports) && Object.values(exports).some((each) => fieldAt(each, ["type"]) === DECLARATION.type);
+}
+
 /** Returns those of Halo's classes that neither `exports` nor a migration declares. */
-export function undeclaredClasses(config: Config, place: (field: string) => readonly string[]): readonly string[] {
-  const created = classesAfter(listAt(config, place("migrations")));
-  return CLASSES.filter((name) => !created.has(name) && fieldAt(config, [...place("exports"), name]) === undefined);
+export function undeclaredClasses(config: Config, environment: string | undefined): readonly string[] {
+  const created = classesAfter(listAt(valueIn(config, environment, "migrations"), []));
+  const exports = valueIn(config, environment, "exports");
+  return CLASSES.filter((name) => !created.has(name) && fieldAt(exports, [name]) === undefined);
 }
 
 /** The classes that exist after these migrations, in order: a later one may delete or rename a class. */
@@ -80,27 +100,26 @@ function classesAfter(migrations: readonly unknown[]): ReadonlySet<unknown> {
  * project's Wrangler is too old for `exports`, or if the configuration has migrations: Wrangler refuses a configuration
  * with both.
  */
-function missingClasses(
-  config: Config,
-  place: (field: string) => readonly string[],
-  knowsExports: boolean,
-): readonly Change[] {
-  const missing = undeclaredClasses(config, place);
+function missingClasses(config: Config, { environment, knowsExports }: Wanted): readonly Change[] {
+  const missing = undeclaredClasses(config, environment);
   if (missing.length === 0) return [];
-  const migrations = listAt(config, place("migrations"));
-  if (migrations.length === 0 && knowsExports)
-    return missing.map((name) => ({ path: [...place("exports"), name], value: DECLARATION }));
+  const migrations = listAt(valueIn(config, environment, "migrations"), []);
+  if (migrations.length === 0 && knowsExports) {
+    const added = missing.map((name) => ({ path: [...ownPlaceOf(environment, "exports"), name], value: DECLARATION }));
+    return [...copyOfInherited(config, environment, "exports"), ...added];
+  }
   const tags = migrations.map((each) => fieldAt(each, ["tag"]));
   let number = 1;
   while (tags.includes(`halo-${number}`)) number++;
-  return [{ path: place("migrations"), item: { tag: `halo-${number}`, new_sqlite_classes: missing } }];
+  const item = { tag: `halo-${number}`, new_sqlite_classes: missing };
+  return [...copyOfInherited(config, environment, "migrations"), { path: ownPlaceOf(environment, "migrations"), item }];
 }
 
 /**
  * Adds Halo's token to the configuration's list of required secrets, if there is such a list. Creates no new list,
  * because `wrangler dev` would then ignore all secrets that are missing in it.
  */
-export function requiredSecret(config: Config = {}, environment: string | undefined): readonly Change[] {
+export function requiredSecret(config: Config, environment: string | undefined): readonly Change[] {
   const place = [...placeOf(config, environment, "secrets"), "required"];
   const isListed = fieldAt(config, place) === undefined || listAt(config, place).includes(TOKEN_VARIABLE);
   return isListed ? [] : [{ path: place, item: TOKEN_VARIABLE }];
@@ -119,16 +138,28 @@ export interface Problem {
  */
 export function problemsOf(config: Config, environment: string | undefined): readonly Problem[] {
   const place = (field: string) => placeOf(config, environment, field);
-  return [...dateProblem(config, place), ...CLASSES.flatMap((name) => storageProblem(config, place, name))];
+  return [
+    ...dateProblem(config, place),
+    ...flagProblems(config, place),
+    ...CLASSES.flatMap((name) => storageProblem(config, place, name)),
+  ];
 }
 
 function dateProblem(config: Config, place: (field: string) => readonly string[]): readonly Problem[] {
   const date = fieldAt(config, place("compatibility_date"));
-  const hasFlag = listAt(config, place("compatibility_flags")).includes(EXPORTS_FLAG);
-  if (hasFlag || (typeof date === "string" && date >= DATE_MIN)) return [];
+  if (typeof date === "string" && date >= DATE_MIN) return [];
   const found = date === undefined ? "there is no compatibility date" : `the compatibility date is ${date}`;
   const remedy = { path: place("compatibility_date"), value: DATE_TESTED };
   return [{ text: `${found}, and Halo needs ${DATE_MIN} or later`, remedy }];
+}
+
+function flagProblems(config: Config, place: (field: string) => readonly string[]): readonly Problem[] {
+  const path = place("compatibility_flags");
+  const flags = listAt(config, path).map(String);
+  const remedy = { path, value: flags.filter((flag) => !INCOMPATIBLE_FLAGS.has(flag)) };
+  return flags
+    .filter((flag) => INCOMPATIBLE_FLAGS.has(flag))
+    .map((flag) => ({ text: `Halo needs ${INCOMPATIBLE_FLAGS.get(flag)}, which the flag ${flag} rules out`, remedy }));
 }
 
 function storageProblem(config: Config, place: (field: string) => readonly string[], name: string): readonly Problem[] {

@@ -1,65 +1,94 @@
 // The tokens for access over HTTP: one for development, and one for the deployment.
+//
+// Invariant: a token is written only to a file that git ignores and no Worker publishes, and all other secrets stay.
 
 import { existsSync } from "node:fs";
-import { mkdir, readFile } from "node:fs/promises";
 import path from "node:path";
-import { parseEnv } from "node:util";
+import { isDeepStrictEqual, parseEnv } from "node:util";
 import { newRootToken } from "../commands/token.ts";
-import { writePrivately } from "../profiles.ts";
+import { usageError } from "../exit.ts";
+import type { Configuration } from "../project/configuration.ts";
+import { environmentsOf } from "../project/environments.ts";
+import { hideFromAssets, hideFromGit, refuseTracked } from "../project/exposure.ts";
+import { type Edit, named, realPathOf, textOf } from "../project/files.ts";
+import { parseJsonc } from "../project/jsonc.ts";
+import { endOfLine } from "../project/list-text.ts";
 import { TOKEN_VARIABLE } from "./requirements.ts";
+
+const TOKEN_LINE = new RegExp(String.raw`^[ \t]*(?:export[ \t]+)?${TOKEN_VARIABLE}[ \t]*=.*(?:\r?\n|$)`, "gm");
 
 export interface Secrets {
   /** The file to pass to `wrangler deploy --secrets-file`. */
   readonly deployed: string;
-  /** The files that this run has written. */
-  readonly written: readonly string[];
+  /** What the user must know after the edits, one sentence each. */
+  readonly notes: readonly string[];
+  /** In the order of writing: the ignore files come first, so that an interrupted run exposes no token. */
+  readonly edits: readonly Edit[];
 }
 
 export function secretsFileIn(directory: string, environment: string | undefined): string {
   return path.join(directory, ".halo", environment === undefined ? "secrets.json" : `secrets.${environment}.json`);
 }
 
-/** Creates the tokens that are missing. `isForced`: replaces existing tokens too. The user's other secrets stay. */
-export async function writeSecrets(
-  directory: string,
-  environment: string | undefined,
-  isForced: boolean,
+/**
+ * Plans the tokens that the Worker lacks, and writes nothing. `force`: replaces existing tokens too. `others`: further
+ * configurations that may publish the Worker's folder. Throws a usage error if the invariant cannot be kept.
+ */
+export async function planSecrets(
+  worker: Configuration,
+  { env, force = false }: { readonly env?: string | undefined; readonly force?: boolean | undefined },
+  others: readonly Configuration[] = [],
 ): Promise<Secrets> {
-  const deployed = secretsFileIn(directory, environment);
-  const written: string[] = [];
-  const development = developmentFile(directory, environment);
-  const text = await textOf(development);
-  const kept = (text ?? "").split("\n").filter((line) => !line.startsWith(`${TOKEN_VARIABLE}=`));
-  if (isForced || !parseEnv(text ?? "")[TOKEN_VARIABLE]) {
-    const others = kept.join("\n").trimEnd();
-    await writePrivately(development, `${others === "" ? "" : `${others}\n`}${TOKEN_VARIABLE}=${newRootToken()}\n`);
-    written.push(development);
-  }
-  const before = await textOf(deployed);
-  if (isForced || before === undefined) {
-    await mkdir(path.dirname(deployed), { recursive: true });
-    await writePrivately(path.join(path.dirname(deployed), ".gitignore"), "*\n");
-    await writePrivately(deployed, `${JSON.stringify({ [TOKEN_VARIABLE]: newRootToken() })}\n`);
-    written.push(deployed);
-  }
-  return { deployed, written };
+  const deployed = secretsFileIn(path.dirname(worker.file), env);
+  // Each of these may be a link to a file that several Workers share.
+  const [production, sources] = [realPathOf(deployed), developmentFiles(worker, env).map(realPathOf)];
+  const texts = await Promise.all(sources.map(textOf));
+  const inUse = texts.findLastIndex((text) => parseEnv(text ?? "")[TOKEN_VARIABLE] !== undefined);
+  const isKept = !force && Boolean(parseEnv(texts[inUse] ?? "")[TOKEN_VARIABLE]);
+  const development = sources.at(isKept ? inUse : -1) ?? "";
+  const tokens = [
+    ...(isKept ? [] : [developmentToken(development, texts.at(-1))]),
+    ...(await deployedToken(production, force)),
+  ];
+  for (const { file } of tokens) await refuseTracked(file);
+  const files = [development, production];
+  const ignored = [...(await hideFromGit(files)), ...(await hideFromAssets(files, [worker, ...others]))];
+  const notes = isKept ? [] : [`If \`wrangler dev\` is running, restart it: it reads ${named(development)} only then.`];
+  return { deployed, notes, edits: [...ignored, ...tokens] };
 }
 
 /**
- * Returns the file for the development token. Wrangler reads the first of these files that exists, and ignores the later
- * ones. So a new file would hide the secrets in an existing one.
+ * Returns the files from which `wrangler dev` reads secrets; a later one overrides an earlier one. Wrangler reads the
+ * .env files only if there is no .dev.vars, so a new .dev.vars would hide the secrets in them, in every environment.
  */
-function developmentFile(directory: string, environment: string | undefined): string {
-  const names = [".dev.vars", ".env"].flatMap((name) => (environment ? [`${name}.${environment}`, name] : [name]));
-  const files = [...names, ".env.local"].map((name) => path.join(directory, name));
-  return files.find((file) => existsSync(file)) ?? path.join(directory, names[0] ?? "");
+export function developmentFiles({ file, config }: Configuration, environment: string | undefined): readonly string[] {
+  const inFolder = (names: readonly string[]) => names.map((name) => path.join(path.dirname(file), name));
+  const dotEnv = (name: string | undefined) =>
+    inFolder([".env", ".env.local", ...(name === undefined ? [] : [`.env.${name}`, `.env.${name}.local`])]);
+  const devVars = inFolder([...(environment === undefined ? [] : [`.dev.vars.${environment}`]), ".dev.vars"]);
+  const existing = devVars.find((each) => existsSync(each));
+  if (existing !== undefined) return [existing];
+  const usesDotEnv = [undefined, ...environmentsOf(config)].flatMap(dotEnv).some((each) => existsSync(each));
+  return usesDotEnv ? dotEnv(environment) : devVars.slice(0, 1);
 }
 
-async function textOf(file: string): Promise<string | undefined> {
-  try {
-    return await readFile(file, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw error;
-  }
+function developmentToken(file: string, before: string | undefined): Edit {
+  const [text, token] = [before ?? "", newRootToken()];
+  const newLine = endOfLine(text);
+  const wanted = { ...parseEnv(text), [TOKEN_VARIABLE]: token };
+  // A line that looks like the old token may be part of another secret of several lines. Then it stays.
+  const after = [text.replaceAll(TOKEN_LINE, ""), text]
+    .map((kept) => `${kept}${kept === "" || kept.endsWith("\n") ? "" : newLine}${TOKEN_VARIABLE}=${token}${newLine}`)
+    .find((candidate) => isDeepStrictEqual({ ...parseEnv(candidate) }, wanted));
+  if (after === undefined) throw usageError(`${named(file)} cannot be parsed: expected lines like NAME=value`);
+  return { file, before, after, isSecret: true };
+}
+
+async function deployedToken(file: string, isForced: boolean): Promise<readonly Edit[]> {
+  const before = await textOf(file);
+  const secrets = parseJsonc(before?.trim() || "{}");
+  if (secrets === undefined) throw usageError(`${named(file)} is not a JSON object: correct it, or delete it`);
+  if (secrets[TOKEN_VARIABLE] && !isForced) return [];
+  const after = `${JSON.stringify({ ...secrets, [TOKEN_VARIABLE]: newRootToken() }, undefined, 2)}\n`;
+  return [{ file, before, after, isSecret: true }];
 }

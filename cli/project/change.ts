@@ -33,7 +33,8 @@ function apply(config: Config, change: Change): boolean {
   const key = change.path.at(-1) ?? "";
   const before = place[key] ?? [];
   if ("item" in change && !Array.isArray(before)) return false;
-  (place as Record<string, unknown>)[key] = "item" in change ? [...(before as unknown[]), change.item] : change.value;
+  (place as Record<string, unknown>)[key] =
+    "item" in change ? [...(before as unknown[]), change.item] : structuredClone(change.value);
   return true;
 }
 

@@ -1,18 +1,17 @@
 // The user's Wrangler configuration: finds it, reads it, and changes its text. The result is parsed again and must mean
 // exactly what was wanted. If it does not, the file stays as it is and the user adds the lines.
 
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { createTwoFilesPatch } from "diff";
 import { usageError } from "../exit.ts";
 import { type Change, type Config, changed } from "./change.ts";
+import { textOf } from "./files.ts";
 import { changeJsonc, parseJsonc } from "./jsonc.ts";
 import { changeToml, parseToml } from "./toml.ts";
 
 /** The names of Wrangler's configuration files, in the order in which Wrangler looks for them. */
 const NAMES = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
-const CONTEXT_LINES = 2;
 
 export interface Configuration {
   readonly file: string;
@@ -29,14 +28,17 @@ export interface Configuration {
 export async function findConfiguration(given: string | undefined): Promise<Configuration | undefined> {
   for (const name of given === undefined ? NAMES : [given]) {
     const file = path.resolve(name);
-    const text = await readFile(file, "utf8").catch((error: NodeJS.ErrnoException) => {
-      if (error.code === "ENOENT") return undefined;
-      throw error;
-    });
+    const text = await textOf(file);
     if (text !== undefined) return { file, text, config: parse(file, text) };
   }
   if (given !== undefined) throw usageError(`there is no file ${given}`);
   return undefined;
+}
+
+/** Returns the configurations in a folder that this user can read. */
+export async function configurationsIn(directory: string): Promise<readonly Configuration[]> {
+  const found = NAMES.map((name) => findConfiguration(path.join(directory, name)).catch(() => undefined));
+  return (await Promise.all(found)).filter((each) => each !== undefined);
 }
 
 function isToml(file: string): boolean {
@@ -71,17 +73,11 @@ export function linesFor(file: string, changes: readonly Change[]): string {
   return changes.reduce(changeJsonc, "{\n}\n").trim().split("\n").slice(1, -1).join("\n");
 }
 
-/** Returns the changed lines, with a few unchanged lines around them. */
-export function difference({ file, text, isNew = false }: Configuration, after: string): string {
-  const name = path.basename(file);
-  const patch = createTwoFilesPatch(name, name, isNew ? "" : text, after, undefined, undefined, {
-    context: CONTEXT_LINES,
-  });
-  // Removes the first four lines of the patch, which only repeat the name of the file.
-  return patch.split(/\r?\n/).slice(4).join("\n").trimEnd();
+/** Returns the changes as one line, for a message. */
+export function lineFor(file: string, changes: readonly Change[]): string {
+  return linesFor(file, changes).replaceAll(/\s+/g, " ").trim();
 }
 
 export async function writeConfiguration({ file }: Configuration, text: string): Promise<void> {
-  await mkdir(path.dirname(file), { recursive: true });
   await writeFile(file, text);
 }

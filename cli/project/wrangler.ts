@@ -2,12 +2,17 @@
 // deploys.
 
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { rm, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
+import { stripVTControlCharacters } from "node:util";
 import { CliError, EXIT } from "../exit.ts";
 import type { Surroundings } from "../session.ts";
 import type { Config } from "./change.ts";
+import type { Configuration } from "./configuration.ts";
+import { environmentsOf } from "./environments.ts";
 
 /** The first version that knows the field `exports`. */
 const EXPORTS_SINCE = [4, 107] as const;
@@ -29,6 +34,45 @@ export async function readWithWrangler(file: string, environment: string | undef
   const module = await import(pathToFileURL(found).href);
   const wrangler: Wrangler = module.default ?? module;
   return wrangler.unstable_readConfig({ config: file, env: environment }, { hideWarnings: true });
+}
+
+/** Whether Wrangler has refused the configuration. It does not export its error classes, so this compares names. */
+export function isRefusal(error: unknown): error is Error {
+  return error instanceof Error && /UserError|ParseError/.test(error.constructor.name);
+}
+
+/**
+ * Checks a new text of the configuration with Wrangler's own parser. Returns a clause that names an environment which
+ * Wrangler accepts now and would refuse then, with Wrangler's reason. Undefined: there is none.
+ */
+export async function newRefusal({ file, config }: Configuration, text: string): Promise<string | undefined> {
+  // Wrangler parses only files, and resolves paths relative to them. So the draft lies beside the original.
+  const draft = path.join(path.dirname(file), `.halo-draft-${randomUUID()}${path.extname(file)}`);
+  try {
+    await writeFile(draft, text, { mode: 0o600 });
+    // The empty name selects the top level, whatever CLOUDFLARE_ENV says.
+    for (const environment of ["", ...environmentsOf(config)]) {
+      const reason = await refusalOf(draft, environment);
+      if (reason === undefined || (await refusalOf(file, environment)) !== undefined) continue;
+      const what = environment === "" ? path.basename(file) : `the environment ${environment}`;
+      return `Wrangler would refuse ${what}: ${reason}`;
+    }
+    return undefined;
+  } finally {
+    await rm(draft, { force: true });
+  }
+}
+
+async function refusalOf(file: string, environment: string): Promise<string | undefined> {
+  try {
+    await readWithWrangler(file, environment);
+    return undefined;
+  } catch (error) {
+    if (!isRefusal(error)) throw error;
+    // The first line only names the file.
+    const reasons = stripVTControlCharacters(error.message).replace(/^Processing .*\n/, "");
+    return reasons.replaceAll(/\s+(?:- )?/g, " ").trim();
+  }
 }
 
 /** Runs `wrangler deploy` of the user's project. Throws if it fails. */

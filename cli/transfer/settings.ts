@@ -7,8 +7,9 @@ import { isPortable, type SettingTexts, settingsToChange } from "../../settings/
 import { readSetting } from "../../settings/read.ts";
 import { settingsSchema } from "../../worker/transfer/format.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { placeOf, variablesOf } from "../init/requirements.ts";
+import { variablesOf } from "../init/requirements.ts";
 import { editedText, findConfiguration, writeConfiguration } from "../project/configuration.ts";
+import { checkEnvironment, placeOf } from "../project/environments.ts";
 import type { Session } from "../session.ts";
 
 /** Returns the names of the settings in which the cluster differs from the export. */
@@ -48,6 +49,7 @@ async function writeVars(wanted: SettingTexts, file: string, environment: string
   const configuration = await findConfiguration(file);
   if (configuration?.config === undefined)
     throw new CliError(EXIT.failed, `${file} cannot be parsed: correct it first`);
+  checkEnvironment(configuration.config, environment);
   const changed = settingsToChange(variablesOf(configuration.config, environment), wanted);
   const place = placeOf(configuration.config, environment, "vars");
   const changes = Object.entries(changed).map(([name, value]) => ({ path: [...place, name], value }));

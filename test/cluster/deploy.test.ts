@@ -39,7 +39,7 @@ beforeEach(async () => {
     `export * from ${worker2};\nexport { default } from ${worker2};`,
   );
   const start = await readFile(path.join(projectRoot, "docs/use/start.md"), "utf8");
-  await write("src/index.ts", /```js\n(.*?)```/s.exec(start)?.[1] ?? "");
+  await write("src/index.ts", /```ts\n(.*?)```/s.exec(start)?.[1] ?? "");
 });
 
 afterEach(async () => {
@@ -72,9 +72,9 @@ async function deploy(...args: string[]): Promise<string> {
 test(
   "an existing Worker deploys with Halo, also to another environment, and its types name the classes",
   async () => {
-    await write("wrangler.jsonc", JSONC);
+    await write("wrangler.jsonc", JSONC.replace('"main"', '"env": { "staging": {} },\n  "main"'));
     await init();
-    expect(await deploy()).toContain('env.HALO_REPLICAS ("1")');
+    expect(await deploy("--env=")).toContain('env.HALO_REPLICAS ("1")');
     await init("--env", "staging", "--plan", "paid");
     expect(await deploy("--env", "staging")).toContain('env.HALO_REPLICAS ("3")');
     await wrangler("types", "--include-runtime", "false");

@@ -4,11 +4,13 @@
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { parseEnv } from "node:util";
 import { publint } from "publint";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../cluster/project.ts";
 import { newToken } from "../../cluster/token.ts";
 import { packInto, UserProject } from "./project.ts";
+import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 
 const WORKER = ["wrangler", "typescript"];
 const GENERATED_TYPES = ["./worker-configuration.d.ts"];
@@ -92,15 +94,75 @@ test("a Worker with migrations and objects of its own counts in the cache", asyn
   expect(await (await fetch(`${again.url}/home`)).json()).toEqual({ visits: 2 });
 });
 
-test("a Worker beside Halo reaches it through a service binding", async () => {
-  const project = await create("beside", WORKER);
-  await project.run("npx", "halo-cache", "init", "--beside", "--yes", "--plan", "free");
-  await project.run("npx", "wrangler", "types", "-c", "wrangler.jsonc", "-c", "halo/wrangler.jsonc");
-  await project.checkTypes(GENERATED_TYPES);
-  const { url } = await project.serve("-c", "wrangler.jsonc", "-c", "halo/wrangler.jsonc");
-  const first = (await (await fetch(`${url}/home`)).json()) as object;
-  expect(first).toMatchObject({ source: "loaded" });
-  expect(await (await fetch(`${url}/home`)).json()).toEqual({ ...first, source: "cache" });
+describe("docs/use/start.md", () => {
+  const paste = (project: UserProject, block: string, environment = {}) =>
+    project.runWith(environment, "sh", "-ec", block);
+  const compile = async (project: UserProject, entry: string, ...args: readonly string[]) => {
+    await project.write("src/index.ts", entry);
+    await project.run("npx", "wrangler", "types", ...args);
+    await project.checkTypes(GENERATED_TYPES);
+  };
+  const textAt = async (url: string) => await (await fetch(url)).text();
+
+  test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
+
+  test("steps 1, 3 and 4: Halo in a Worker, over HTTP, and from another Worker", async () => {
+    const [install = "", entry = ""] = blocksOf(1);
+    const project = await create("start", [...WORKER, "hono", "@types/node"]);
+    await project.write("src/index.ts", entry);
+    // The project has the package from its tarball.
+    await paste(project, install.replace("npm install halo-cache\n", ""));
+    await compile(project, entry);
+    const first = await project.serve();
+    const page = await textAt(first.url);
+    expect([page, await textAt(first.url)]).toEqual([expect.stringContaining("rendered at"), page]);
+    await first.stop();
+
+    const [honoEntry = "", status = "", commands = "", program = "", curl = ""] = blocksOf(3);
+    await project.run("npx", "halo-cache", "init", "--http");
+    await compile(project, honoEntry);
+    const { url, stop } = await project.serve();
+    expect(await textAt(url)).toBe(page);
+    const token = parseEnv(await readFile(path.join(project.directory, ".dev.vars"), "utf8")).HALO_TOKEN ?? "";
+    const access = { HALO_URL: `${url}/cache`, HALO_TOKEN: token };
+    const filledIn = status.replace("http://localhost:8787", url).replace("...", token);
+    expect(await paste(project, filledIn)).toMatch(/1 shard/);
+    expect(await paste(project, commands, access)).toContain("Hello, Halo");
+    await project.write("program.ts", program);
+    await project.checkTypes(["node"], ["program.ts"]);
+    expect(await project.runWith(access, "node", "program.ts")).toContain("Hello, Halo");
+    // The last block is for the cluster of a clone, which has its token in this file.
+    await project.write(".halo/token", token);
+    expect(await paste(project, curl.replace("http://127.0.0.1:8787", access.HALO_URL))).toMatch(/ 200 .*Hello$/s);
+    await stop();
+
+    const [binding = "", otherEntry = ""] = blocksOf(4);
+    await project.write("other.ts", otherEntry);
+    await project.write(
+      "other.toml",
+      `name = "other"\nmain = "other.ts"\ncompatibility_date = "2026-11-01"\n${binding}`,
+    );
+    expect(await textAt((await project.serve("-c", "other.toml", "-c", "wrangler.jsonc")).url)).toBe(page);
+  });
+
+  test("steps 2 and 4: Halo beside a Worker, in `wrangler dev` and in Cloudflare's Vitest plugin", async () => {
+    const [commands = "", vitestConfig = ""] = blocksOf(2);
+    const [init = "", dev = ""] = commands.split("\n");
+    const both = dev.replace("npx wrangler dev ", "").split(" ");
+    const project = await create("beside", [...WORKER, "vitest", "@cloudflare/vitest-plugin", "@types/node"]);
+    const printed = await paste(project, init);
+    await compile(project, blocksOf(4)[1] ?? "", ...both);
+    const { url, stop } = await project.serve(...both);
+    const page = await textAt(url);
+    expect([page, await textAt(url)]).toEqual([expect.stringContaining("rendered at"), page]);
+    await stop();
+
+    expect(vitestConfig).toContain(/miniflare: .*\}/.exec(printed)?.[0]);
+    await project.write("vitest.config.ts", vitestConfig);
+    // The declarations of Vite and Miniflare need packages that are not installed.
+    await project.checkTypes(["node"], ["vitest.config.ts"], { skipLibCheck: true });
+    expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
+  });
 });
 
 test("a Vitest project tests its own code without a cluster", async () => {

@@ -1,7 +1,7 @@
 // Projects of users, outside this repository: each installs the package from its tarball, without a network. Wrangler,
 // TypeScript and what else the project has are linked from this checkout.
 
-import { cp, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { freePort } from "../../cluster/ports.ts";
@@ -48,6 +48,11 @@ export class UserProject {
     return new UserProject(directory);
   }
 
+  async write(name: string, text: string): Promise<void> {
+    await mkdir(path.dirname(path.join(this.directory, name)), { recursive: true });
+    await writeFile(path.join(this.directory, name), text);
+  }
+
   /** Runs a command to its end and returns its output. Throws if it fails. */
   run(command: string, ...args: readonly string[]): Promise<string> {
     return run(this.directory, {}, command, ...args);
@@ -60,14 +65,15 @@ export class UserProject {
 
   /**
    * Compiles with the strictest usual settings, and checks the declarations of all packages too. `types`: those of the
-   * runtime.
+   * runtime. `more`: other options of the compiler.
    */
-  async checkTypes(types: readonly string[]): Promise<void> {
+  async checkTypes(types: readonly string[], include = ["src"], more: object = {}): Promise<void> {
     const compilerOptions = {
       ...{ strict: true, skipLibCheck: false, noEmit: true, exactOptionalPropertyTypes: true },
       ...{ target: "es2024", lib: ["es2024"], module: "esnext", moduleResolution: "bundler", types },
+      ...more,
     };
-    await writeFile(path.join(this.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, include: ["src"] }));
+    await writeFile(path.join(this.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, include }));
     await this.run("npx", "tsc", "-p", ".");
   }
 
@@ -75,14 +81,14 @@ export class UserProject {
   async serve(...args: readonly string[]): Promise<Served> {
     const port = await freePort();
     const ports = ["--port", String(port), "--inspector-port", String(await freePort())];
-    const command = new Command(
-      "npx",
-      ["wrangler", "dev", ...ports, ...args],
-      environmentOf(this.directory),
-      this.directory,
-    );
+    return await this.start(port, /Ready on/, "wrangler", "dev", ...ports, ...args);
+  }
+
+  /** Runs a server of the project with `npx` until `stop` is called. Resolves when it has printed `ready`. */
+  async start(port: number, ready: RegExp, ...args: readonly string[]): Promise<Served> {
+    const command = new Command("npx", args, environmentOf(this.directory), this.directory);
     this.#commands.push(command);
-    await command.untilOutput(/Ready on/);
+    await command.untilOutput(ready);
     return { url: `http://127.0.0.1:${port}`, stop: () => command.dispose() };
   }
 
@@ -112,6 +118,7 @@ async function run(
 export function environmentOf(directory: string): Record<string, string> {
   return {
     CI: "1",
+    NEXT_TELEMETRY_DISABLED: "1",
     PATH: [path.join(directory, "node_modules/.bin"), path.join(modules, "node/bin"), process.env.PATH].join(
       path.delimiter,
     ),

@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import type { Change } from "../../../cli/project/change.ts";
-import { difference, editedText, linesFor } from "../../../cli/project/configuration.ts";
+import { editedText, linesFor } from "../../../cli/project/configuration.ts";
+import { difference } from "../../../cli/project/files.ts";
 import { parseJsonc } from "../../../cli/project/jsonc.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
 
@@ -74,7 +75,7 @@ describe("wrangler.jsonc", () => {
   ])("%s keeps the byte order mark of an editor, and the difference shows no line ends", (file, before, after) => {
     const text = `\uFEFF${before}`;
     expect(edited(file, text, [{ path: ["vars", "A"], value: "2" }])).toBe(`\uFEFF${after}`);
-    expect(difference({ file, text, config: {} }, `\uFEFF${after}`)).not.toContain("\r");
+    expect(difference({ file, before: text, after: `\uFEFF${after}` })).not.toContain("\r");
   });
 
   test("keeps a comment in an empty list", () => {

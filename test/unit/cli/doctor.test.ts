@@ -286,6 +286,10 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     expect((await verdicts(SHAPE)).configuration).toBe("pass: 2 shards × 3 replicas in weur, enam, apac");
   });
 
+  test("fails with Wrangler's reason if Wrangler refuses a field", async () => {
+    expect((await verdicts(SHAPE, "[triggers]\ncrons = 1\n")).configuration).toMatch(/^fail: .*crons/s);
+  });
+
   test("fails with one line if the file is not TOML", async () => {
     await writeFile(file, "name = \n[[[");
     expect((await check())[0]?.verdict).toBe("fail");

@@ -1,6 +1,6 @@
 // `halo init` in projects of users: it adds what is missing, once, and explains what only the user can change.
 
-import { existsSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { parseJsonc } from "../../../cli/project/jsonc.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
-import { halo, type Ran } from "./support.ts";
+import { type Answer, halo, type Ran } from "./support.ts";
 
 const JSONC = `{
   // My Worker.
@@ -44,7 +44,7 @@ async function write(name: string, text: string): Promise<void> {
 }
 
 const read = (name: string) => readFile(path.join(directory, name), "utf8");
-const init = (name: string, args: readonly string[] = [], answers?: readonly string[]): Promise<Ran> =>
+const init = (name: string, args: readonly string[] = [], answers?: readonly Answer[]): Promise<Ran> =>
   halo(["init", "--config", path.join(directory, name), ...args], answers);
 
 describe("an existing Worker", () => {
@@ -115,13 +115,6 @@ describe("an existing Worker", () => {
     expect(again.stdout).toContain("nothing to change");
   });
 
-  test("with a cron trigger of its own keeps it, and calls Halo for the other one", async () => {
-    await write("wrangler.jsonc", JSONC.replace('"vars"', '"triggers": { "crons": ["0 0 * * *"] },\n  "vars"'));
-    const { stdout } = await init("wrangler.jsonc");
-    expect(stdout).toContain('if (controller.cron === "*/10 * * * *") return halo.scheduled(controller, env, ctx);');
-    expect(await read("wrangler.jsonc")).toContain('"triggers": { "crons": ["0 0 * * *", "*/10 * * * *"] }');
-  });
-
   test("needs no more lines once its entry has them", async () => {
     await write("wrangler.jsonc", JSONC);
     await write(
@@ -157,7 +150,7 @@ describe("the tokens", () => {
     await write(".dev.vars", 'MINE="secret"');
     const { stdout } = await init("wrangler.jsonc", ["--http"]);
     expect(stdout).toContain("--secrets-file");
-    expect(stdout).toMatch(/if `wrangler dev` is running, start it again/);
+    expect(stdout).toMatch(/If `wrangler dev` is running, restart it/);
     const secrets = await read(".dev.vars");
     expect(secrets).toMatch(/^MINE="secret"\nHALO_TOKEN=[\w-]{43}\n$/);
     expect(JSON.parse(await read(".halo/secrets.json"))).toEqual({ HALO_TOKEN: expect.stringMatching(/^[\w-]{43}$/) });
@@ -185,23 +178,11 @@ describe("the tokens", () => {
   });
 
   test("are required by the deployment if the user lists the required secrets", async () => {
-    await write("wrangler.jsonc", JSONC.replace('"vars"', '"secrets": { "required": ["MINE"] },\n  "vars"'));
+    await write("wrangler.jsonc", JSONC.replace('"vars"', '"secrets": { "required": ["KEY"] },\n  "vars"'));
     await init("wrangler.jsonc");
-    expect(await read("wrangler.jsonc")).toContain('"required": ["MINE"]');
+    expect(await read("wrangler.jsonc")).toContain('"required": ["KEY"]');
     await init("wrangler.jsonc", ["--http"]);
-    expect(await read("wrangler.jsonc")).toContain('"required": ["MINE", "HALO_TOKEN"]');
-  });
-
-  test.each([
-    [".env", []],
-    [".env.local", []],
-    [".dev.vars", ["--env", "staging"]],
-    [".env.staging", ["--env", "staging"]],
-  ])("go into the project's %s %j, because a new file would hide its secrets", async (name, args) => {
-    await write("wrangler.jsonc", JSONC);
-    await write(name, "MINE=1\n");
-    await init("wrangler.jsonc", ["--http", ...args]);
-    expect(await read(name)).toMatch(/^MINE=1\nHALO_TOKEN=/);
+    expect(await read("wrangler.jsonc")).toContain('"required": ["KEY", "HALO_TOKEN"]');
   });
 });
 
@@ -216,6 +197,17 @@ describe("at a terminal", () => {
     expect(parseJsonc(await read("wrangler.jsonc"))).toMatchObject({
       vars: { HALO_SHARDS: "2", HALO_REPLICAS: "3", HALO_HOME: "enam" },
     });
+  });
+
+  test("a file that the user saves while a question is open is not overwritten", async () => {
+    await write("wrangler.jsonc", JSONC);
+    const saved = JSONC.replace("My", "Our");
+    const save = () => {
+      writeFileSync(path.join(directory, "wrangler.jsonc"), saved);
+      return "y";
+    };
+    const { status } = await init("wrangler.jsonc", [], ["free", "weur", "n", save]);
+    expect([status, await read("wrangler.jsonc")]).toEqual([EXIT.conflict, saved]);
   });
 
   test("nothing changes without that", async () => {
@@ -271,7 +263,7 @@ describe("bad input", () => {
       await write("wrangler.jsonc", text);
       const { status, stdout, stderr } = await init("wrangler.jsonc");
       expect([status, await read("wrangler.jsonc")]).toEqual([EXIT.failed, text]);
-      expect(stdout).toContain('  "triggers": {\n    "crons": ["*/10 * * * *"]\n  }');
+      expect(stdout).toContain('  "exports": {\n    "HaloReplica": { "type": "durable-object"');
       expect(stderr).toContain("add the lines above");
     }
   });

@@ -12,22 +12,26 @@ export interface Ran {
   readonly stderr: string;
 }
 
+/** A line, or a function that is called when the question is asked and returns the line. */
+export type Answer = string | (() => string);
+
 /** `answers`: typed at a terminal, one line each; absent: there is no terminal. */
 export async function halo(
   args: readonly string[],
-  answers?: readonly string[],
+  answers?: readonly Answer[],
   environment: Environment = {},
 ): Promise<Ran> {
   const printed = { stdout: "", stderr: "" };
   const isTTY = answers !== undefined;
   const left = [...(answers ?? [])];
   const stdin = Object.assign(new PassThrough(), { isTTY, setRawMode: () => undefined });
+  const type = (answer: Answer) => stdin.write(`${typeof answer === "string" ? answer : answer()}\n`);
   const stream = (name: "stdout" | "stderr") => ({
     ...{ isTTY: isTTY && name === "stderr", columns: 120, on: () => undefined, removeListener: () => undefined },
     write: (text: string) => {
       printed[name] += text;
       // A question ends with its usual answer in brackets.
-      if (name === "stderr" && /\[[^\]]*\]:? $/.test(text)) setImmediate(() => stdin.write(`${left.shift() ?? ""}\n`));
+      if (name === "stderr" && /\[[^\]]*\]:? $/.test(text)) setImmediate(() => type(left.shift() ?? ""));
       return true;
     },
   });

@@ -22,7 +22,7 @@ describe("template/", () => {
     const variables = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_HOME: "weur" };
     expect(missingParts(config, { environment: undefined, variables, knowsExports: true })).toEqual([]);
     expect(problemsOf(config, undefined)).toEqual([]);
-    expect(found && (await readEntry(found, CLASSES))).toMatchObject({ isHalo: true, isGenerated: false });
+    expect(found && (await readEntry(found, CLASSES))).toMatchObject({ isHalo: true, obstacle: undefined });
   });
 
   test("explains every variable and secret that a user is asked for, and ships no secret", () => {

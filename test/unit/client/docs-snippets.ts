@@ -1,4 +1,4 @@
-// The TypeScript of README.md, docs/use/start.md and docs/use/client.md, compiled here and run by docs.test.ts. Each block stands between
+// The TypeScript of README.md and docs/use/client.md, compiled here and run by docs.test.ts. Each block stands between
 // its braces as it stands there, without its imports.
 
 import { Halo, type HaloBinding, json, op, text } from "../../../client/index.ts";
@@ -37,16 +37,6 @@ export const snippets: readonly ((given: Surroundings) => Promise<unknown>)[] = 
     const user = await halo.get<{ name: string }>("user:7"); // sees the write, from anywhere
     const page = await halo.getOrSet("page:home", () => render("home"), { ttlSeconds: 60 });
     return [user, page];
-  },
-  async ({ url, token, console }) => {
-    const halo = new Halo({ url, token });
-    await halo.set("greeting", "Hello, Halo", text, { ttlSeconds: 60 });
-    const greeting = await halo.get("greeting", text);
-    console.log(greeting?.value);
-  },
-  async ({ env, request }) => {
-    const bound = new Halo({ binding: env.HALO, cf: request.cf });
-    return [bound];
   },
   async ({ ctx, request, url, token }) => {
     const inWorker = new Halo({ binding: ctx.exports.HaloEntrypoint, cf: request.cf }); // or a service binding: env.HALO

@@ -1,4 +1,4 @@
-// README.md, docs/use/start.md and docs/use/client.md stay true: their TypeScript is compiled with the tests (docs-snippets.ts has the same blocks) and runs.
+// README.md and docs/use/client.md stay true: their TypeScript is compiled with the tests (docs-snippets.ts has the same blocks) and runs.
 
 import { readFile } from "node:fs/promises";
 import path from "node:path";
@@ -8,7 +8,7 @@ import { projectRoot } from "../../../cluster/project.ts";
 import { connect, URL_OF_TESTS, type User } from "./connect.ts";
 import { type Surroundings, snippets } from "./docs-snippets.ts";
 
-const PAGES = ["README.md", "docs/use/start.md", "docs/use/client.md"];
+const PAGES = ["README.md", "docs/use/client.md"];
 
 /** Without imports and layout: the files are formatted for different widths. */
 function condensed(code: string): string {

@@ -33,6 +33,6 @@ app.get("/copied", async (c) => {
   return c.text(`${text?.length} ${await halo.cache.delete(c.req.raw)}`);
 });
 
-app.all("/cache/*", (c) => cache.fetch(c.req.raw, c.env, c.executionCtx as ExecutionContext));
+app.all("/cache/*", (c) => cache.fetch(c.req.raw, c.env, c.executionCtx));
 
 export default { fetch: app.fetch, scheduled: cache.scheduled } satisfies ExportedHandler<Env>;

@@ -1,0 +1,61 @@
+// Pure. The lines that the user adds to the entry file, and the cron trigger that goes with them.
+//
+// Invariant: with these lines, the user's own `scheduled` handler runs exactly when it ran before.
+
+import type { Entry } from "../project/entry.ts";
+import { CLASSES, ENTRYPOINT, SWEEP_CRON } from "./requirements.ts";
+
+/**
+ * Halo's trigger in a Worker with a `scheduled` handler of its own: every ten minutes, in a form that users do not
+ * write. So a later run can tell it from the user's triggers, and knows that the user's job must not run on it.
+ */
+export const SEPARATE_CRON = "3,13,23,33,43,53 * * * *";
+/** The proposed path of the HTTP API in the user's Worker. */
+export const BASE_PATH = "/cache";
+export const EXPORT_LINE = `export { ${[...CLASSES, ENTRYPOINT].join(", ")} } from "halo-cache/worker";`;
+
+/** Returns the trigger that starts Halo's health check. `crons`: the triggers that the environment has now. */
+export function cronFor({ scheduled }: Entry, crons: readonly unknown[]): string {
+  const present = [SEPARATE_CRON, SWEEP_CRON].find((cron) => crons.includes(cron));
+  return present ?? (scheduled === "halo" || (scheduled === "none" && crons.length === 0) ? SWEEP_CRON : SEPARATE_CRON);
+}
+
+/** Returns the lines that the entry file still needs. `isOpen`: the Worker is to serve the HTTP API. */
+export function entryLines(entry: Entry, crons: readonly unknown[], isOpen: boolean): readonly string[] {
+  const paragraphs = [
+    entry.exportsClasses ? [] : [EXPORT_LINE, "", ...CLIENT_LINES],
+    scheduledLines(entry, crons),
+    isOpen && entry.basePath === undefined ? MOUNT_LINES : [],
+  ];
+  return paragraphs.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ["", ...lines]));
+}
+
+const CLIENT_LINES: readonly string[] = [
+  'import { Halo } from "halo-cache";',
+  "// In the handler `fetch`:",
+  `const cache = new Halo({ binding: ctx.exports.${ENTRYPOINT}, cf: request.cf });`,
+];
+
+const MOUNT_LINES: readonly string[] = [
+  "// The HTTP API.",
+  'import { createHandler } from "halo-cache/worker";',
+  `const http = createHandler({ basePath: "${BASE_PATH}" });`,
+  "// First in the handler `fetch`:",
+  `if (new URL(request.url).pathname.startsWith("${BASE_PATH}/")) return http.fetch(request, env, ctx);`,
+];
+
+function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly string[] {
+  const cron = cronFor(entry, crons);
+  const isHandled = cron === SWEEP_CRON || entry.code.includes(cron);
+  if (entry.scheduled === "halo" || (entry.scheduled === "calls-halo" && isHandled)) return [];
+  const head = ["// The health check, which replaces failed replicas.", 'import halo from "halo-cache/worker";'];
+  if (entry.scheduled === "none" && crons.every((each) => each === cron))
+    return [...head, "// In the default export:", "scheduled: halo.scheduled,"];
+  const call = "halo.scheduled(controller, env, ctx)";
+  return [
+    ...head,
+    "// First in the handler `scheduled(controller, env, ctx)` of the default export; add one if there is none:",
+    // A trigger that the user shares with Halo must go on to the user's job.
+    `if (controller.cron === "${cron}") ${cron === SEPARATE_CRON ? `return ${call}` : `ctx.waitUntil(${call})`};`,
+  ];
+}

@@ -1,0 +1,48 @@
+// Pure. What a change of the top level means for the named environments, which inherit classes and cron triggers.
+//
+// An environment that runs the same entry file inherits Halo, as Wrangler's users expect. Any other would fail to
+// deploy, or run its `scheduled` handler on Halo's trigger. So it gets the present values as its own.
+
+import { type Change, type Config, changed } from "../project/change.ts";
+import { copyOfInherited, environmentsOf, inherits, ownPlaceOf, valueIn } from "../project/environments.ts";
+import { hasExportedObjects, listAt, problemsOf, variablesOf } from "./requirements.ts";
+
+/** The inherited fields that `init` changes, and the value that means the same as none. */
+const EMPTY = { exports: {}, migrations: [], triggers: {} } as const;
+
+/** Returns the changes that keep `changes` of the top level from the environments that cannot inherit them. */
+export function shieldEnvironments(config: Config, changes: readonly Change[]): readonly Change[] {
+  const after = changed(config, changes) ?? config;
+  const touched = Object.entries(EMPTY).filter(([field]) => changes.some(({ path }) => path[0] === field));
+  return environmentsOf(config)
+    .filter((environment) => !canInherit(after, environment))
+    .flatMap((environment) =>
+      touched
+        .filter(([field]) => inherits(config, environment, field))
+        .flatMap(([field, value]) => {
+          const copy = copyOfInherited(config, environment, field);
+          return copy.length > 0 ? copy : [{ path: ownPlaceOf(environment, field), value }];
+        }),
+    );
+}
+
+function canInherit(config: Config, environment: string): boolean {
+  const value = (field: string) => valueIn(config, environment, field);
+  const hasBoth = listAt(value("migrations"), []).length > 0 && hasExportedObjects(value("exports"));
+  return value("main") === config.main && !hasBoth && problemsOf(config, environment).length === 0;
+}
+
+/** Returns what the user must know about the environments after the change, one sentence each. */
+export function environmentNotes(before: Config, after: Config): readonly string[] {
+  return environmentsOf(after).flatMap((name) => {
+    const copied = Object.keys(EMPTY).filter(
+      (field) => before[field] !== undefined && inherits(before, name, field) && !inherits(after, name, field),
+    );
+    const lacksSize =
+      valueIn(after, name, "main") === after.main && variablesOf(after, name).HALO_REPLICAS === undefined;
+    return [
+      ...copied.map((field) => `The environment ${name} has its own ${field} now: make later changes there too.`),
+      ...(lacksSize ? [`Before you deploy the environment ${name}, run \`npx halo-cache init --env ${name}\`.`] : []),
+    ];
+  });
+}

@@ -1,0 +1,90 @@
+// The two phases of `init`. It first plans and checks every edit, and then writes all of them. So a refusal, or a "no"
+// of the user, changes nothing.
+
+import { mkdir, writeFile } from "node:fs/promises";
+import path from "node:path";
+import { CliError, EXIT } from "../exit.ts";
+import { writePrivately } from "../profiles.ts";
+import type { Change } from "../project/change.ts";
+import { type Configuration, editedText, linesFor } from "../project/configuration.ts";
+import { difference, type Edit, named, textOf } from "../project/files.ts";
+import { newRefusal } from "../project/wrangler.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+import type { Questions } from "./answers.ts";
+
+export interface Plan {
+  /** In the order of writing. */
+  readonly edits: readonly Edit[];
+  /** Lines that only the user can add, and the file or place that they belong to. */
+  readonly advice: { readonly place: string; readonly lines: readonly string[] };
+  /** Consequences that the user must know, one sentence each. */
+  readonly notes: readonly string[];
+  /** The commands to run next. */
+  readonly next: readonly string[];
+}
+
+/**
+ * Returns the edit that makes the changes; none if there are no changes. Throws a `CliError` if the file's form is not
+ * understood, or if Wrangler would refuse an environment that it accepts now.
+ */
+export async function planConfiguration(
+  { out }: Session,
+  found: Configuration,
+  changes: readonly Change[],
+): Promise<readonly Edit[]> {
+  if (changes.length === 0) return [];
+  const after = editedText(found, changes);
+  const name = path.basename(found.file);
+  if (after === undefined) {
+    out.line(printable(linesFor(found.file, changes)).replaceAll("\\n", "\n"));
+    throw new CliError(EXIT.failed, `${name} is not changed, because its form is not understood: add the lines above`);
+  }
+  if (found.isNew === true) return [{ file: found.file, before: undefined, after }];
+  const refusal = await newRefusal(found, after);
+  if (refusal !== undefined) throw new CliError(EXIT.failed, `nothing was changed, because ${refusal}`);
+  return [{ file: found.file, before: found.text, after }];
+}
+
+/** Shows the edits, writes them if the user agrees, and says what to do next. */
+export async function carryOut(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
+  const { edits, advice, notes, next } = plan;
+  if (!session.out.isJson) for (const edit of edits) show(session, edit);
+  if (isDryRun) return;
+  if (edits.length > 0 && !(await questions.isYes("Make these changes?", true)))
+    throw new CliError(EXIT.failed, "cancelled; nothing was changed");
+  await write(edits);
+  if (!session.out.isJson) return report(session, plan);
+  session.out.json({ written: edits.map(({ file }) => file), lines: advice.lines, notes, next });
+}
+
+function show({ out }: Session, edit: Edit): void {
+  out.line(`${printable(named(edit.file))}${edit.isSecret === true ? ": a new token" : ""}`);
+  for (const line of edit.isSecret === true ? [] : difference(edit).split("\n")) {
+    const style = line.startsWith("+") ? "green" : line.startsWith("-") ? "red" : "dim";
+    out.line(out.paint(style)(line.split("\t").map(printable).join("\t")));
+  }
+}
+
+async function write(edits: readonly Edit[]): Promise<void> {
+  // Race: the user may have saved one of the files in an editor while a question was open.
+  for (const { file, before } of edits) {
+    if ((await textOf(file)) === before) continue;
+    throw new CliError(EXIT.conflict, `${named(file)} has changed meanwhile, so nothing was written: try again`);
+  }
+  for (const { file, after, isSecret } of edits) {
+    await mkdir(path.dirname(file), { recursive: true });
+    await (isSecret === true ? writePrivately(file, after) : writeFile(file, after));
+  }
+}
+
+function report({ out }: Session, { edits, advice, notes, next }: Plan): void {
+  out.line();
+  for (const { file } of edits) out.line(`wrote ${printable(named(file))}`);
+  if (edits.length === 0) out.line("nothing to change: the configuration is complete");
+  for (const note of notes) out.line(`\n${printable(note)}`);
+  if (advice.lines.length > 0) out.line(`\nAdd to ${printable(advice.place)}:\n`);
+  for (const line of advice.lines) out.line(`  ${printable(line)}`.trimEnd());
+  out.line("\nNext:\n");
+  for (const command of next) out.line(`  ${printable(command)}`);
+}

@@ -1,0 +1,48 @@
+// Files of the user's project, and planned changes to them.
+
+import { existsSync, realpathSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import path from "node:path";
+import { createTwoFilesPatch } from "diff";
+
+const CONTEXT_LINES = 2;
+
+/** A planned change of a file. */
+export interface Edit {
+  readonly file: string;
+  /** The present text. Undefined: the file does not exist. */
+  readonly before: string | undefined;
+  readonly after: string;
+  /** Whether the text has a secret: it is never shown, and only the owner may read the file. Default: false. */
+  readonly isSecret?: boolean;
+}
+
+/** Returns the changed lines, with a few unchanged lines around them. */
+export function difference({ before = "", after }: Edit): string {
+  const patch = createTwoFilesPatch("", "", before, after, undefined, undefined, { context: CONTEXT_LINES });
+  // Removes the first four lines of the patch, which only name the file.
+  return patch.split(/\r?\n/).slice(4).join("\n").trimEnd();
+}
+
+/** Returns the text of the file. Undefined: it does not exist. */
+export async function textOf(file: string): Promise<string | undefined> {
+  try {
+    return await readFile(file, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/** Resolves the symbolic links in an absolute path, whose last parts need not exist. */
+export function realPathOf(file: string): string {
+  if (existsSync(file)) return realpathSync.native(file);
+  const parent = path.dirname(file);
+  return parent === file ? file : path.join(realPathOf(parent), path.basename(file));
+}
+
+/** Returns the path relative to the working directory, or the whole path if the file is outside it. */
+export function named(file: string): string {
+  const relative = path.relative(process.cwd(), file);
+  return relative === "" || relative.startsWith("..") ? file : relative;
+}

@@ -1,0 +1,46 @@
+// The entry point `halo-cache/vitest`: runs the Worker of `init --beside` in the tests of the application. Cloudflare's
+// Vitest plugin reads only one Wrangler configuration, and does not start if a service binding leads nowhere.
+
+import { existsSync, readdirSync } from "node:fs";
+import path from "node:path";
+import { fileURLToPath } from "node:url";
+import { unstable_getMiniflareWorkerOptions, unstable_readConfig } from "wrangler";
+
+export interface HaloWorkerOptions {
+  /** Halo's Wrangler configuration, relative to the working directory. Default: `halo/wrangler.jsonc`. */
+  readonly configPath?: string | undefined;
+  /** The environment, as in the plugin's option `wrangler.environment`. Default: the top level. */
+  readonly environment?: string | undefined;
+}
+
+/** Miniflare's options for a Worker. */
+export interface HaloWorker {
+  /** The variables, flags and classes. */
+  [option: string]: unknown;
+  name: string;
+  modulesRoot: string;
+  modules: { type: "ESModule"; path: string }[];
+}
+
+/**
+ * Returns Halo as an auxiliary Worker, with the name and the variables of its configuration. It runs the package's
+ * code, whatever `main` says. Throws if the configuration is missing or invalid.
+ *
+ * @example
+ * cloudflareTest({ wrangler: { configPath: "./wrangler.jsonc" }, miniflare: { workers: [haloWorker()] } });
+ */
+export function haloWorker({ configPath = "halo/wrangler.jsonc", environment }: HaloWorkerOptions = {}): HaloWorker {
+  if (!existsSync(configPath))
+    throw new Error(`there is no ${configPath}: run \`npx halo-cache init --beside\`, or pass configPath`);
+  const config = unstable_readConfig({ config: configPath, env: environment });
+  if (config.name === undefined) throw new Error(`${configPath} has no name: expected the service of the binding HALO`);
+  const { modulesRules: _, ...options } = unstable_getMiniflareWorkerOptions(config, environment).workerOptions;
+  // The build puts this module beside the Worker's bundle, whose chunks are in a folder of their own.
+  const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
+  const chunks = readdirSync(path.join(modulesRoot, "worker")).map((name) => path.join("worker", name));
+  const modules = ["worker.js", ...chunks].map((name) => ({
+    type: "ESModule" as const,
+    path: path.join(modulesRoot, name),
+  }));
+  return { ...options, name: config.name, modulesRoot, modules };
+}
