@@ -9,8 +9,14 @@ export interface ResponsePolicy {
   readonly staleIfErrorSeconds?: number | undefined;
   /** Request headers that the origin gets, with a stored response for each value. Most headers are such by default. */
   readonly keyHeaders?: readonly string[] | undefined;
-  /** Request headers that the origin does not get if its response may be stored. */
+  /** Request headers that the origin does not get if its response is for other callers too. */
   readonly ignoreHeaders?: readonly string[] | undefined;
   /** Request headers that the origin gets, and that select a stored response only if its `Vary` names them. */
   readonly trustHeaders?: readonly string[] | undefined;
+  /** Query parameters that are not part of the key, treated like `ignoreHeaders`. A name may end in `*`. */
+  readonly ignoreParams?: readonly string[] | undefined;
+  /** Also ignores `utm_*`, `gclid`, `fbclid` and other tracking parameters. Default: false. */
+  readonly ignoreTrackingParams?: boolean | undefined;
+  /** Sorts query parameters by name, so that their order is not part of the key. Default: false. */
+  readonly sortParams?: boolean | undefined;
 }

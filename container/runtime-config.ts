@@ -23,7 +23,8 @@ export function runtimeConfig({ name, compatibilityDate, compatibilityFlags, cla
   return `using Workerd = import "/workerd/workerd.capnp";
 
 const config :Workerd.Config = (
-  sockets = [(name = "http", http = (), service = "halo")],
+  # With this style, the Worker gets the request's target as its URL, and checks Host itself (request-url.ts).
+  sockets = [(name = "http", http = (style = proxy), service = "halo")],
   services = [
     (name = "halo", worker = (
       modules = [(name = "worker.mjs", esModule = embed "worker.mjs")],

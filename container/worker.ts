@@ -1,15 +1,22 @@
-// The Worker of the container: Halo's own, and /readyz.
+// The Worker of the container: Halo's own, the check of Host, and /readyz.
 
 import halo from "../worker/index.ts";
 import { Readiness } from "./readiness.ts";
+import { requestUrl } from "./request-url.ts";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../worker/index.ts";
+
+const MALFORMED = "expected a path, and a Host header with a host name and an optional port\n";
 
 const readiness = new Readiness(() => Date.now());
 
 export default {
-  fetch(request: Request, env: object, context: ExecutionContext): Promise<Response> {
-    const isProbe = request.url.includes("/readyz") && new URL(request.url).pathname === "/readyz";
+  fetch(request: Request, env: object, context: ExecutionContext): Response | Promise<Response> {
+    const url = requestUrl(request.url, request.headers.get("host"));
+    if (url === undefined) return new Response(MALFORMED, { status: 400 });
+    // A copy of the request would have a normalized path, and would lose the body of a GET.
+    Object.defineProperty(request, "url", { value: url });
+    const isProbe = url.includes("/readyz") && new URL(url).pathname === "/readyz";
     return isProbe ? answerProbe(env, context) : halo.fetch(request, env, context);
   },
 };

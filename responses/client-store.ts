@@ -28,11 +28,11 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
     );
   return {
     read: (key) => get(key, HOWEVER_STALE),
-    async fill(key) {
+    async fill(key, waitMs) {
       const near = consistency === "strong" ? undefined : await get(key, {});
       if (near?.value !== undefined && near.value.stale === undefined) return near;
-      const wish = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": LEASE_MS, "Idempotency-Key": core.newKey() };
-      return await get(key, wish, LEASE_MS);
+      const wish = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": core.newKey() };
+      return await get(key, wish, waitMs);
     },
     async open(key, { first, last }) {
       const headers = { ...HOWEVER_STALE, Range: `bytes=${first}-${last}` };

@@ -6,13 +6,14 @@ import type { FetchOptions, MatchOptions, RequestLike } from "../client/response
 import type { ResponsePolicy } from "../client/response-policy.ts";
 import { clientStore } from "./client-store.ts";
 import { respond } from "./engine.ts";
-import { findEntry, type Selector } from "./entry.ts";
+import { findEntry } from "./entry.ts";
 import { fetchUncached } from "./exchange.ts";
 import { LOAD_MS } from "./load.ts";
 import { Recording } from "./recording.ts";
 import { discard, fieldsOf, headOf, storedReply } from "./reply.ts";
-import { type Fields, namesIn } from "./rules/fields.ts";
-import { sharedFields } from "./rules/forwarding.ts";
+import { namesIn } from "./rules/fields.ts";
+import type { OriginRequest, Selector } from "./rules/forwarding.ts";
+import { cacheUrl } from "./rules/query.ts";
 import { ttlSeconds, wishesOf } from "./rules/reuse.ts";
 import { judge } from "./rules/storing.ts";
 
@@ -44,11 +45,11 @@ export async function cachedFetch(
   // Only the runtime's `fetch` checks a digest.
   const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
   if (mode !== undefined) wishes.set(mode, "");
-  const send = async (fields: Fields, isShared: boolean) => {
+  const send = async ({ url, fields }: OriginRequest, isShared: boolean) => {
     const headers = [...fields];
     // A browser would add its cookies unseen.
     const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
-    return await ask(isShared ? new Request(selector.url, shared) : new Request(request, { headers }), isShared);
+    return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
   };
   const store = clientStore(core, signal);
   return await respond({
@@ -59,6 +60,7 @@ export async function cachedFetch(
     wishes,
     signal,
     send,
+    replacesFresh: mode === "no-cache",
     takesRedirects: redirect === "manual",
   });
 }
@@ -128,7 +130,8 @@ function selectorOf(request: Request, policy: ResponsePolicy): Selector {
     throw new TypeError("expected an http or https URL without credentials");
   const fields = fieldsOf(request);
   // A fragment is in no key, so the origin must not see it.
-  return { url: href.replace(/#.*/, ""), fields, shared: sharedFields(fields, policy), policy };
+  const ownUrl = href.replace(/#.*/, "");
+  return { url: cacheUrl(ownUrl, policy), ownUrl, fields, policy };
 }
 
 function checkTimes(policy: ResponsePolicy): void {

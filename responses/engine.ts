@@ -7,13 +7,15 @@
 //                   ─▶ missing or stale ─────────▶ load.ts
 //                   ─▶ Halo fails ───────────────▶ origin
 
-import { type Entry, findEntry } from "./entry.ts";
+import { type Entry, findEntry, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
 import { Load, UNFORESEEN } from "./load.ts";
 import { keyOf } from "./record.ts";
 import { discard, headOf, ownReply, relayed, storedReply } from "./reply.ts";
 import { bypassReason } from "./rules/forwarding.ts";
+import { cacheUrl } from "./rules/query.ts";
 import { mayReuse, ttlSeconds } from "./rules/reuse.ts";
+import { isNeverFresh } from "./rules/storing.ts";
 
 /** Methods that change nothing (RFC 9110 section 9.2.1). */
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY"];
@@ -45,7 +47,7 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     if (response !== undefined && isHit(exchange, entry)) {
       const reply = await storedReply(exchange.store, exchange, response, `hit; ttl=${ttlSeconds(response)}`);
       if (reply === undefined) await entry.remove();
-      else if (entry.hasRight) void inBackground(exchange, new Load(exchange, entry).run().then(discard));
+      else if (entry.hasRight) void inBackground(exchange, new Load(exchange, entry, "refresh").run().then(discard));
       return reply;
     }
   } catch (error) {
@@ -59,8 +61,9 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     return await bypass(exchange, isFutile ? "head" : "redirected");
   }
   const pass = entry.place.value?.record.pass;
-  if (pass !== undefined && !entry.hasRight) return await passMarker(exchange, entry, pass);
-  const loaded = new Load(exchange, entry).run();
+  if (pass !== undefined && !(entry.hasRight && UNFORESEEN.includes(pass)))
+    return await passMarker(exchange, entry, pass);
+  const loaded = new Load(exchange, entry, "answer").run();
   // Other callers wait for this load, so it must go on if this caller disconnects.
   void inBackground(exchange, loaded);
   return await loaded;
@@ -78,23 +81,31 @@ function isUnwantedRedirect({ takesRedirects }: Exchange, { response }: Entry): 
   return !takesRedirects && REDIRECTS.includes(response?.status ?? 0);
 }
 
-/** Asks the origin at once. A storable response removes the marker, so that one error does not disable the cache. */
+/**
+ * Asks the origin at once. A storable response removes the marker, so that one error does not disable the cache. Another
+ * response renews a stale marker.
+ */
 async function passMarker(exchange: Exchange, entry: Entry, reason: string): Promise<Response> {
   const requestMs = Date.now();
-  const response = await sendUnshared(exchange);
+  const response = await sendUnshared(exchange).catch(async (error) => {
+    await inBackground(exchange, entry.release());
+    throw error;
+  });
   const verdict = verdictOn(exchange, response, headOf(response), requestMs);
-  if (typeof verdict !== "string" && !UNFORESEEN.includes(reason)) await inBackground(exchange, entry.remove());
+  const isRefuted = typeof verdict !== "string" && !(reason === NEVER_FRESH && isNeverFresh(verdict));
+  if (isRefuted && !UNFORESEEN.includes(reason)) await inBackground(exchange, entry.remove());
+  else if (entry.hasRight) await inBackground(exchange, entry.markPass(reason));
   return relayed(response, `fwd=bypass; detail=${reason}`);
 }
 
 /** Forwards another method. A successful change invalidates its URL, and those that it names (section 4.4). */
 async function writeThrough(exchange: Exchange): Promise<Response> {
-  const { method, url, store } = exchange;
+  const { method, url, store, policy } = exchange;
   const invalidate = async (response: Response) => {
     if (SAFE_METHODS.includes(method) || (response.status >= 400 && !response.redirected)) return "";
     const named = ["location", "content-location"].flatMap((name) => sameOrigin(response.headers.get(name), url));
     const deleted = [...new Set([url, ...named, ...sameOrigin(response.url, url)])].map(async (changed) =>
-      store.delete(await keyOf(changed)),
+      store.delete(await keyOf(cacheUrl(changed, policy))),
     );
     return (await Promise.all(deleted).catch(ignore)) === undefined ? "; detail=not-invalidated" : "";
   };
@@ -108,5 +119,5 @@ async function writeThrough(exchange: Exchange): Promise<Response> {
 function sameOrigin(reference: string | null, base: string): string[] {
   if (!reference || !URL.canParse(reference, base)) return [];
   const { origin, href } = new URL(reference, base);
-  return origin === new URL(base).origin ? [href] : [];
+  return origin === new URL(base).origin ? [href.replace(/#.*/, "")] : [];
 }

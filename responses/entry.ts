@@ -3,22 +3,31 @@
 // Invariant: a fetched response is stored only under a right that was granted before the fetch began. The shard refuses
 // it if the key or one of its tags was purged in between.
 
-import type { ResponsePolicy } from "../client/response-policy.ts";
 import {
   type CacheRecord,
   encodeRecord,
   INLINE_BYTES_MAX,
   keyOf,
   type StoredResponse,
+  streamingKey,
   type VariantIndex,
   variantKey,
   variantName,
 } from "./record.ts";
-import { type Fields, type Head, namesIn } from "./rules/fields.ts";
-import { variantText } from "./rules/forwarding.ts";
+import { type Head, namesIn } from "./rules/fields.ts";
+import {
+  exactRequest,
+  isStripped,
+  type OriginRequest,
+  type Selector,
+  selectingFields,
+  sharedRequest,
+  variantText,
+} from "./rules/forwarding.ts";
+import { checksumsOf, differsParameter } from "./rules/miss-cause.ts";
 import { ttlSeconds } from "./rules/reuse.ts";
-import { STALE_SECONDS } from "./rules/storing.ts";
-import type { Look, Retention, Store } from "./store.ts";
+import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
+import { LEASE_MS, type Look, type Retention, type Store } from "./store.ts";
 
 /** How long callers do not wait for each other after a response that they could not share. */
 export const PASS_SECONDS = 120;
@@ -31,33 +40,59 @@ const INDEX_SECONDS = 30 * 86_400;
 /** The longest lifetime and the longest stale time in the store: a year. */
 const KEPT_SECONDS_MAX = 365 * 86_400;
 
-/** What selects the response to a request. */
-export interface Selector {
-  readonly url: string;
-  readonly fields: Fields;
-  /** The fields that the origin gets. */
-  readonly shared: Fields;
-  readonly policy: ResponsePolicy;
-}
+/** How long a caller waits for another's load before it first checks for a slow body. Each further wait doubles. */
+const FIRST_WAIT_MS = 500;
+/**
+ * Reasons against storing that usually last. Their markers stay as stale values, so that the next caller's request reaches
+ * the origin whole, with its address and conditions.
+ */
+const LASTING_REASONS = ["authorization", "no-lifetime", "no-store", "private", "set-cookie", "status", "stream"];
+/** Why a caller is not given a shared variant of a URL whose responses are validated at each use. */
+export const NEVER_FRESH = "never-fresh";
 
 interface Place extends Look {
   readonly urlKey: string;
   readonly key: string;
   readonly index: VariantIndex | undefined;
+  /** The request that loads this variant. */
+  readonly request: OriginRequest;
 }
 
 /** Finds the entry. Takes one call for the first variant of a URL, and two for the others. */
 export async function findEntry(store: Store, selector: Selector, how: "read" | "fill"): Promise<Entry> {
+  const look = (key: string) => (how === "read" ? store.read(key) : fillOrWait(store, key));
   const urlKey = await keyOf(selector.url);
-  const { value, token } = await store[how](urlKey);
+  const { value, token } = await look(urlKey);
   const index = value?.record.index;
-  const first = new Entry(store, selector, { value, token, urlKey, key: urlKey, index });
-  if (index === undefined) return first;
-  const variant = await variantOf(selector, index);
-  if (variant === index.first) return first;
+  const place = { value, token, urlKey, key: urlKey, index };
+  const shared = sharedRequest(selector, index?.vary);
+  if (index === undefined) return new Entry(store, selector, { ...place, request: exactRequest(selector) ?? shared });
+  const requestOf = (of: Selector) =>
+    (index.isFirstExact === true ? exactRequest(of) : undefined) ??
+    (of === selector ? shared : sharedRequest(of, index.vary));
+  const request = requestOf(selector);
+  const first = new Entry(store, selector, { ...place, request });
+  const compared = first.suitsFewerCodings ? requestOf({ ...selector, codings: index.firstCodings }) : request;
+  if ((await variantOf(selector, compared, index)) === index.first) return first;
   if (token !== undefined) await first.vacate(first.response);
-  const key = variantKey(urlKey, index, variant);
-  return new Entry(store, selector, { ...(await store[how](key)), urlKey, key, index });
+  if (value !== undefined && index.isNeverFresh === true && isStripped(shared, selector)) {
+    const marker = { ...value, record: { pass: NEVER_FRESH } };
+    return new Entry(store, selector, { ...place, value: marker, token: undefined, request });
+  }
+  const key = variantKey(urlKey, index, await variantOf(selector, shared, index));
+  return new Entry(store, selector, { ...(await look(key)), urlKey, key, index, request: shared });
+}
+
+/** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
+async function fillOrWait(store: Store, key: string): Promise<Look> {
+  for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LEASE_MS - waitedMs)) {
+    const look = await store.fill(key, waitMs);
+    const isWaiting = look.token === undefined && (look.value === undefined || look.value.stale === "accepted");
+    waitedMs += waitMs;
+    if (!isWaiting || waitedMs >= LEASE_MS) return look;
+    const flag = await store.read(streamingKey(key));
+    if (flag.value !== undefined) return flag;
+  }
 }
 
 export class Entry {
@@ -90,6 +125,25 @@ export class Entry {
     return this.place.key === this.place.urlKey;
   }
 
+  /**
+   * Whether the origin has left the first variant uncompressed although it was offered more codings than this caller
+   * accepts. It then suits this caller too, such as a browser that asks for a range. A caller that would replace it does not
+   * count, because the variant's name has the codings.
+   */
+  get suitsFewerCodings(): boolean {
+    const { codings = "" } = this.#selector;
+    const { firstCodings = "", vary = [] } = this.place.index ?? {};
+    if (codings === firstCodings || this.hasRight || vary.includes("accept-encoding")) return false;
+    const isPlain = this.response?.fields.has("content-encoding") === false;
+    return isPlain && namesIn(codings).every((coding) => firstCodings.includes(coding));
+  }
+
+  /** Names the fields in which this request differs from the first for its URL, as a parameter of Cache-Status. */
+  get missCause(): string {
+    const first = this.place.index?.checksums;
+    return first === undefined ? "" : differsParameter(first, this.#checksums());
+  }
+
   /** The stale time in which the response is served while one caller loads the next. */
   get staleSeconds(): number {
     const { response } = this;
@@ -112,8 +166,29 @@ export class Entry {
       await this.#store.delete(urlKey);
       return await this.markPass("vary");
     }
-    const next = { generation: crypto.randomUUID(), vary: namesIn(response.fields.get("vary")), isStrict };
-    await this.#write(urlKey, response, { ...next, first: await variantOf(this.#selector, next) });
+    const { request } = this.place;
+    const next = this.#newIndex(response, isStrict);
+    const isFirstExact = isStrict && !isStripped(request, this.#selector) && isStripped(this.#shared(), this.#selector);
+    await this.#write(urlKey, response, {
+      ...next,
+      first: await variantOf(this.#selector, request, next),
+      isFirstExact,
+      firstCodings: this.#selector.codings,
+    });
+  }
+
+  /** Notes that the URL is cacheable, although this caller has only a part. The next caller then loads the whole. */
+  async saveIndex(whole: Storable): Promise<void> {
+    const { urlKey, token } = this.place;
+    const record = encodeRecord({ index: this.#newIndex(whole, true) });
+    if (token !== undefined) await this.#store.put(urlKey, record, { ttlSeconds: INDEX_SECONDS }, { token });
+  }
+
+  /** Sends waiting callers to the origin until `loaded` settles. The right to store the response stays. */
+  async flagStreaming(loaded: Promise<unknown>): Promise<void> {
+    const key = streamingKey(this.place.key);
+    await this.#store.put(key, encodeRecord({ pass: "slow-body" }), { ttlSeconds: LEASE_MS / 1_000 });
+    await loaded.finally(() => this.#store.delete(key));
   }
 
   /** Notes that the origin has failed. Waiting and later callers then get the stale response at once. */
@@ -127,7 +202,15 @@ export class Entry {
     const { key, token } = this.place;
     if (token === undefined) return;
     const marker = encodeRecord({ pass: reason });
-    if (await this.#store.put(key, marker, { ttlSeconds: PASS_SECONDS }, isRightLost ? {} : { token }))
+    const staleWhileRevalidateSeconds = LASTING_REASONS.includes(reason) ? STALE_SECONDS : 0;
+    if (
+      await this.#store.put(
+        key,
+        marker,
+        { ttlSeconds: PASS_SECONDS, staleWhileRevalidateSeconds },
+        isRightLost ? {} : { token },
+      )
+    )
       await this.#retire(this.response?.body);
   }
 
@@ -138,13 +221,14 @@ export class Entry {
   async vacate(stale?: StoredResponse): Promise<void> {
     const { urlKey, index, token, value } = this.place;
     if (index === undefined) return;
-    if (stale !== undefined && index.first !== undefined) {
+    // No later request looks for an exact variant under another key.
+    if (stale !== undefined && index.first !== undefined && index.isFirstExact !== true) {
       // Race: a purge may reach the shard of the copy before this write. The index keeps the tags, so the purge removes
       // the index too, and no caller finds the copy.
       const retention = { ...retentionOf(stale), ttlSeconds: 1 };
       await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
     }
-    const record: CacheRecord = { index: { ...index, first: undefined } };
+    const record: CacheRecord = { index: { ...index, first: undefined, isFirstExact: undefined } };
     await this.#store.put(
       urlKey,
       encodeRecord(record),
@@ -162,6 +246,21 @@ export class Entry {
   async remove(): Promise<void> {
     const { key, value } = this.place;
     if (value !== undefined) await this.#store.delete(key, value.version);
+  }
+
+  #newIndex(response: Storable, isStrict: boolean): VariantIndex {
+    const index = { generation: crypto.randomUUID(), vary: namesIn(response.fields.get("vary")), isStrict };
+    return isStrict
+      ? { ...index, isNeverFresh: isNeverFresh(response), checksums: this.#checksums(index.vary) }
+      : index;
+  }
+
+  #shared(vary = this.place.index?.vary): OriginRequest {
+    return sharedRequest(this.#selector, vary);
+  }
+
+  #checksums(vary = this.place.index?.vary ?? []) {
+    return checksumsOf(selectingFields(this.#shared(vary).fields, vary, this.#selector.policy));
   }
 
   async #write(key: string, response: StoredResponse, index: VariantIndex | undefined): Promise<void> {
@@ -185,8 +284,14 @@ export class Entry {
   }
 }
 
-function variantOf({ fields, shared, policy }: Selector, { vary, isStrict }: VariantIndex): string | Promise<string> {
-  return variantName(isStrict ? variantText(shared, vary, policy) : variantText(fields, vary, undefined));
+function variantOf(
+  selector: Selector,
+  sent: OriginRequest,
+  { vary, isStrict }: VariantIndex,
+): string | Promise<string> {
+  if (!isStrict) return variantName(variantText(selector.fields, vary, undefined));
+  const text = variantText(sent.fields, vary, selector.policy);
+  return variantName(sent.url === selector.url ? text : `${text}\n${sent.url}`);
 }
 
 /** Makes the value stale in the store when one caller should load the next response for all. */

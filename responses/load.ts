@@ -2,16 +2,19 @@
 //
 // Invariant: a caller with the right to load ends it by a write that lets all waiting callers go on: the response, the
 // stale response, or a marker. Releasing the right would send them to the origin one after another.
+//
+// Invariant: a response that is not stored answers the caller's own request. If the origin got less, it is asked again.
 
 import type { Entry } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendShared, sendUnshared, verdictOn } from "./exchange.ts";
 import type { StoredResponse } from "./record.ts";
 import { BODY_FAILURES, Recording } from "./recording.ts";
 import { discard, headOf, notModified, ownReply, relayed, storedReply } from "./reply.ts";
-import { type Head, hopByHop, without } from "./rules/fields.ts";
+import { type Fields, type Head, hopByHop, without } from "./rules/fields.ts";
+import { isStripped, lacksRoute } from "./rules/forwarding.ts";
 import { ERROR_STATUSES, mayReplaceFailure, ttlSeconds } from "./rules/reuse.ts";
 import { type Storable, wholeSeconds } from "./rules/storing.ts";
-import { conditionsFor, confirms, isNotModified, merged } from "./rules/validation.ts";
+import { conditionsFor, confirms, isNotModified, merged, wholeOf } from "./rules/validation.ts";
 import { LEASE_MS } from "./store.ts";
 
 /** The time in which the whole body must arrive. The rest of the lease is for storing it. */
@@ -20,26 +23,43 @@ export const LOAD_MS = LEASE_MS - 5_000;
 export const UNFORESEEN: readonly string[] = [...BODY_FAILURES, "encoded", "store-refused"];
 /** Codings that some runtimes decode and encode by themselves, so the meaning of the bytes is unknown. */
 const RUNTIME_CODINGS = /\b(?:gzip|br|deflate|zstd)\b/i;
+/** A body that takes longer after its head is slow. Waiting callers then ask the origin themselves. */
+export const SLOW_BODY_MS = 300;
+/** Statuses with which an origin refuses a client's address. */
+const REFUSALS = [403, 451];
+/** Statuses with which an origin answers the second use of a one-time link. */
+const SPENT_STATUSES = [400, 401, 403, 404, 409, 410, 422];
+const RANGE_FIELDS = ["range", "if-range"];
 
 export class Load {
   readonly #exchange: Exchange;
   readonly #entry: Entry;
   readonly #requestMs = Date.now();
+  /** Whether the origin can be asked a second time, and a caller would get that response. */
+  readonly #mayAskAgain: boolean;
+  /** The caller's range, if the origin gets it. It does as long as the URL is not known to be cacheable. */
+  readonly #range: Fields;
   /** The parameters of Cache-Status so far. */
   #note: string;
 
-  constructor(exchange: Exchange, entry: Entry) {
+  /** `purpose`: `refresh` if the caller has already got the stale response. */
+  constructor(exchange: Exchange, entry: Entry, purpose: "answer" | "refresh") {
     this.#exchange = exchange;
     this.#entry = entry;
+    this.#mayAskAgain = purpose === "answer" && exchange.policy.fetchesOnce !== true;
+    const isRangeSent = entry.place.index === undefined && exchange.fields.has("range");
+    this.#range = new Map(isRangeSent ? [...exchange.fields].filter(([name]) => RANGE_FIELDS.includes(name)) : []);
     const { response, isFirst } = entry;
-    if (response === undefined) this.#note = isFirst ? "fwd=uri-miss" : "fwd=vary-miss";
+    if (response === undefined) this.#note = isFirst ? "fwd=uri-miss" : `fwd=vary-miss${entry.missCause}`;
     else this.#note = ttlSeconds(response) > 0 ? "fwd=request" : "fwd=stale";
   }
 
   async run(): Promise<Response> {
     const [exchange, entry] = [this.#exchange, this.#entry];
     try {
-      return await this.#answer(await sendShared(exchange, await this.#conditions()));
+      return await this.#answer(
+        await sendShared(exchange, entry.place.request, (await this.#conditions()) ?? this.#range),
+      );
     } catch (error) {
       // A caller that gives up says nothing about the origin.
       const isAborted = exchange.signal?.aborted === true;
@@ -75,23 +95,60 @@ export class Load {
       const isConfirmed = stored !== undefined && !response.redirected && confirms(head, stored);
       const reply = isConfirmed ? await this.#freshen(response, head, stored) : undefined;
       if (reply !== undefined) return reply;
-      await inBackground(exchange, stored === undefined ? entry.markPass("status") : entry.remove());
+      await inBackground(exchange, stored === undefined ? entry.markPass("status") : this.#remove());
       return head.status === 304 ? await this.#askAgain("unusable-304") : this.#relay(response, head, "head");
     }
-    const isEncoded = !response.redirected && RUNTIME_CODINGS.test(head.fields.get("content-encoding") ?? "");
-    const verdict = isEncoded ? "encoded" : verdictOn(exchange, response, head, this.#requestMs);
+    const isPart = head.status === 206 && this.#range.size > 0;
+    const isAmbiguous =
+      exchange.codings === undefined && RUNTIME_CODINGS.test(head.fields.get("content-encoding") ?? "");
+    const verdict =
+      isAmbiguous && !response.redirected
+        ? "encoded"
+        : verdictOn(exchange, response, isPart ? wholeOf(head) : head, this.#requestMs);
     if (typeof verdict === "string") {
       await inBackground(exchange, entry.markPass(verdict));
-      if (verdict !== "too-large" || !exchange.fields.has("range") || exchange.policy.fetchesOnce === true)
-        return this.#relay(response, head, verdict);
-      discard(response);
-      return await this.#askAgain(verdict);
+      const isForeign = this.#mayAskAgain && this.#isForeign(head, verdict);
+      return isForeign ? await this.#replace(response, head, verdict) : this.#relay(response, head, verdict);
+    }
+    if (isPart) {
+      await inBackground(exchange, entry.saveIndex(verdict));
+      return this.#relay(response, head, "partial");
     }
     if (entry.hasRight) return await this.#keep(response, verdict);
     // Without the right, this caller can only make room for the next one.
     if (stored !== undefined && Math.max(ttlSeconds(stored), ttlSeconds(verdict)) > 0)
-      await inBackground(exchange, entry.remove());
+      await inBackground(exchange, this.#remove());
     return this.#relay(response, head, "not-loader");
+  }
+
+  /** Whether the caller's own request might have got another response than this one, which is not stored. */
+  #isForeign({ status, fields }: Head, reason: string): boolean {
+    const exchange = this.#exchange;
+    const { request, index } = this.#entry.place;
+    if (status === 200 && exchange.fields.has("range") && this.#range.size === 0) return true;
+    // A refusal has changed nothing, so asking again is safe. A document, which has a date, is no access rule's answer.
+    if (REFUSALS.includes(status) && !fields.has("last-modified") && lacksRoute(request, exchange)) return true;
+    // Another variant is cacheable, and the origin does not call this one personal.
+    const isShareable = reason === "no-lifetime" && index !== undefined && !exchange.fields.has("cookie");
+    return !isShareable && isStripped(request, exchange);
+  }
+
+  /** Answers with the response to the caller's own request, unless the first request has used up a one-time link. */
+  async #replace(first: Response, head: Head, reason: string): Promise<Response> {
+    const own = await sendUnshared(this.#exchange).catch(ignore);
+    if (own === undefined || (first.status < 400 && SPENT_STATUSES.includes(own.status))) {
+      if (own !== undefined) discard(own);
+      return this.#relay(first, head, reason);
+    }
+    discard(first);
+    return relayed(own, `fwd=bypass; detail=${reason}`);
+  }
+
+  /** Removes the stored response. A visitor's `no-cache` must not remove one that is fresh for the others. */
+  async #remove(): Promise<void> {
+    const { response } = this.#entry;
+    const isFresh = response !== undefined && ttlSeconds(response) > 0;
+    if (!isFresh || this.#exchange.replacesFresh === true) await this.#entry.remove();
   }
 
   /** Streams the response to the caller, and stores it when it is complete. */
@@ -100,6 +157,7 @@ export class Load {
     const [note, arrivedMs] = [`${this.#note}; stored`, Date.now()];
     const hasBody = response.body !== null;
     const recording = new Recording(response);
+    const isEncoded = exchange.codings !== undefined && storable.fields.has("content-encoding");
     let saved: Promise<void> | undefined;
     const recorded = new Promise<StoredResponse | undefined>((resolve) => {
       const work = recording.record(this.#requestMs + LOAD_MS - arrivedMs, async (body) => {
@@ -108,23 +166,45 @@ export class Load {
           return await (exchange.signal?.aborted ? entry.release() : this.#noteFailure("ifErrorSeconds", body));
         }
         const ageSeconds = storable.ageSeconds + wholeSeconds(Date.now() - arrivedMs);
-        const whole = { ...storable, ageSeconds, statusText: response.statusText, size: body.byteLength, body };
+        const whole = {
+          ...storable,
+          ageSeconds,
+          statusText: response.statusText,
+          size: body.byteLength,
+          body,
+          isEncoded,
+        };
         resolve(whole);
         await this.#save(whole);
       });
       saved = inBackground(exchange, work);
     });
+    void inBackground(exchange, this.#watchSpeed(recorded));
     let reply: Response | undefined;
     if (isNotModified(exchange.fields, storable, arrivedMs)) reply = notModified(relayed(response, note, null).headers);
     else if (!hasBody) reply = relayed(response, note);
     else if (exchange.fields.has("range")) {
       const whole = await recorded;
       reply = whole && (await this.#replyWith(whole, response, note));
+      if (whole === undefined && this.#mayAskAgain && this.#range.size === 0)
+        reply = await this.#askAgain("large-body").catch(ignore);
     }
     if (reply === undefined) return relayed(response, note, recording.stream(saved));
     recording.skip();
     await saved;
     return reply;
+  }
+
+  /** Lets waiting callers go on if the body is slow. They would otherwise get their first byte after its last. */
+  async #watchSpeed(recorded: Promise<unknown>): Promise<void> {
+    const isSlow = await new Promise<boolean>((resolve) => {
+      const timer = setTimeout(() => resolve(true), SLOW_BODY_MS);
+      void recorded.then(() => {
+        clearTimeout(timer);
+        resolve(false);
+      });
+    });
+    if (isSlow) await this.#entry.flagStreaming(recorded);
   }
 
   /** Updates the stored response (RFC 9111 sections 4.3.4 and 4.3.5). Undefined: its body is gone. */
@@ -137,7 +217,7 @@ export class Load {
     const shown = { ...stored, fields, bornMs: Date.now(), ageSeconds: isRefused ? 0 : verdict.ageSeconds };
     const reply = await this.#replyWith(shown, response, isRefused ? `${this.#note}; detail=${verdict}` : this.#note);
     if (reply === undefined) return undefined;
-    if (isRefused) await inBackground(exchange, entry.hasRight ? entry.markPass(verdict) : entry.remove());
+    if (isRefused) await inBackground(exchange, entry.hasRight ? entry.markPass(verdict) : this.#remove());
     else if (entry.hasRight) {
       // The body stays, so it keeps its tags, even if this caller names others.
       const tags = [...new Set([...stored.tags, ...verdict.tags])];

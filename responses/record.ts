@@ -3,12 +3,14 @@
 //   halo:response:<url>                          the index of the URL, and its first variant
 //   halo:response:<url> <generation> <variant>   every other variant
 //   halo:response:<url> <random>                 a large body
+//   <key of a variant> streaming                 a flag, while a slow body of that variant arrives
 //
 // The generation is random, and only the index has it. So one delete removes all variants, even those being loaded.
 // A value is a line of JSON, followed by the body if that is small.
 
 import type { Bytes } from "../client/transport.ts";
 import { RESPONSE_PREFIX } from "../worker/http/response-keys.ts";
+import type { Checksums } from "./rules/miss-cause.ts";
 import type { Storable } from "./rules/storing.ts";
 
 /** The largest body inside a record. With its head, the record is then small enough for L1. */
@@ -28,12 +30,22 @@ export interface VariantIndex {
   readonly isStrict: boolean;
   /** The variant that is stored under the key of the index. Absent: none is. */
   readonly first?: string | undefined;
+  /** Whether `first` is the variant of an exact request (rules/forwarding.ts). */
+  readonly isFirstExact?: boolean | undefined;
+  /** The content codings that the request for `first` has accepted. */
+  readonly firstCodings?: string | undefined;
+  /** Whether the first response had to be validated at each use. A shared variant would then save no request. */
+  readonly isNeverFresh?: boolean | undefined;
+  /** The keyed fields of the first request, to explain misses. */
+  readonly checksums?: Checksums | undefined;
 }
 
 export interface StoredResponse extends Storable {
   readonly statusText: string;
   /** Bytes of the body. */
   readonly size: number;
+  /** Whether the body is stored as its Content-Encoding says. Absent: the runtime of the caller encodes it. */
+  readonly isEncoded?: boolean | undefined;
   /** The body, or its key. */
   readonly body: Bytes | string;
   /** The stale time that applies because the origin has just failed. Absent: it has not. */
@@ -62,6 +74,10 @@ export function keyOf(url: string): string | Promise<string> {
 
 export function variantKey(urlKey: string, { generation }: VariantIndex, variant: string): string {
   return `${urlKey} ${generation} ${variant}`;
+}
+
+export function streamingKey(key: string): string {
+  return `${key} streaming`;
 }
 
 /** Returns the name of a variant. It is a digest, because the text may contain credentials. */

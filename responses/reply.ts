@@ -13,6 +13,9 @@ const BODILESS = [204, 205, 304];
 /** Fields about the body, which a 304 leaves out (RFC 9110 section 15.4.5). */
 const OF_THE_BODY = ["content-encoding", "content-language", "content-length", "content-range", "content-type"];
 
+/** An option of workerd's `Response`: the body is already encoded as its Content-Encoding says. */
+export const VERBATIM: ResponseInit = { encodeBody: "manual" } as ResponseInit;
+
 export function fieldsOf({ headers }: Request | Response): Map<string, string> {
   return new Map(headers);
 }
@@ -49,7 +52,7 @@ export async function storedReply(
   const sent = typeof body === "string" ? await store.open(body, { first, last }) : body.subarray(first, last + 1);
   if (sent === undefined) return undefined;
   if (range === undefined) return stamped(new Response(sent, template));
-  const partial = new Response(sent, { status: 206, headers: template.headers });
+  const partial = new Response(sent, { status: 206, headers: template.headers, ...(stored.isEncoded && VERBATIM) });
   partial.headers.set("content-length", `${last - first + 1}`);
   partial.headers.set("content-range", contentRange(range, size));
   return stamped(partial);
@@ -58,12 +61,13 @@ export async function storedReply(
 /** Stored responses without their bodies. Copying one takes half the time of building its headers. */
 const templates = new WeakMap<Fields, Response>();
 
-function templateOf({ status, statusText, fields, size }: StoredResponse): Response {
+function templateOf({ status, statusText, fields, size, isEncoded }: StoredResponse): Response {
   const known = templates.get(fields);
   if (known !== undefined) return known;
   const headers = [...without(fields, TAG_FIELDS)];
-  if (!fields.has("content-encoding") && !BODILESS.includes(status)) headers.push(["content-length", `${size}`]);
-  const template = new Response(null, initOf({ status, statusText, headers }));
+  const isLengthKnown = isEncoded === true || !fields.has("content-encoding");
+  if (isLengthKnown && !BODILESS.includes(status)) headers.push(["content-length", `${size}`]);
+  const template = new Response(null, { ...initOf({ status, statusText, headers }), ...(isEncoded && VERBATIM) });
   templates.set(fields, template);
   return template;
 }

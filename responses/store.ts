@@ -43,8 +43,8 @@ export interface Guard {
 export interface Store {
   /** Reads a value, however stale. */
   read(key: string): Promise<Look>;
-  /** Reads a fresh value, or gets the right to load it, or waits for the caller that has this right. */
-  fill(key: string): Promise<Look>;
+  /** Reads a fresh value, or gets the right to load it, or waits up to `waitMs` for the caller that has this right. */
+  fill(key: string, waitMs: number): Promise<Look>;
   /** Reads a range of a value that never changes. Undefined: the value is gone. */
   open(key: string, range: ByteRange): Promise<Bytes | ByteStream | undefined>;
   /** Returns false if the guard does not hold, for instance after a purge. A right ends in any case. */

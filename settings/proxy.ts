@@ -56,6 +56,9 @@ export const proxyRules: Kind<readonly ProxyRule[]> = json(() => {
     keyHeaders: names,
     ignoreHeaders: names,
     trustHeaders: names,
+    ignoreParams: z.array(z.string().regex(/^(?=.)[^\s&=#*]*\*?$/, 'expected a name like "ref" or "utm_*"')).optional(),
+    ignoreTrackingParams: z.boolean().optional(),
+    sortParams: z.boolean().optional(),
   });
   return z.array(rule).max(RULES_MAX);
 }, 'a JSON array like [{"path": "/assets/*", "ttlSeconds": 3600}]');

@@ -19,6 +19,7 @@ import { type Check, fail, pass, skip, type Verdict } from "./check.ts";
 import { checkCluster, type LocalConfig } from "./cluster.ts";
 import { type Configured, checkConfiguration } from "./configuration.ts";
 import { checkPlan } from "./free-plan.ts";
+import { checkProxy } from "./proxy.ts";
 import { checkRegions } from "./regions.ts";
 
 export interface DoctorOptions {
@@ -109,6 +110,7 @@ async function checkDeployment(session: Session, configured: Configured, options
     checks.push(
       ...checkCluster({ view, askedMs, answeredMs, sweep, local, localVersion: VERSION }),
       ...checkRegions(regions, isSpread(view.shards)),
+      ...(await checkProxy(await session.halo())),
     );
     return options.plan === "paid" ? checks : [...checks, checkPlan(cost)];
   } catch (error) {

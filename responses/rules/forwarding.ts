@@ -1,10 +1,36 @@
-// Pure. Decides which fields of a request reach the origin if the response may be stored, and which variant that is.
+// Pure. Decides what reaches the origin if the response may be stored, and which variant that is.
 //
-// Invariant: every such field is part of the variant's name, unless the policy trusts it. So a caller can only change
-// what callers with the same request get, even if the origin forgets a Vary.
+// Invariant: everything that reaches the origin is part of the variant's name, unless the policy trusts it. So a caller
+// can only change what callers with the same request get, even if the origin forgets a Vary.
+//
+//   shared request   what callers have in common; for a URL that is known to be cacheable
+//   exact request    also the browser's fields, and what the policy ignores; for any other URL
+//
+// The response to an exact request suits its caller whether or not it is stored. So the origin need not be asked twice,
+// and a one-time link works.
 
 import type { ResponsePolicy } from "../../client/response-policy.ts";
 import { type Fields, HOP_BY_HOP, namesIn } from "./fields.ts";
+
+/** What selects the response to a request. */
+export interface Selector {
+  /** The URL without the parameters that the policy ignores (query.ts), and the caller's own. */
+  readonly url: string;
+  readonly ownUrl: string;
+  readonly fields: Fields;
+  readonly policy: ResponsePolicy;
+  /** The result of `acceptedCodings`. Absent: the transport decodes bodies, so the cache asks for none that is encoded. */
+  readonly codings?: string | undefined;
+}
+
+export interface OriginRequest {
+  readonly url: string;
+  readonly fields: Fields;
+}
+
+/** The content codings that select a variant. */
+const CODINGS = ["br", "deflate", "gzip", "zstd"];
+const CREDENTIALS = ["authorization", "cookie"];
 
 /** Fields that the cache answers or sets itself. */
 const OF_THE_CACHE =
@@ -37,16 +63,47 @@ const OF_THE_ROUTE = anyOf([
 /** The parameters of Forwarded that hold addresses (RFC 7239 section 5). */
 const FORWARDED_ADDRESSES = /(?<=^|[;,])\s*(?:for|by)=(?:"[^"]*"|[^;,]*);?/gi;
 
-/** Returns the fields that the origin gets if its response may be stored. */
-export function sharedFields(fields: Fields, policy: ResponsePolicy): Fields {
-  const shared = new Map<string, string>();
+/** `vary`: the fields by which the origin varies. It gets the browser's fields among them. */
+export function sharedRequest(selector: Selector, vary: readonly string[] = []): OriginRequest {
+  const isSent = (name: string) =>
+    !isIn(selector.policy.ignoreHeaders, name) &&
+    (!OF_THE_BROWSER.test(name) || vary.includes(name) || isNamed(selector.policy, name));
+  return { url: selector.url, fields: keyedFields(selector, isSent) };
+}
+
+/** Undefined: the policy ignores the caller's credentials, so it asks for the anonymous response. */
+export function exactRequest(selector: Selector): OriginRequest | undefined {
+  const { ownUrl, fields, policy } = selector;
+  if (CREDENTIALS.some((name) => fields.has(name) && isIn(policy.ignoreHeaders, name))) return undefined;
+  return { url: ownUrl, fields: keyedFields(selector, () => true) };
+}
+
+/** Whether a request lacks something of the caller's own, apart from addresses and the ids of traces. */
+export function isStripped(sent: OriginRequest, selector: Selector): boolean {
+  return sent.url !== selector.ownUrl || sent.fields.size < keyedFields(selector, () => true).size;
+}
+
+/** Whether the caller's request has an address or another field of its route that `sent` lacks. */
+export function lacksRoute(sent: OriginRequest, { fields }: Selector): boolean {
+  return [...fields.keys()].some((name) => OF_THE_ROUTE.test(name) && !sent.fields.has(name));
+}
+
+function keyedFields({ fields, policy, codings }: Selector, isSent: (name: string) => boolean): Fields {
+  const keyed = new Map<string, string>(codings ? [["accept-encoding", codings]] : []);
   for (const [name, value] of fields) {
-    if (OF_THE_CACHE.test(name) || HOP_BY_HOP.includes(name) || isIn(policy.ignoreHeaders, name)) continue;
-    if (isNamed(policy, name)) shared.set(name, value);
-    else if (name === "forwarded") shared.set(name, value.replace(FORWARDED_ADDRESSES, ""));
-    else if (!OF_THE_BROWSER.test(name) && !OF_THE_ROUTE.test(name)) shared.set(name, value);
+    if (OF_THE_CACHE.test(name) || HOP_BY_HOP.includes(name) || !isSent(name)) continue;
+    if (isNamed(policy, name)) keyed.set(name, value);
+    else if (name === "forwarded") keyed.set(name, value.replace(FORWARDED_ADDRESSES, ""));
+    else if (!OF_THE_ROUTE.test(name)) keyed.set(name, value);
   }
-  return shared;
+  return keyed;
+}
+
+/** Reduces Accept-Encoding (RFC 9110 section 12.5.3) to one of a few values. "": the caller accepts no coding. */
+export function acceptedCodings(fields: Fields): string {
+  const members = namesIn(fields.get("accept-encoding")).filter((member) => !/;\s*q=0(?:\.0*)?$/.test(member));
+  const accepted = members.map((member) => member.replace(/\s*;.*/, ""));
+  return CODINGS.filter((coding) => accepted.includes(coding)).join(", ");
 }
 
 /** Returns why the cache must leave a GET or HEAD to the origin, or undefined. */
@@ -65,20 +122,27 @@ export function isWebSocket(fields: Fields): boolean {
 }
 
 /** Whether a response needs the origin's explicit leave to be stored (RFC 9111 section 3.5). */
-export function hasCredentials(shared: Fields, policy: ResponsePolicy): boolean {
-  return shared.has("authorization") || (shared.has("cookie") && isIn(policy.trustHeaders, "cookie"));
+export function hasCredentials(sent: Fields, policy: ResponsePolicy): boolean {
+  return sent.has("authorization") || (sent.has("cookie") && isIn(policy.trustHeaders, "cookie"));
 }
 
 /**
- * Returns a text that two requests share only if they may share a response (RFC 9111 section 4.1). `fields`: sorted by
- * name. `policy`: undefined if `vary` alone decides.
+ * Returns a text that two requests share only if they may share a response (RFC 9111 section 4.1). `fields`: in a fixed
+ * order. `policy`: undefined if `vary` alone decides.
  */
 export function variantText(fields: Fields, vary: readonly string[], policy: ResponsePolicy | undefined): string {
   let text = "";
-  for (const [name, value] of fields) {
-    if (vary.includes(name) || (policy !== undefined && !isIn(policy.trustHeaders, name))) text += `${name}:${value}\n`;
-  }
+  for (const [name, value] of fields) if (selects(name, vary, policy)) text += `${name}:${value}\n`;
   return text;
+}
+
+/** Returns the fields that `variantText` uses. */
+export function selectingFields(fields: Fields, vary: readonly string[], policy: ResponsePolicy): Fields {
+  return new Map([...fields].filter(([name]) => selects(name, vary, policy)));
+}
+
+function selects(name: string, vary: readonly string[], policy: ResponsePolicy | undefined): boolean {
+  return vary.includes(name) || (policy !== undefined && !isIn(policy.trustHeaders, name));
 }
 
 function anyOf(patterns: readonly string[]): RegExp {

@@ -87,6 +87,11 @@ export function judge(head: Head, circumstances: Circumstances): Storable | stri
   };
 }
 
+/** Whether the response can only be served after a validation. */
+export function isNeverFresh({ lifetimeSeconds, whileRevalidateSeconds, ifErrorSeconds }: Freshness): boolean {
+  return lifetimeSeconds + whileRevalidateSeconds + ifErrorSeconds === 0;
+}
+
 /** Returns what forbids storing (section 3). */
 function prohibition({ status }: Head, directives: Directives, { hasCredentials }: Circumstances): string | undefined {
   if (status < 200 || status > 599 || UNSTORED_STATUSES.includes(status)) return "status";

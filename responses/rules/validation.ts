@@ -50,11 +50,24 @@ export function isNotModified(request: Fields, { status, fields }: Head, nowMs: 
 }
 
 /** Returns the range to send (RFC 9110 section 14.2). Undefined: send the whole body. */
-export function rangeOf(request: Fields, head: Head, size: number): ByteRange | "unsatisfiable" | undefined {
+export function rangeOf(
+  request: Fields,
+  head: Head & { readonly isEncoded?: boolean | undefined },
+  size: number,
+): ByteRange | "unsatisfiable" | undefined {
   const range = request.get("range");
-  if (range === undefined || head.status !== 200 || head.fields.has("content-encoding")) return undefined;
+  if (range === undefined || head.status !== 200) return undefined;
+  // A range counts encoded bytes. If the runtime encodes the body, the cache does not have them.
+  if (head.fields.has("content-encoding") && head.isEncoded !== true) return undefined;
   const ifRange = request.get("if-range");
   return ifRange === undefined || isStrongMatch(ifRange, head.fields) ? parseRange(range, size) : undefined;
+}
+
+/** Returns the head of the whole response of which a 206 is a part (RFC 9110 section 14.4). */
+export function wholeOf({ fields }: Head): Head {
+  const whole = without(fields, ["content-range", "content-length", "transfer-encoding"]);
+  const size = /\/(\d+)$/.exec(fields.get("content-range") ?? "")?.[1];
+  return { status: 200, fields: size === undefined ? whole : whole.set("content-length", size) };
 }
 
 /** RFC 9110 section 13.1.5. A date is weak if the response is from the same second (section 8.8.2.2). */

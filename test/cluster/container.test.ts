@@ -2,10 +2,13 @@
 // `npm run test:container`.
 
 import { mkdtemp, rm } from "node:fs/promises";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Halo, text } from "../../client/index.ts";
+import { startOrigin } from "../../cluster/origin.ts";
 import { freePort, LOOPBACK } from "../../cluster/ports.ts";
 import { Command } from "./support/command.ts";
 import { MOVED_SETTINGS, moveOutAndBack } from "./support/moving.ts";
@@ -35,6 +38,13 @@ async function stop(): Promise<void> {
   await container?.untilEnd();
 }
 
+/** Sends a request that `fetch` would refuse or repair, and returns the whole response. */
+function raw(...lines: string[]): Promise<string> {
+  const socket = connect(port, LOOPBACK);
+  socket.write([...lines, "Connection: close", "", ""].join("\r\n"));
+  return textOf(socket);
+}
+
 beforeAll(async () => {
   const build = new Command(process.execPath, ["container/build.ts", directory]);
   expect(await build.untilEnd(), build.output).toBe(0);
@@ -51,6 +61,15 @@ afterAll(async () => {
 test("/readyz needs no token, and opens no other path", async () => {
   expect((await fetch(`${cluster.url}/readyz?from=probe`)).status).toBe(200);
   expect((await fetch(`${cluster.url}/v1/kv/readyz`)).status).toBe(401);
+});
+
+test("a malformed or missing Host gets 400, but a probe needs none", async () => {
+  for (const lines of [["Host: a b"], ["Host: a/v1/kv/x?"], ["Host: a:99999"], ["Host: u@a"], ["Host:"], []]) {
+    expect(await raw("GET /v1/kv/a HTTP/1.1", ...lines), `${lines}`).toMatch(/^HTTP\/1.1 400 /);
+    expect(await raw("GET /healthz HTTP/1.0", ...lines), `${lines}`).toMatch(/^HTTP\/1.0 200 /);
+  }
+  for (const target of ["/v1/kv/a", "http://b.test/v1/kv/a", "/x/../v1/kv/a"])
+    expect(await raw(`GET ${target} HTTP/1.1`, "Host: [::1]:80")).toMatch(/^HTTP\/1.1 401 /);
 });
 
 test("a runtime that crashes is started again, with its data", async () => {
@@ -86,6 +105,21 @@ test("a signal lets a request that has begun finish, and every line of the log i
     .split("\n")
     .map((line) => JSON.parse(line).event);
   expect(events.at(-1)).toBe("stopped");
+});
+
+test.for([
+  ["", "http://site.test 127.0.0.1"],
+  ["127.0.0.0/8", "https://site.test 192.0.2.7"],
+])("as a proxy that trusts '%s', it tells the origin %s", async ([trusted = "", told], { onTestFinished }) => {
+  const origin = await startOrigin(({ headers }, response) =>
+    response.end(`${headers["x-forwarded-proto"]}://${headers["x-forwarded-host"]} ${headers["x-forwarded-for"]}`),
+  );
+  onTestFinished(origin.stop);
+  onTestFinished(stop);
+  await stop();
+  await start("second", { HALO_ORIGIN: origin.url, HALO_TRUSTED_PROXIES: trusted });
+  const claims = ["X-Forwarded-For: 192.0.2.7", "X-Forwarded-Proto: https", "CF-Connecting-IP: 192.0.2.8"];
+  expect(await raw("GET /me HTTP/1.1", "Host: site.test", "Cookie: a=b", ...claims)).toContain(told);
 });
 
 test("the Worker's own records reach the log", async () => {

@@ -1,19 +1,23 @@
 // The caching proxy in workerd, between real sockets.
 
 import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { type IncomingMessage, type RequestListener, request } from "node:http";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { text } from "node:stream/consumers";
-import { gzipSync } from "node:zlib";
-import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { buffer, text } from "node:stream/consumers";
+import { brotliCompressSync, gzipSync } from "node:zlib";
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import { checkProxy } from "../../cli/doctor/proxy.ts";
 import { Halo, op } from "../../client/index.ts";
 import { type LocalCluster, startLocal } from "../../cluster/local.ts";
 import { type Origin, startOrigin } from "../../cluster/origin.ts";
 import { untilAllAnswer } from "../../cluster/status.ts";
 import { newToken } from "../../cluster/token.ts";
+
+import { MISSES_MIN } from "../../worker/proxy/miss-report.ts";
 
 const tokenOf = (id: string) => `halo_${id}_${"s".repeat(32)}`;
 const entryOf = (id: string, ...more: string[]) => {
@@ -59,6 +63,12 @@ afterAll(async () => {
 const get = (target: string, init?: RequestInit) => fetch(`${cluster.url}${target}`, { redirect: "manual", ...init });
 const body = async (target: string, init?: RequestInit) => await (await get(target, init)).text();
 const clientOf = (token: string) => new Halo({ url: cluster.url, token, namespace: "proxy" });
+
+/** Sends only these headers, and returns the body without decoding it. */
+async function wire(target: string, headers: Record<string, string> = {}) {
+  const [got] = (await once(request(`${cluster.url}${target}`, { headers }).end(), "response")) as [IncomingMessage];
+  return { status: got.statusCode, headers: got.headers, bytes: await buffer(got) };
+}
 
 /** Sends what `fetch` would refuse or repair. Returns the beginning of the response. */
 async function raw(start: string, lines: readonly string[] = [], content = "", host = "site.test"): Promise<string> {
@@ -170,10 +180,11 @@ test.for([{}, { "Content-Length": "99" }])("a body that breaks off fails, and is
 test("the load goes on if its caller disconnects", async () => {
   const rest = Promise.withResolvers<string>();
   answer = (_, response) => response.write("first ", async () => response.end(await rest.promise));
-  await raw("GET /left", ["Accept: */*", "Accept-Language: *"], "", new URL(cluster.url).host);
+  await new Promise((resolve) => request(`${cluster.url}/left`, (got) => resolve(got.destroy())).end());
   await body("/healthz");
   rest.resolve("last");
-  expect([await body("/left"), asked.length]).toEqual(["first last", 1]);
+  const stored = async () => `${(await wire("/left", { "Cache-Control": "only-if-cached" })).bytes}`;
+  await vi.waitFor(async () => expect([await stored(), asked.length]).toEqual(["first last", 1]), 30_000);
 });
 
 test("a body that the origin compresses arrives intact, stored or not", async () => {
@@ -181,6 +192,62 @@ test("a body that the origin compresses arrives intact, stored or not", async ()
   for (const init of [{}, {}, { headers: { Cookie: "a=b" } }]) expect(await body("/zipped", init)).toBe("plain");
   const fetched = async () => await (await clientOf(cluster.token).fetch(`${origin.url}/zipped?node`)).text();
   expect([await fetched(), await fetched(), asked.length]).toEqual(["plain", "plain", 3]);
+});
+
+test.for([
+  ["gzip", gzipSync("page ".repeat(500), { level: 1 })],
+  ["br", brotliCompressSync("page ".repeat(500))],
+  ["zstd", Buffer.from("bytes that no runtime decodes")],
+] as const)("a body in %s keeps its bytes, and reaches only clients that accept it", async ([coding, encoded]) => {
+  answer = ({ headers }, response) =>
+    headers["accept-encoding"]?.includes(coding)
+      ? response.writeHead(200, { "Content-Encoding": coding, ETag: '"a"' }).end(encoded)
+      : response.end("plain");
+  const accepts = (more = {}) => wire(`/${coding}`, { "Accept-Encoding": `${coding};q=0.9, other`, ...more });
+  for (const more of [{}, {}, { Cookie: "a=b" }])
+    expect(await accepts(more)).toMatchObject({ bytes: encoded, headers: { "content-encoding": coding, etag: '"a"' } });
+  expect(await accepts({ Range: "bytes=2-5" })).toMatchObject({ status: 206, bytes: encoded.subarray(2, 6) });
+  expect(asked).toHaveLength(2);
+  expect(`${(await wire(`/${coding}`, { "Accept-Encoding": `${coding};q=0` })).bytes}`).toBe("plain");
+});
+
+test("a body that the origin does not compress serves clients that accept fewer codings", async () => {
+  const bodies = [];
+  for (const codings of ["gzip, br", "gzip", "identity", "gzip, br, zstd"])
+    bodies.push(`${(await wire("/image", { "Accept-Encoding": codings })).bytes}`);
+  expect(bodies).toEqual(["1", "1", "1", "2"]);
+});
+
+test("the origin gets no `no-cache` that the client has not sent", async () => {
+  await wire("/conditional", { Cookie: "a=b", "If-None-Match": '"a"' });
+  await wire("/conditional");
+  const seen = asked.map(({ headers }) => [headers["cache-control"], headers.pragma, headers["if-none-match"]]);
+  expect(seen).toEqual([
+    [undefined, undefined, '"a"'],
+    ["max-age=0", undefined, undefined],
+  ]);
+});
+
+test.for([
+  ["GET", undefined, 200, 2],
+  ["PUT", "small", 200, 2],
+  ["POST", "small", 502, 1],
+] as const)("race: the origin closes the connection of a %s", async ([method, sent, status, requests]) => {
+  answer = async (got, response) => (asked.length === 1 ? got.socket.destroy() : response.end(await text(got)));
+  const response = await get(`/closed/${method}`, { method, body: sent });
+  expect([response.status, asked.length]).toEqual([status, requests]);
+  if (response.ok) expect(await response.text()).toBe(sent ?? "");
+});
+
+test("Cache-Status and the doctor name a header that keeps preventing hits", async () => {
+  const halo = clientOf(cluster.token);
+  expect(await checkProxy(halo)).toEqual([]);
+  await wire("/numbered", { "X-Serial": "first" });
+  for (let serial = 0; serial < 2 * MISSES_MIN; serial++)
+    expect((await wire("/numbered", { "X-Serial": `${serial}` })).headers["cache-status"]).toContain(
+      'differs="x-serial"',
+    );
+  await vi.waitFor(async () => expect((await checkProxy(halo))[0]?.text).toMatch(/: x-serial$/), 30_000);
 });
 
 test("a large body is stored in parts, with its length and ranges", async () => {

@@ -5,6 +5,9 @@ export const RESPONSE_PREFIX = "halo:response:";
 
 /** The namespace of the proxy. */
 export const PROXY_NAMESPACE = "proxy";
+/** The key in that namespace with the names of the request headers that keep preventing hits, and its lifetime. */
+export const MISS_REPORT_KEY = `${RESPONSE_PREFIX}miss-report`;
+export const MISS_REPORT_SECONDS = 3_600;
 /** The proxy's reads see every change that was acknowledged this long before. */
 export const PROXY_BOUND_MS = 700;
 /** How long the reply to a purge in that namespace waits: the bound, and 5 % for the rates of clocks. */

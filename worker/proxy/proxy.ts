@@ -4,38 +4,38 @@
 // is the key of the response. Redirects are passed on, never followed.
 
 import { bypass, respond } from "../../responses/engine.ts";
-import { type Exchange, fetchUncached } from "../../responses/exchange.ts";
+import { type Exchange, inBackground } from "../../responses/exchange.ts";
 import { fieldsOf, ownReply } from "../../responses/reply.ts";
-import type { Fields } from "../../responses/rules/fields.ts";
-import { sharedFields } from "../../responses/rules/forwarding.ts";
+import { acceptedCodings } from "../../responses/rules/forwarding.ts";
+import { cacheUrl } from "../../responses/rules/query.ts";
 import { wishesOf } from "../../responses/rules/reuse.ts";
 import { SCOPED_TOKEN } from "../access/scoped-tokens.ts";
 import { clusterTag } from "../http/bookmark.ts";
 import { problem } from "../http/problem.ts";
+import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../http/response-keys.ts";
 import type { Authenticator } from "../middleware/authenticator.ts";
 import { replyAfterBody } from "../middleware/unread-body.ts";
 import type { KvDeps, WaitUntil } from "../routes/kv-context.ts";
 import { problemReply } from "../routes/replies.ts";
 import { type Peer, setForwarded } from "./forwarded.ts";
+import { MissCounter } from "./miss-report.ts";
+import { askOrigin, OriginTimeout } from "./origin.ts";
 import { type Addresses, REWRITES } from "./rewrite.ts";
 import { ownerOf, ruleFor } from "./routing.ts";
 import { ShardStore } from "./shard-store.ts";
 
 /** The most words of Authorization that are compared with Halo's tokens. */
 const CREDENTIAL_WORDS_MAX = 8;
-/** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
-const UPLOAD_MS = 300_000;
 
 const MISDIRECTED = problem("unknown-path", "this path is the origin's, which must not get a token of Halo");
 const NO_CONSOLE = problem("unknown-path", "the console needs a host that is not the proxy's: set HALO_ORIGIN_HOSTS");
-
-class OriginTimeout extends Error {}
 
 export class CachingProxy {
   readonly #deps: KvDeps;
   readonly #origin: URL;
   readonly #authenticate: Authenticator;
   readonly #store: ShardStore;
+  readonly #misses = new MissCounter();
   /** This proxy's member of Via (RFC 9110 section 7.6.3), by which it recognises its own requests. */
   readonly #via: string;
 
@@ -73,20 +73,26 @@ export class CachingProxy {
     const authorization = fields.get("authorization");
     if (authorization !== undefined && (await this.#hasOwnToken(authorization))) return problemReply(MISDIRECTED);
     const rule = ruleFor(pathname, this.#deps.settings.HALO_ORIGIN_RULES);
-    const url = `${this.#origin.origin}${pathname}${search}`;
+    const ownUrl = `${this.#origin.origin}${pathname}${search}`;
     const exchange: Exchange = {
-      url,
+      url: cacheUrl(ownUrl, rule),
+      ownUrl,
       method: request.method,
       fields,
-      shared: sharedFields(fields, rule),
+      codings: acceptedCodings(fields),
       wishes: wishesOf(fields),
       policy: { ...rule, waitUntil },
       store: this.#store,
       takesRedirects: true,
-      send: (sent) => this.#send(request, url, sent),
+      send: (sent) => {
+        const via = [sent.fields.get("via"), this.#via].filter(Boolean).join(", ");
+        const timeoutMs = this.#deps.settings.HALO_ORIGIN_TIMEOUT_MS;
+        return askOrigin(request, { ...sent, fields: new Map(sent.fields).set("via", via) }, timeoutMs);
+      },
     };
     try {
       const reply = await (rule.bypass === true ? bypass(exchange, "rule") : respond(exchange));
+      this.#countMiss(exchange, reply);
       return rewritten(reply, { origin: this.#origin, site, target: `${pathname}${search}` });
     } catch (error) {
       if (error instanceof OriginTimeout) return ownReply(504, "fwd=miss; detail=origin-timeout");
@@ -103,21 +109,11 @@ export class CachingProxy {
     return false;
   }
 
-  async #send({ method, body }: Request, url: string, fields: Fields): Promise<Response> {
-    // The body of a GET is in no key, so it must not reach the origin.
-    const sent = method === "GET" || method === "HEAD" ? null : body;
-    const headers: [string, string][] = [...fields, ["via", this.#via]];
-    const controller = new AbortController();
-    const { signal } = controller;
-    const { HALO_ORIGIN_TIMEOUT_MS: timeoutMs } = this.#deps.settings;
-    const timer = setTimeout(() => controller.abort(), sent === null ? timeoutMs : UPLOAD_MS + timeoutMs);
-    try {
-      return await fetchUncached(new Request(url, { method, headers, body: sent, redirect: "manual", signal }));
-    } catch (error) {
-      throw signal.aborted ? new OriginTimeout() : error;
-    } finally {
-      clearTimeout(timer);
-    }
+  #countMiss(exchange: Exchange, { headers }: Response): void {
+    const names = this.#misses.count(headers.get("cache-status") ?? "", Date.now());
+    if (names.length === 0) return;
+    const report = new Uint8Array(new TextEncoder().encode(names.join(", ")));
+    void inBackground(exchange, this.#store.put(MISS_REPORT_KEY, report, { ttlSeconds: MISS_REPORT_SECONDS }));
   }
 }
 

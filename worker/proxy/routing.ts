@@ -1,5 +1,6 @@
 // Pure. Decides which requests are the origin's, and which rule applies to them.
 
+import { matches } from "../../responses/rules/query.ts";
 import type { ProxyRule } from "../../settings/proxy.ts";
 
 const HALOS_OWN = /^\/(?:(?:v1|admin\/v1)(?:\/|$)|(?:healthz|metrics|openapi\.json)$)/;
@@ -27,10 +28,6 @@ export function ruleFor(path: string, rules: readonly ProxyRule[] = []): ProxyRu
   const rule = rules.find((each) => matches(each.path, path));
   const loose = loosely(path);
   return rule === rules.find((each) => matchesLoosely(loosely(each.path), loose)) ? (rule ?? NO_RULE) : BYPASS;
-}
-
-function matches(pattern: string, path: string): boolean {
-  return pattern.endsWith("*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
 }
 
 /** Many origins ignore a final slash. */

@@ -49,7 +49,7 @@ export class ShardStore implements Store {
     return lookOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
   }
 
-  async fill(key: string): Promise<Look> {
+  async fill(key: string, waitMs: number): Promise<Look> {
     const { client } = this.#deps;
     const seen = this.#seen.get(key);
     if (seen !== undefined && Date.now() < seen.untilMs) {
@@ -59,7 +59,7 @@ export class ShardStore implements Store {
     }
     this.#seen.delete(key);
     const target = targetOf(key);
-    const wish = { leaseMs: LEASE_MS, waitMs: LEASE_MS, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
+    const wish = { leaseMs: LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
     const answer = accepted(await client.fill({ ...target, ...wish }));
     const { entry, fill } = answer;
     const { value } = lookOf(answer);

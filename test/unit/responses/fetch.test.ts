@@ -3,9 +3,10 @@
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { text as textCodec } from "../../../client/index.ts";
+import { PASS_SECONDS } from "../../../responses/entry.ts";
 import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
 import { RECORDED_BYTES_MAX, RESERVATION_MS, Recording } from "../../../responses/recording.ts";
-import { BODY_BYTES_MAX } from "../../../responses/rules/storing.ts";
+import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../responses/rules/storing.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -40,9 +41,11 @@ describe("callers that miss together", () => {
       return new Response(body, { headers: { "Cache-Control": directive } });
     };
     await together(site);
-    site.skip(119);
-    expect((await site.visit()).note).toContain("fwd=bypass");
-    site.skip(1);
+    for (const seconds of [119, 1, 3_600]) {
+      site.skip(seconds);
+      expect((await site.visit()).note).toContain("fwd=bypass");
+    }
+    site.skip(PASS_SECONDS + STALE_SECONDS);
     expect((await site.visit()).note).toContain("fwd=uri-miss");
   });
 
@@ -149,8 +152,10 @@ describe("attacks", () => {
     site.origin = ({ headers }) => Response.json([...headers], { headers: { "Cache-Control": "public, max-age=60" } });
     let runs = 0;
     const property = fc.asyncProperty(requests, async (headers) => {
-      const alone = await site.visit({ headers }, `${PAGE}/${runs++}`);
-      expect((await site.visit({ headers })).body).toBe(alone.body);
+      // Only the first request for a URL has the browser's headers.
+      const { "sec-ch-ua": _, ...shared } = headers;
+      const alone = async (own: typeof headers) => (await site.visit({ headers: own }, `${PAGE}/${runs++}`)).body;
+      expect([await alone(headers), await alone(shared)]).toContain((await site.visit({ headers })).body);
     });
     await fc.assert(property, { numRuns: 60 });
   });

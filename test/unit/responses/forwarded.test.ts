@@ -1,7 +1,7 @@
 // What the proxy tells the origin about the client, and how it rewrites the origin's address in responses.
 
 import { describe, expect, test } from "vitest";
-import { sharedFields } from "../../../responses/rules/forwarding.ts";
+import { sharedRequest } from "../../../responses/rules/forwarding.ts";
 import { parseAddressRange } from "../../../settings/address-range.ts";
 import { type Peer, setForwarded } from "../../../worker/proxy/forwarded.ts";
 import { REWRITES } from "../../../worker/proxy/rewrite.ts";
@@ -61,7 +61,9 @@ describe("forwarding headers", () => {
 
   test("lose only the address if the response may be stored", () => {
     const fields = new Map(Object.entries(forwarded({}, { clientIp: "[2001:db8::1]:1" }) ?? {}));
-    expect(Object.fromEntries(sharedFields(fields, {}))).toEqual(forwarded({}, undefined));
+    expect(Object.fromEntries(sharedRequest({ url: "", ownUrl: "", fields, policy: {} }).fields)).toEqual(
+      forwarded({}, undefined),
+    );
   });
 });
 

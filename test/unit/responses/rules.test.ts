@@ -27,6 +27,7 @@ const LATER = "Thu, 01 Jan 2026 13:00:00 GMT";
 const TAGGED = 'max-age=60 + ETag: "a"';
 const RELOADED = "200 fwd=stale; fwd-status=200; stored";
 const VALIDATED = "200 fwd=stale; fwd-status=304";
+const varied = (name: string, end: string) => `200 fwd=vary-miss; differs="${name}"; fwd-status=200; ${end}`;
 const passed = (reason: string, status = 200) => `${status} fwd=bypass; detail=${reason}`;
 
 const RULES: readonly Rule[] = [
@@ -45,9 +46,9 @@ const RULES: readonly Rule[] = [
   ["9111 §3", "max-age=60, no-store", 0, "", passed("no-store")],
   ["9111 §3", "max-age=60, private", 0, "", passed("private")],
   ["9111 §3.3", "206 + max-age=60", 0, "", passed("status", 206)],
-  ["9111 §3.5", "max-age=60", 0, "Authorization: a", "200 fwd=vary-miss; fwd-status=200; detail=authorization"],
-  ["9111 §3.5", "max-age=60, public", 0, "Authorization: a", "200 fwd=vary-miss; fwd-status=200; stored"],
-  ["9111 §4.1", "max-age=60 + Vary: Accept", 0, "Accept: text/csv", "200 fwd=vary-miss; fwd-status=200; stored"],
+  ["9111 §3.5", "max-age=60", 0, "Authorization: a", varied("authorization", "detail=authorization")],
+  ["9111 §3.5", "max-age=60, public", 0, "Authorization: a", varied("authorization", "stored")],
+  ["9111 §4.1", "max-age=60 + Vary: Accept", 0, "Accept: text/csv", varied("accept", "stored")],
   ["9111 §4.1", "max-age=60 + Vary: *", 0, "", passed("vary")],
   ["9111 §4.3.1", TAGGED, 60, "", VALIDATED, "304"],
   ["9111 §4.3.2", TAGGED, 0, 'If-None-Match: W/"a"', "304 hit; ttl=60"],

@@ -1,0 +1,50 @@
+// Sends the proxy's requests to the origin. Bodies pass in both directions as they are, without decoding.
+
+import { fetchUncached } from "../../responses/exchange.ts";
+import { VERBATIM } from "../../responses/reply.ts";
+import type { OriginRequest } from "../../responses/rules/forwarding.ts";
+
+/** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
+const UPLOAD_MS = 300_000;
+/** Methods that may be sent again (RFC 9110 section 9.2.2). */
+const IDEMPOTENT_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY", "PUT", "DELETE"];
+/** The largest request body that is kept in memory for a retry. */
+export const RETRIED_BODY_BYTES_MAX = 16 * 1024;
+/** An option of workerd's `fetch`. Without it, the runtime decodes gzip and Brotli. */
+const UNDECODED = { encodeResponseBody: "manual" };
+
+export class OriginTimeout extends Error {}
+
+/**
+ * Sends `sent` with the method and body of `request`. Rejects with `OriginTimeout` if the response's headers take longer
+ * than `timeoutMs`, and otherwise as `fetch` does.
+ */
+export async function askOrigin(request: Request, sent: OriginRequest, timeoutMs: number): Promise<Response> {
+  const { method } = request;
+  const isIdempotent = IDEMPOTENT_METHODS.includes(method);
+  // The body of a GET is in no key, so it must not reach the origin.
+  const stream = method === "GET" || method === "HEAD" ? null : request.body;
+  const isSmall = Number(request.headers.get("content-length") ?? Number.NaN) <= RETRIED_BODY_BYTES_MAX;
+  const isKept = stream !== null && isIdempotent && isSmall && !request.headers.has("transfer-encoding");
+  const body = isKept ? await request.arrayBuffer() : stream;
+  const controller = new AbortController();
+  const { signal } = controller;
+  const timer = setTimeout(() => controller.abort(), stream === null || isKept ? timeoutMs : UPLOAD_MS + timeoutMs);
+  const init = { method, headers: [...sent.fields], body, redirect: "manual", signal } as RequestInit;
+  const attempt = () => fetchUncached(new Request(sent.url, init), false, UNDECODED);
+  try {
+    const response = await attempt().catch((error) => {
+      // Race: the origin closes an idle connection just as the runtime reuses it (RFC 9112 section 9.3.1). The runtime
+      // does not say whether the connection was reused, so every failure before the response's headers counts.
+      if (signal.aborted || !isIdempotent || (stream !== null && !isKept)) throw error;
+      return attempt();
+    });
+    const { status, headers } = response;
+    const isEncoded = headers.has("content-encoding") && status >= 200 && status <= 599;
+    return isEncoded ? new Response(response.body, { status, headers, ...VERBATIM }) : response;
+  } catch (error) {
+    throw signal.aborted ? new OriginTimeout() : error;
+  } finally {
+    clearTimeout(timer);
+  }
+}
