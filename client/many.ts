@@ -52,6 +52,8 @@ export interface PurgeScope {
   readonly prefixes?: readonly string[] | undefined;
   /** Purges the whole namespace. */
   readonly all?: true | undefined;
+  /** Frees all locks and resets all rate limits of the namespace. Needs the scope `admin`. Lock tokens keep growing. */
+  readonly locksAndLimits?: true | undefined;
   /** Makes the values stale instead of removing them. */
   readonly soft?: boolean | undefined;
 }

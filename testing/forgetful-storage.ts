@@ -39,6 +39,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     checkpointState: EMPTY_STORE_STATE,
     rowsWritten: 0,
     logBytes: 0,
+    logBytesAfter: () => 0,
     recovered: undefined,
     saveHardState(state) {
       hardState = state;

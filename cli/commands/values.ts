@@ -86,6 +86,7 @@ export function addValueCommands(program: Command, start: Start): void {
     .option("-t, --tag <tag>", "purges keys with this tag", collected)
     .option("-p, --prefix <prefix>", "purges keys with this prefix", collected)
     .option("--all", "purges the whole namespace")
+    .option("--locks-and-limits", "frees the namespace's locks and resets its rate limits; needs the scope admin")
     .option("--soft", "makes the keys stale instead of removing them")
     .action(start(purge));
 }
@@ -313,19 +314,24 @@ interface PurgeCommandOptions {
   readonly tag?: readonly string[];
   readonly prefix?: readonly string[];
   readonly all?: true;
+  readonly locksAndLimits?: true;
   readonly soft?: boolean;
 }
 
 async function purge(session: Session, options: PurgeCommandOptions): Promise<void> {
-  const { key, tag, prefix, all, soft } = options;
-  if (key === undefined && tag === undefined && prefix === undefined && all === undefined) {
-    throw usageError("nothing to purge: expected --key, --tag, --prefix or --all");
+  const { key, tag, prefix, all, locksAndLimits, soft } = options;
+  if ([key, tag, prefix, all, locksAndLimits].every((given) => given === undefined)) {
+    throw usageError("nothing to purge: expected --key, --tag, --prefix, --all or --locks-and-limits");
   }
   const { namespace } = await session.target();
   const where = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
   if (all === true) await session.confirm(`Purge everything in ${where}?`);
+  if (locksAndLimits === true) await session.confirm(`Free all locks and reset all rate limits in ${where}?`);
   const halo = await session.halo();
-  const result = await halo.purge({ keys: key, tags: tag, prefixes: prefix, all, soft }, { signal: session.signal });
+  const result = await halo.purge(
+    { keys: key, tags: tag, prefixes: prefix, all, locksAndLimits, soft },
+    { signal: session.signal },
+  );
   const { out } = session;
   if (out.isJson) return out.json(result);
   out.line(`purged at ${plural(result.shards.length, "shard")}, in ${where}`);

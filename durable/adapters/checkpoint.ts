@@ -18,7 +18,7 @@ import type {
 } from "../store/entry.ts";
 import type { KeyRange } from "../store/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../store/limits.ts";
-import { groupOf } from "../store/outcome-numbers.ts";
+import { OutcomeQueues } from "../store/outcome-queues.ts";
 import { RangeHashes } from "../store/range-hashes.ts";
 import { entryBytes, idempotencyRecordBytes, markBytes } from "../store/sizes.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../store/snapshot-codec.ts";
@@ -37,7 +37,7 @@ import {
   tableOf,
   toTreeRows,
 } from "../store/tree/checkpoint-codec.ts";
-import { type Row, successor } from "../store/tree/row.ts";
+import { successor } from "../store/tree/row.ts";
 import type { RunWriter, Segment } from "../store/tree/segment.ts";
 import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeLimits } from "../store/tree/tree.ts";
 import { BlockTables } from "./block-tables.ts";
@@ -75,6 +75,12 @@ interface StoredCheckpoint extends Saved {
   }[];
 }
 
+/**
+ * How much the tree may hold for each byte of living entries, and of remembered outcomes, before all its runs are merged.
+ * The second factor is lower, so that a day's outcomes do not hide the space of deleted values.
+ */
+const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
+
 const START_OF_ALL = new Uint8Array([MARKS]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
 const START_OF_RECORDS = new Uint8Array([RECORDS]);
@@ -93,6 +99,8 @@ export class Checkpoint implements CheckpointReader {
   readonly #limits: CheckpointStorageLimits;
   readonly #tree: Tree;
   #saved: Saved = NO_CHECKPOINT;
+  /** The queues of `#saved`. */
+  #outcomes: OutcomeQueues;
   /** The rows of the next checkpoint, as far as they are written. */
   #staged: RunWriter | undefined;
   #import: Import | undefined;
@@ -106,8 +114,12 @@ export class Checkpoint implements CheckpointReader {
     this.#limits = limits;
     const stored = intactOrUndefined(() => meta.get<StoredCheckpoint>("checkpoint") ?? { ...NO_CHECKPOINT, runs: [] });
     if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
-    const isForgotten = (row: Row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row));
-    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, isForgotten);
+    this.#outcomes = new OutcomeQueues(this.#saved.state.outcomes);
+    const { entries, outcomes } = SPACE_AMPLIFICATION;
+    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, {
+      isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
+      bytesMax: () => entries * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
+    });
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.marks()) === undefined;
   }
 
@@ -171,9 +183,8 @@ export class Checkpoint implements CheckpointReader {
    * Whether the record was forgotten when the checkpoint was saved. The tree may keep such a record until it is merged
    * into the oldest run.
    */
-  #isForgotten({ expiresMs, sequence }: IdempotencyRecord): boolean {
-    const { clockMs, outcomes } = this.#saved.state;
-    return expiresMs <= clockMs || sequence <= (outcomes[groupOf(sequence)]?.[1] ?? 0);
+  #isForgotten(record: IdempotencyRecord): boolean {
+    return this.#outcomes.isForgotten(record, this.#saved.state.clockMs);
   }
 
   // --- writing ---
@@ -292,6 +303,7 @@ export class Checkpoint implements CheckpointReader {
     const stored: StoredCheckpoint = { ...saved, runs: this.#tree.runs.map(storedRunOf) };
     this.#meta.set("checkpoint", stored);
     this.#saved = saved;
+    this.#outcomes = new OutcomeQueues(saved.state.outcomes);
   }
 }
 

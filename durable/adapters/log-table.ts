@@ -54,6 +54,11 @@ export class LogTable {
     return this.#endOffset - this.#startOffset;
   }
 
+  /** Sum of the data of the entries after `index`, which is at most `lastIndex`. */
+  bytesAfter(index: number): number {
+    return index <= this.#startIndex ? this.bytes : this.#endOffset - this.#offsetOf(index, true);
+  }
+
   /** The entry at `index`, without a check of its checksum. Undefined: the log does not have it. */
   record(index: number): LogRecord | undefined {
     const [record] = this.records(index, index);

@@ -89,6 +89,10 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return this.#log.bytes;
   }
 
+  logBytesAfter(index: number): number {
+    return this.#log.bytesAfter(index);
+  }
+
   get hardState(): HardState {
     return this.#hardState;
   }

@@ -150,6 +150,7 @@ export class HeldReplies {
       case "abort":
       case "forget":
       case "forget_purges":
+      case "forget_outcomes":
       case "found_slots":
       case "import":
         return [];

@@ -34,6 +34,8 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   readonly storedBytes?: number | undefined;
   /** Size of the entries in the log table, in bytes, as far as this instance knows them. */
   readonly logBytes: number;
+  /** The part of `logBytes` in the entries after `index`, which is at most the last index. */
+  logBytesAfter(index: number): number;
   /**
    * Stores entries, which replace the log from `entries[0].index` on. Also stores `commitIndex`: all entries up to this
    * index are committed.

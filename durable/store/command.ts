@@ -42,11 +42,21 @@ export interface ForgetPurgesMutation {
   readonly idempotency?: undefined;
 }
 
+/** Forgets idempotency records until at most `bytesMax` are left: see outcome-queues.ts. The leader proposes it. */
+export interface ForgetOutcomesMutation {
+  readonly kind: "forget_outcomes";
+  readonly bytesMax: number;
+  /** Absent: `bytesMax` is for the whole shard. */
+  readonly namespace?: string | undefined;
+  readonly idempotency?: undefined;
+}
+
 export type Mutation =
   | KeyMutation
   | PurgeMutation
   | ReclaimMutation
   | ForgetPurgesMutation
+  | ForgetOutcomesMutation
   | SlotMutation
   | TransactionStep;
 

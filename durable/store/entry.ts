@@ -70,8 +70,11 @@ export interface IdempotencyRecord {
   readonly outcome: Outcome;
   /** First millisecond of the shard's clock at which the record is forgotten. Never less than in an older record. */
   readonly expiresMs: number;
-  /** Number of the record in the sequence of its caller's group: see outcome-numbers.ts. */
+  /** The group of its caller, and its position in the queue of that group: see outcome-queues.ts. */
+  readonly group: number;
   readonly sequence: number;
+  /** Whether it is in the group's shared queue. Absent: it is in the queue of its key's namespace. */
+  readonly isShared?: true | undefined;
 }
 
 export type RecordName = Pick<IdempotencyRecord, "key" | "id">;
@@ -81,15 +84,23 @@ export interface Usage {
   readonly namespace: string;
   readonly keys: number;
   readonly bytes: number;
+  /** The part of `bytes` that is in locks and rate limits, which are never evicted. */
+  readonly pinnedBytes: number;
   /** The caller who wrote the namespace's first row: see shares.ts. Absent: an administrator. */
   readonly owner?: string | undefined;
 }
 
-/**
- * The records that a group of callers still has: the sequence numbers of its newest record and of its newest forgotten
- * one. They are equal if the group has no records.
- */
-export type OutcomeRange = readonly [newest: number, forgotten: number];
+/** The idempotency records of one group of callers in one namespace. Positions are bytes: see outcome-queues.ts. */
+export interface OutcomeQueue {
+  /** Absent: this is the group's shared queue. */
+  readonly namespace?: string | undefined;
+  readonly group: number;
+  readonly end: number;
+  /** Records that end at or before this position are forgotten. */
+  readonly forgotten: number;
+  /** At each time, all records up to the position have expired. In ascending order. */
+  readonly expiries: readonly (readonly [atMs: number, position: number])[];
+}
 
 /** Counters of the state machine, saved with each checkpoint. */
 export interface StoreState {
@@ -103,8 +114,7 @@ export interface StoreState {
   readonly bytes: number;
   /** Number of rows with an expiry. */
   readonly expiring: number;
-  /** The remembered outcomes of each group of callers: see outcome-numbers.ts. */
-  readonly outcomes: readonly OutcomeRange[];
+  readonly outcomes: readonly OutcomeQueue[];
   /** Usage of each namespace, sorted by name. Namespaces without rows are left out. */
   readonly usage: readonly Usage[];
   /** Hashes of the rows by range of slots: see range-hashes.ts. */

@@ -76,6 +76,24 @@ export function isSystemKey(stored: string): boolean {
   return stored.charCodeAt(0) === 2;
 }
 
+const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_MARK}${kind}${NAMESPACE_MARK}`);
+
+/** Whether the key is that of a lock or a rate limit. Their rows are never evicted: a new one is refused instead. */
+export function isPinnedKey(stored: string): boolean {
+  return isSystemKey(stored) && PINNED_PREFIXES.some((prefix) => stored.startsWith(prefix));
+}
+
+/**
+ * The namespace towards whose quota a row counts. Undefined: the row is of the audit log or of a token's quota, and counts
+ * only towards the shard's budget.
+ */
+export function chargedNamespaceOf(stored: string): string | undefined {
+  if (!isSystemKey(stored)) return namespaceOf(stored);
+  if (isPinnedKey(stored)) return parseKey(stored)?.namespace;
+  const part = parsePartKey(stored);
+  return part && namespaceOf(part.key);
+}
+
 /** The stored key of a lock, a rate limit, or other data of Halo's own. Never equal to a user's stored key. */
 export function systemKey(kind: Exclude<SystemKind, "part">, namespace: string, name: string): string {
   return `${SYSTEM_MARK}${kind}${NAMESPACE_MARK}${namespace}${NAMESPACE_MARK}${name}`;

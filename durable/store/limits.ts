@@ -111,20 +111,8 @@ export const FINGERPRINT_BYTES_MAX = 128;
 /** Maximum number of versions in one If-Match or If-None-Match. Clients usually send one or two. */
 export const CONDITION_VERSIONS_MAX = 64;
 
-// The next three limits affect outcomes, so replicas with different values would disagree. To change one, a mutation in
-// the log must say from which entry on the new value holds.
-
-/** How long an outcome is remembered under its idempotency key: a day, as is usual. */
+/**
+ * How long an outcome is remembered under its idempotency key: a day, as is usual. It affects outcomes, so replicas with
+ * different values would disagree. eviction/budget.ts limits the size of all outcomes.
+ */
 export const IDEMPOTENCY_RETENTION_MS = 24 * 60 * 60 * 1000;
-
-/**
- * Maximum number of outcomes remembered by a shard. Without values, they take about 50 MB. A shard that does 1,000
- * writes a second, its maximum, remembers four minutes. outcome-numbers.ts decides which outcomes are forgotten first.
- */
-export const IDEMPOTENCY_RECORDS_MAX = 250_000;
-
-/**
- * An outcome counts towards IDEMPOTENCY_RECORDS_MAX once for each so many bytes, rounded up. So outcomes that return
- * values take about 1 GB at most. A smaller unit would shorten the time in which their retries are safe.
- */
-export const OUTCOME_UNIT_BYTES = 4 * 1024;

@@ -6,7 +6,15 @@
 // of that shard: for them, the revision at their arrival counts (`revisionOf`).
 
 import type { CheckpointDelta, Entry, Mark, PurgeKind, RowPosition, StoreState } from "./entry.ts";
-import { isSystemKey, namespaceOf, storedKey, userKey } from "./keyspace.ts";
+import {
+  chargedNamespaceOf,
+  isPinnedKey,
+  isSystemKey,
+  namespaceOf,
+  storedKey,
+  systemKey,
+  userKey,
+} from "./keyspace.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
@@ -107,12 +115,13 @@ export class Marks {
   }
 
   /**
-   * Applies the purges to a row: returns it unchanged or marked as stale, or undefined if it was deleted. Purges never
-   * concern Halo's own rows. A row with `purgedMs` is stale already, so soft purges do not change it.
+   * Applies the purges to a row: returns it unchanged or marked as stale, or undefined if it was deleted. Of Halo's own
+   * rows, only locks and rate limits can be purged. A row with `purgedMs` is stale already, so soft purges do not change it.
    */
   survivor<T extends Omit<Entry, "value">>(entry: T): T | undefined {
     if (!this.slots.isOfPresent(entry)) return undefined;
-    if (this.purges === 0 || isSystemKey(entry.key)) return entry;
+    if (this.purges === 0) return entry;
+    if (isSystemKey(entry.key)) return this.#locksPurgedAt(entry.key) > revisionOf(entry) ? undefined : entry;
     const { hardRevision, softRevision, softMs } = this.#purgesOf(entry.key, entry.extras?.tags);
     const revision = revisionOf(entry);
     if (hardRevision > revision) return undefined;
@@ -144,6 +153,13 @@ export class Marks {
         this.#delete(mark);
       }
     }
+  }
+
+  /** Revision of the newest purge that concerns one of Halo's own rows. 0: there is none. */
+  #locksPurgedAt(key: string): number {
+    const namespace = isPinnedKey(key) ? chargedNamespaceOf(key) : undefined;
+    if (namespace === undefined) return 0;
+    return this.#find(purgeName({ kind: "locks", namespace }))?.hardRevision ?? 0;
   }
 
   #purgesOf(key: string, tags: readonly string[] | undefined): Purges {
@@ -247,6 +263,7 @@ export class Marks {
 
 /** Whether the key may be in the scope. Any key of a namespace may have a tag, or get it. */
 export function mayConcern(scope: PurgeScope, stored: string): boolean {
+  if (scope.kind === "locks") return isPinnedKey(stored) && chargedNamespaceOf(stored) === scope.namespace;
   const { namespace, key } = userKey(stored);
   return namespace === scope.namespace && (scope.kind === "tag" || key.startsWith(scope.prefix));
 }
@@ -266,6 +283,8 @@ function charsOf({ name, owner = "" }: Pick<PurgeMark, "name" | "owner">): numbe
 
 function purgeName(scope: PurgeScope): { readonly kind: PurgeKind; readonly name: string } {
   if (scope.kind === "tag") return { kind: "tag", name: storedKey(scope.namespace, scope.tag) };
+  // No namespace has this name.
+  if (scope.kind === "locks") return { kind: "namespace", name: systemKey("lock", scope.namespace, "") };
   if (scope.prefix === "") return { kind: "namespace", name: scope.namespace };
   return { kind: "prefix", name: storedKey(scope.namespace, scope.prefix) };
 }

@@ -83,7 +83,9 @@ export interface GetOperation {
 export type PurgeScope =
   | { readonly kind: "tag"; readonly namespace: string; readonly tag: string }
   /** All keys that start with `prefix`. If `prefix` is empty, this is the whole namespace. */
-  | { readonly kind: "prefix"; readonly namespace: string; readonly prefix: string };
+  | { readonly kind: "prefix"; readonly namespace: string; readonly prefix: string }
+  /** All locks and rate limits of the namespace, which no other scope concerns. Only administrators may purge them. */
+  | { readonly kind: "locks"; readonly namespace: string };
 
 /** State of a slot in one shard: see slots.ts. */
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";

@@ -4,11 +4,11 @@
 //   [number of the kind, slot, key, header, …fields]      on a key
 //   [number of the kind, …fields]                         of the shard itself
 
-import type { ForgetPurgesMutation, Mutation, PurgeMutation, PurgeScope } from "./command.ts";
+import type { ForgetOutcomesMutation, ForgetPurgesMutation, Mutation, PurgeMutation, PurgeScope } from "./command.ts";
 import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire, unknownKindProblem } from "./commands/command.ts";
 import type { ReclaimMutation } from "./commands/reclaim.ts";
 import { COMMANDS, commandOf, type KeyMutation } from "./commands/table.ts";
-import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, Row } from "./fields.ts";
+import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, optional, Row } from "./fields.ts";
 import { asArray, asCount, asString, MalformedBytesError, UnknownCodecVersionError, type Wire } from "./framing.ts";
 import { keyLengthProblem, owner, tagField } from "./header.ts";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "./keyspace.ts";
@@ -17,7 +17,7 @@ import { isSlotKind, RECORDS, slotMutationFromWire, slotMutationToWire } from ".
 import { entryBytes, idempotencyRecordBytes, MUTATION_OVERHEAD_BYTES, removalBytes } from "./sizes.ts";
 import { STEPS } from "./transactions/steps.ts";
 
-const SCOPES = ["tag", "prefix"] as const;
+const SCOPES = ["tag", "prefix", "locks"] as const;
 const anyText = keyText((name, value) => (isText(value) ? undefined : `${name}: expected well-formed Unicode text`));
 
 const scope: Field<PurgeScope> = {
@@ -28,6 +28,7 @@ const scope: Field<PurgeScope> = {
     if (found === undefined) throw new UnknownCodecVersionError(`${name}: unknown kind ${kind}`);
     const named = anyText.fromWire(name, text);
     const at = { namespace: asString("namespace", namespace) };
+    if (found === "locks") return { kind: found, ...at };
     return found === "tag" ? { kind: found, ...at, tag: named } : { kind: found, ...at, prefix: named };
   },
   problemOf: (_name, value) => scopeProblem(value),
@@ -35,17 +36,19 @@ const scope: Field<PurgeScope> = {
 };
 
 function nameIn(value: PurgeScope): string {
+  if (value.kind === "locks") return "";
   return value.kind === "tag" ? value.tag : value.prefix;
 }
 
 /** Checks the scope of a purge. A scan uses a scope of kind `prefix`, too. */
 export function scopeProblem(given: unknown): string | undefined {
-  if (!isObject(given) || (given.kind !== "tag" && given.kind !== "prefix"))
-    return 'scope: expected one of kind "tag" or "prefix"';
+  if (!isObject(given) || !SCOPES.some((kind) => kind === given.kind))
+    return 'scope: expected one of kind "tag", "prefix" or "locks"';
   const { namespace, tag, prefix } = given;
   const isName =
     typeof namespace === "string" && (namespace === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(namespace));
   if (!isName) return "namespace: expected lower-case letters, digits, dots, underscores and hyphens, up to 64";
+  if (given.kind === "locks") return undefined;
   if (given.kind === "tag") return tagField.problemOf("tag", tag);
   return anyText.problemOf("prefix", prefix) ?? keyLengthProblem("prefix", String(prefix), 0);
 }
@@ -68,6 +71,10 @@ const OWN = {
     }) as OwnFields<ReclaimMutation>,
   },
   forget_purges: { number: 11, fields: new Row({ revision: count() }) as OwnFields<ForgetPurgesMutation> },
+  forget_outcomes: {
+    number: 24,
+    fields: new Row({ bytesMax: count(), namespace: optional(anyText) }) as OwnFields<ForgetOutcomesMutation>,
+  },
 };
 
 interface Own {

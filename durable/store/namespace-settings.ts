@@ -53,7 +53,7 @@ export function withDefaultLifetime<T extends Lifetime>(written: T, settings: Na
   return { ...written, ttlMs: settings.ttlSeconds * MS_PER_SECOND };
 }
 
-/** The namespace whose quota the key uses. Undefined: the key is one of Halo's own. */
-export function quotaNamespaceOf(key: string): string | undefined {
+/** The namespace whose settings for values apply to the key. Undefined: the key is one of Halo's own. */
+export function valueNamespaceOf(key: string): string | undefined {
   return isSystemKey(key) ? undefined : namespaceOf(key);
 }

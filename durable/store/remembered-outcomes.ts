@@ -1,25 +1,20 @@
 // Pure. The outcomes of mutations with idempotency keys. Newer ones are in memory until the next checkpoint, older ones
 // in the last checkpoint.
 
-import type { CheckpointReader, IdempotencyRecord, OutcomeRange, RowPosition } from "./entry.ts";
-import { OUTCOME_UNIT_BYTES } from "./limits.ts";
-import type { OutcomeNumbers } from "./outcome-numbers.ts";
-import { idempotencyRecordBytes, outcomeBytes } from "./sizes.ts";
+import type { CheckpointReader, IdempotencyRecord, RowPosition } from "./entry.ts";
+import type { OutcomeQueues } from "./outcome-queues.ts";
+import { idempotencyRecordBytes } from "./sizes.ts";
 
 export class RememberedOutcomes {
   readonly #reader: Pick<CheckpointReader, "idempotency">;
-  readonly #numbers: OutcomeNumbers;
+  readonly #queues: OutcomeQueues;
   /** Records since the last checkpoint. */
   readonly #unwritten = new Map<string, IdempotencyRecord>();
   #bytes = 0;
 
-  constructor(reader: Pick<CheckpointReader, "idempotency">, numbers: OutcomeNumbers) {
+  constructor(reader: Pick<CheckpointReader, "idempotency">, queues: OutcomeQueues) {
     this.#reader = reader;
-    this.#numbers = numbers;
-  }
-
-  get ranges(): readonly OutcomeRange[] {
-    return this.#numbers.ranges;
+    this.#queues = queues;
   }
 
   /** Records since the last checkpoint. */
@@ -42,22 +37,8 @@ export class RememberedOutcomes {
     return this.#unwritten.get(recordKey(key, id)) ?? this.#reader.idempotency(slot, key, id);
   }
 
-  /**
-   * Whether the record still counts. Records are forgotten by age and by number, and both depend only on the log. If
-   * the table's records were counted, outcomes would depend on when checkpoints were taken. If there are too many
-   * records, the oldest are forgotten: refusing new ones would make all writes with idempotency keys fail.
-   */
-  isRemembered(record: IdempotencyRecord, clockMs: number): boolean {
-    return !this.#numbers.isForgotten(record.sequence) && clockMs < record.expiresMs;
-  }
-
-  /** Remembers an outcome. `group`: the caller's group (outcome-numbers.ts). */
-  keep(remembered: Omit<IdempotencyRecord, "sequence">, group: number): void {
-    // A large outcome uses up several numbers, so that their limit also limits bytes. The record gets the last one, and
-    // is remembered until all of them are forgotten.
-    const units = Math.ceil(outcomeBytes(remembered.outcome) / OUTCOME_UNIT_BYTES);
-    for (let unit = 1; unit < units; unit++) this.#numbers.next(group);
-    const record: IdempotencyRecord = { ...remembered, sequence: this.#numbers.next(group) };
+  keep(remembered: Omit<IdempotencyRecord, "sequence">): void {
+    const record = this.#queues.add(remembered);
     const name = recordKey(record.key, record.id);
     this.#drop(name);
     this.#bytes += idempotencyRecordBytes(record);

@@ -39,13 +39,13 @@ export function entryFromWire(wire: unknown): Entry {
 }
 
 export function recordToWire(record: IdempotencyRecord): Wire {
-  const { slot, id, fingerprint, outcome, expiresMs, sequence } = record;
-  return [slot, record.key, id, fingerprint, outcomeToWire(outcome), expiresMs, sequence];
+  const { slot, id, fingerprint, outcome, expiresMs, sequence, group, isShared } = record;
+  return trimmed([slot, record.key, id, fingerprint, outcomeToWire(outcome), expiresMs, sequence, group, isShared]);
 }
 
 export function recordFromWire(wire: unknown): IdempotencyRecord {
   const row = asArray("idempotency record", wire);
-  refuseNewerFields("idempotency record", row, 7);
+  refuseNewerFields("idempotency record", row, 9);
   return {
     slot: asCount("slot", row[0]),
     key: asString("key", row[1]),
@@ -54,5 +54,7 @@ export function recordFromWire(wire: unknown): IdempotencyRecord {
     outcome: outcomeFromWire(asArray("outcome", row[4])),
     expiresMs: asCount("expiresMs", row[5]),
     sequence: asCount("sequence", row[6]),
+    group: asCount("group", row[7]),
+    isShared: row[8] === true || undefined,
   };
 }

@@ -4,6 +4,7 @@
 
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, Mark } from "./entry.ts";
 import { utf8Length } from "./fields.ts";
+import { isPinnedKey } from "./keyspace.ts";
 import type { Outcome, ReturnedValue } from "./mutation.ts";
 
 /**
@@ -20,12 +21,37 @@ export function valueSize(row: Entry | EntryHead): number {
 /** Size of a row as budgets and quotas count it. */
 export function accountedBytes(row: Entry | EntryHead): number {
   const { key, contentType, extras } = row;
-  const bytes = ACCOUNTED_ROW_BYTES + key.length + valueSize(row) + contentType.length;
+  const bytes =
+    ACCOUNTED_ROW_BYTES + utf8Length(key) + Math.max(valueSize(row), reservedBytes(key)) + contentType.length;
   return extras === undefined ? bytes : bytes + extrasLength(extras);
 }
 
+/** The end of the key of a rate limit's counter (`limitKey`). */
+const LIMIT_KEY_END = /(\d+) \d+ (fixed|sliding)_window$/;
+/** Upper bounds of a counter's fixed part, of one take in it, and of its number of takes: see commands/limit.ts. */
+const LIMIT_ROW = { startBytes: 32, takeBytes: 8, takesMax: 260 };
+
+/**
+ * The largest size that a rate limit's counter can reach; 0 for other rows. A counter counts with this size from the
+ * start, because a live limit must be able to grow while its namespace is at its quota.
+ */
+function reservedBytes(key: string): number {
+  const match = isPinnedKey(key) ? LIMIT_KEY_END.exec(key) : null;
+  if (match === null) return 0;
+  const takes = match[2] === "fixed" ? 2 : Math.min(Number(match[1]), LIMIT_ROW.takesMax);
+  return LIMIT_ROW.startBytes + takes * LIMIT_ROW.takeBytes;
+}
+
+/** Size of an idempotency record as budgets and quotas count it. Its key and id are stored twice. */
+export function accountedRecordBytes(
+  record: Pick<IdempotencyRecord, "key" | "id" | "fingerprint" | "outcome">,
+): number {
+  const { key, id, fingerprint, outcome } = record;
+  return 2 * (utf8Length(key) + utf8Length(id)) + fingerprint.length + outcomeBytes(outcome);
+}
+
 function extrasLength({ metadata, tags }: EntryExtras): number {
-  let length = metadata?.length ?? 0;
+  let length = metadata === undefined ? 0 : utf8Length(metadata);
   if (tags !== undefined) for (const tag of tags) length += tag.length;
   return length;
 }

@@ -1,7 +1,7 @@
 // Pure. Encodes a snapshot as a sequence of chunks. Each chunk has a part of the rows, and the counters of the state,
 // which are the same in all chunks. The sender's storage decides which rows are in a chunk.
 
-import type { Entry, IdempotencyRecord, Mark, OutcomeRange, StoreState, Usage } from "./entry.ts";
+import type { Entry, IdempotencyRecord, Mark, OutcomeQueue, StoreState, Usage } from "./entry.ts";
 import { markFromWire, markToWire } from "./entry-codec.ts";
 import {
   asArray,
@@ -31,7 +31,7 @@ export const SNAPSHOT_CHUNK_BYTES_TARGET = 384 * 1024;
  * Maximum number of bytes of a chunk: the target plus the largest value. This is below 2 MB, the platform's limit for a
  * row, so that a chunk could be stored.
  */
-export const SNAPSHOT_CHUNK_BYTES_MAX = 1_900_000;
+export const SNAPSHOT_CHUNK_BYTES_MAX = 1_960_000;
 
 /** The state without the hashes of its rows. The receiver computes these hashes from the rows that it gets. */
 type SnapshotState = Omit<StoreState, "ranges">;
@@ -76,7 +76,17 @@ function oversized(bytes: Uint8Array): string {
 
 function stateToWire(state: SnapshotState): Wire {
   const { revision, clockMs, keys, bytes, expiring, outcomes, usage, forgottenPurge, changes } = state;
-  return [revision, clockMs, keys, bytes, expiring, outcomes, usage.map(usageToWire), forgottenPurge, changes];
+  return [
+    revision,
+    clockMs,
+    keys,
+    bytes,
+    expiring,
+    outcomes.map(queueToWire),
+    usage.map(usageToWire),
+    forgottenPurge,
+    changes,
+  ];
 }
 
 function stateFromWire(row: Wire): SnapshotState {
@@ -87,30 +97,42 @@ function stateFromWire(row: Wire): SnapshotState {
     keys: asCount("keys", row[2]),
     bytes: asCount("bytes", row[3]),
     expiring: asCount("expiring", row[4]),
-    outcomes: asArray("outcomes", row[5]).map(rangeFromWire),
+    outcomes: asArray("outcomes", row[5]).map(queueFromWire),
     usage: asArray("usage", row[6]).map(usageFromWire),
     forgottenPurge: asCount("forgottenPurge", row[7]),
     changes: asArray("changes", row[8]).map((revision) => asCount("changes", revision)),
   };
 }
 
-function rangeFromWire(wire: unknown): OutcomeRange {
-  const row = asArray("range of outcomes", wire);
-  refuseNewerFields("range of outcomes", row, 2);
-  return [asCount("newest", row[0]), asCount("forgotten", row[1])];
+function queueToWire({ group, end, forgotten, expiries, namespace }: OutcomeQueue): Wire {
+  return trimmed([group, end, forgotten, expiries, namespace]);
 }
 
-function usageToWire({ namespace, keys, bytes, owner }: Usage): Wire {
-  return trimmed([namespace, keys, bytes, owner]);
+function queueFromWire(wire: unknown): OutcomeQueue {
+  const row = asArray("queue of outcomes", wire);
+  refuseNewerFields("queue of outcomes", row, 5);
+  const expiries = asArray("expiries", row[3]).map((one) => asArray("expiry", one));
+  return {
+    namespace: asOptionalString("namespace", row[4]),
+    group: asCount("group", row[0]),
+    end: asCount("end", row[1]),
+    forgotten: asCount("forgotten", row[2]),
+    expiries: expiries.map(([atMs, position]) => [asCount("atMs", atMs), asCount("position", position)]),
+  };
+}
+
+function usageToWire({ namespace, keys, bytes, pinnedBytes, owner }: Usage): Wire {
+  return trimmed([namespace, keys, bytes, pinnedBytes, owner]);
 }
 
 function usageFromWire(wire: unknown): Usage {
   const row = asArray("usage", wire);
-  refuseNewerFields("usage", row, 4);
+  refuseNewerFields("usage", row, 5);
   return {
     namespace: asString("namespace", row[0]),
     keys: asCount("keys", row[1]),
     bytes: asCount("bytes", row[2]),
-    owner: asOptionalString("owner", row[3]),
+    pinnedBytes: asCount("pinnedBytes", row[3]),
+    owner: asOptionalString("owner", row[4]),
   };
 }

@@ -24,9 +24,9 @@ import type {
   StoreState,
 } from "./entry.ts";
 import { encodeMark } from "./entry-codec.ts";
-import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS } from "./limits.ts";
+import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "./limits.ts";
 import { Marks, mayConcern } from "./marks.ts";
-import { groupOf, groupOfOwner, NO_OUTCOMES, OutcomeNumbers } from "./outcome-numbers.ts";
+import { groupOfOwner, OutcomeQueues } from "./outcome-queues.ts";
 import { RangeHashes } from "./range-hashes.ts";
 import { RememberedOutcomes } from "./remembered-outcomes.ts";
 import { rowChecksum } from "./row-checksum.ts";
@@ -46,11 +46,6 @@ export interface StoreOptions {
    * CACHE_BYTES_MAX_DEFAULT.
    */
   readonly cacheBytesMax?: number | undefined;
-  /**
-   * Maximum number of remembered outcomes. Must be the same on all replicas and never change, because it affects
-   * outcomes. Default: IDEMPOTENCY_RECORDS_MAX.
-   */
-  readonly idempotencyRecordsMax?: number | undefined;
 }
 
 /** State of a shard with an empty log. */
@@ -60,7 +55,7 @@ export const EMPTY_STORE_STATE: StoreState = {
   keys: 0,
   bytes: 0,
   expiring: 0,
-  outcomes: NO_OUTCOMES,
+  outcomes: [],
   usage: [],
   ranges: new RangeHashes().all(),
   forgottenPurge: 0,
@@ -70,6 +65,7 @@ export const EMPTY_STORE_STATE: StoreState = {
 export class Store implements MoveWorkspace {
   readonly marks: Marks;
   readonly usage: UsageCounter;
+  readonly outcomeQueues: OutcomeQueues;
   readonly #ranges: RangeHashes;
   readonly #reader: CheckpointReader;
   readonly #cache: LRUCache<string, Entry>;
@@ -102,8 +98,8 @@ export class Store implements MoveWorkspace {
     this.#ranges = new RangeHashes(state.ranges);
     this.#revision = state.revision;
     this.#clockMs = state.clockMs;
-    const recordsMax = options.idempotencyRecordsMax ?? IDEMPOTENCY_RECORDS_MAX;
-    this.#outcomes = new RememberedOutcomes(reader, new OutcomeNumbers(state.outcomes, recordsMax));
+    this.outcomeQueues = new OutcomeQueues(state.outcomes);
+    this.#outcomes = new RememberedOutcomes(reader, this.outcomeQueues);
   }
 
   get state(): StoreState {
@@ -118,7 +114,7 @@ export class Store implements MoveWorkspace {
       keys,
       bytes,
       expiring,
-      outcomes: this.#outcomes.ranges,
+      outcomes: this.outcomeQueues.all(),
       usage: this.usage.all(),
       ranges: this.#ranges.all(),
       forgottenPurge: this.marks.forgottenPurge,
@@ -126,7 +122,7 @@ export class Store implements MoveWorkspace {
   }
 
   /**
-   * Hash of the state, equal on all replicas that have applied the same log entries. It covers the sequence numbers of
+   * Hash of the state, equal on all replicas that have applied the same log entries. It covers the queues of
    * remembered outcomes, but not the outcomes, because each replica deletes old ones at another time.
    */
   stateHash(): number {
@@ -174,6 +170,7 @@ export class Store implements MoveWorkspace {
     // would exist again.
     if (batch.stampMs > this.#clockMs) this.#clockMs = batch.stampMs;
     this.#changedRows = [];
+    this.outcomeQueues.expire(this.#clockMs);
     this.#readBytes = 0;
     const outcomes: Outcome[] = [];
     for (const mutation of batch.mutations) {
@@ -208,7 +205,7 @@ export class Store implements MoveWorkspace {
   /** The outcome that was remembered under this idempotency key. Undefined: there is none, or it is forgotten. */
   remembered(slot: number, key: string, id: string): IdempotencyRecord | undefined {
     const known = this.#outcomes.find({ slot, key }, id);
-    return known !== undefined && this.#outcomes.isRemembered(known, this.#clockMs) ? known : undefined;
+    return known !== undefined && !this.outcomeQueues.isForgotten(known, this.#clockMs) ? known : undefined;
   }
 
   /** The outcome of the earlier mutation that this one repeats. Undefined: it is new, and would be applied. */
@@ -333,6 +330,9 @@ export class Store implements MoveWorkspace {
       case "forget_purges":
         this.marks.forgetPurges(mutation.revision);
         return { kind: "purged", revision: mutation.revision };
+      case "forget_outcomes":
+        this.outcomeQueues.trim(mutation.bytesMax, mutation.namespace);
+        return { kind: "reclaimed", rows: 0 };
       case "found_slots":
         this.marks.slots.recordFounding(mutation.slots);
         return { kind: "slots_founded" };
@@ -390,12 +390,12 @@ export class Store implements MoveWorkspace {
 
   #import(mutation: ImportMutation): Outcome {
     // Remembered outcomes are valid even if this copy is given up, because the source did apply these mutations.
-    return importRows(this, mutation, (record) => this.#outcomes.keep(record, groupOf(record.sequence)));
+    return importRows(this, mutation, (record) => this.#outcomes.keep(record));
   }
 
   #remember({ slot, key, owner }: KeyMutation, { id, fingerprint }: Idempotency, outcome: Outcome): void {
     const expiresMs = this.#clockMs + IDEMPOTENCY_RETENTION_MS;
-    this.#outcomes.keep({ slot, key, id, fingerprint, outcome, expiresMs }, groupOfOwner(owner));
+    this.#outcomes.keep({ slot, key, id, fingerprint, outcome, expiresMs, group: groupOfOwner(owner) });
   }
 
   #uncount(present: StoredRow): void {

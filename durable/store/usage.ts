@@ -1,8 +1,8 @@
 // Pure. Counts rows and bytes, in total and by namespace. Dead rows count until a mutation removes them. Parts of large
-// values count towards the bytes of their namespace. Locks and limits count towards no namespace.
+// values, locks and rate limits count towards the bytes of their namespace, but not towards its keys.
 
 import type { Entry, StoredRow, StoreState, Usage } from "./entry.ts";
-import { isSystemKey, namespaceOf, parsePartKey } from "./keyspace.ts";
+import { chargedNamespaceOf, isPinnedKey, isSystemKey } from "./keyspace.ts";
 import { NAMESPACES_MAX } from "./limits.ts";
 import { Shares } from "./shares.ts";
 import { accountedBytes } from "./sizes.ts";
@@ -10,6 +10,7 @@ import { accountedBytes } from "./sizes.ts";
 interface Counts {
   keys: number;
   bytes: number;
+  pinnedBytes: number;
   /** The caller who wrote the namespace's first row. Undefined: an administrator. */
   readonly owner: string | undefined;
 }
@@ -18,6 +19,8 @@ export class UsageCounter {
   /** Number of users' entries, without Halo's own rows. */
   keys: number;
   bytes: number;
+  /** The part of `bytes` that is in locks and rate limits. */
+  pinnedBytes: number;
   expiring: number;
   readonly #byNamespace: Map<string, Counts>;
   readonly #namespaceShares = new Shares(NAMESPACES_MAX);
@@ -26,7 +29,10 @@ export class UsageCounter {
     this.keys = keys;
     this.bytes = bytes;
     this.expiring = expiring;
-    this.#byNamespace = new Map(usage.map(({ namespace, keys, bytes, owner }) => [namespace, { keys, bytes, owner }]));
+    this.pinnedBytes = usage.reduce((sum, { pinnedBytes }) => sum + pinnedBytes, 0);
+    this.#byNamespace = new Map(
+      usage.map(({ namespace, keys, bytes, pinnedBytes, owner }) => [namespace, { keys, bytes, pinnedBytes, owner }]),
+    );
     for (const { owner } of usage) this.#namespaceShares.take(owner);
   }
 
@@ -44,12 +50,13 @@ export class UsageCounter {
    * caller.
    */
   hasRoomFor(key: string, owner?: string | undefined): boolean {
-    return isSystemKey(key) || this.#byNamespace.has(namespaceOf(key)) || this.#namespaceShares.hasRoom(owner);
+    const namespace = chargedNamespaceOf(key);
+    return namespace === undefined || this.#byNamespace.has(namespace) || this.#namespaceShares.hasRoom(owner);
   }
 
   of(namespace: string): Usage {
-    const { keys, bytes } = this.#byNamespace.get(namespace) ?? { keys: 0, bytes: 0 };
-    return { namespace, keys, bytes };
+    const { keys = 0, bytes = 0, pinnedBytes = 0 } = this.#byNamespace.get(namespace) ?? {};
+    return { namespace, keys, bytes, pinnedBytes };
   }
 
   all(): readonly Usage[] {
@@ -61,19 +68,21 @@ export class UsageCounter {
     const bytes = sign * accountedBytes(entry);
     this.bytes += bytes;
     if (entry.expiresMs !== undefined) this.expiring += sign;
-    const owner = isSystemKey(entry.key) ? parsePartKey(entry.key)?.key : entry.key;
-    if (owner === undefined) return;
-    const keys = owner === entry.key ? sign : 0;
+    const namespace = chargedNamespaceOf(entry.key);
+    if (namespace === undefined) return;
+    const keys = isSystemKey(entry.key) ? 0 : sign;
+    const pinnedBytes = isPinnedKey(entry.key) ? bytes : 0;
     this.keys += keys;
-    const namespace = namespaceOf(owner);
+    this.pinnedBytes += pinnedBytes;
     let counts = this.#byNamespace.get(namespace);
     if (counts === undefined) {
-      counts = { keys: 0, bytes: 0, owner: writer };
+      counts = { keys: 0, bytes: 0, pinnedBytes: 0, owner: writer };
       this.#byNamespace.set(namespace, counts);
       this.#namespaceShares.take(writer);
     }
     counts.keys += keys;
     counts.bytes += bytes;
+    counts.pinnedBytes += pinnedBytes;
     // A namespace without bytes has no rows, because every row has bytes.
     if (counts.bytes > 0) return;
     this.#byNamespace.delete(namespace);

@@ -38,9 +38,9 @@ const AGES: readonly Mutant[] = [
   {
     name: "outcomes-kept-for-ever",
     mistake: "an outcome that has expired is told for as long as its row is there",
-    file: "durable/store/remembered-outcomes.ts",
-    find: "&& clockMs < record.expiresMs;",
-    replace: ";",
+    file: "durable/store/outcome-queues.ts",
+    find: "return expiresMs <= clockMs || ",
+    replace: "return ",
     workload: "ages",
   },
   {
@@ -96,18 +96,18 @@ const SIZES: readonly Mutant[] = [
   },
   {
     name: "one-outcome-too-many",
-    mistake: "an outcome is told once more than the table of outcomes holds",
-    file: "durable/store/outcome-numbers.ts",
-    find: "return sequence <= this",
-    replace: "return sequence < this",
+    mistake: "a few outcomes are still returned after they were forgotten",
+    file: "durable/store/outcome-queues.ts",
+    find: "sequence <= (queue?.forgotten ?? 0)",
+    replace: "sequence <= (queue?.forgotten ?? 0) - 1_000",
     workload: "tight",
   },
   {
     name: "one-caller-pushes-out-all",
     mistake: "the caller that remembers a new outcome is not the one that forgets: the first group does",
-    file: "durable/store/outcome-numbers.ts",
-    find: "sizes.indexOf(Math.max(...sizes))",
-    replace: "sizes.findIndex((size) => size > 0)",
+    file: "durable/store/outcome-queues.ts",
+    find: "levelOf(own.map(sizeOf), groupBytesMax)",
+    replace: "own[0]?.group === 0 ? 0 : levelOf(own.map(sizeOf), groupBytesMax)",
     workload: "tight",
   },
   {

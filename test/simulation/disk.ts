@@ -11,7 +11,7 @@ import type { CheckpointRows, Entry, IdempotencyRecord, Mark, StoreState } from 
 import { encodeMark } from "../../durable/store/entry-codec.ts";
 import { encodeFrame } from "../../durable/store/framing.ts";
 import { compareKeys } from "../../durable/store/keyspace.ts";
-import { groupOf } from "../../durable/store/outcome-numbers.ts";
+import { OutcomeQueues } from "../../durable/store/outcome-queues.ts";
 import { RangeHashes } from "../../durable/store/range-hashes.ts";
 import { rowChecksum } from "../../durable/store/row-checksum.ts";
 import { recordToWire } from "../../durable/store/row-codec.ts";
@@ -78,9 +78,9 @@ export class Tables {
     for (const { kind, name } of rows.markRemovals) this.marks.delete(`${kind} ${name}`);
     for (const { key } of rows.removals) this.entries.delete(key);
     this.insert({ entries: rows.upserts, idempotency: rows.idempotencyUpserts, marks: rows.markUpserts });
-    for (const [rowKey, { expiresMs, sequence }] of this.idempotency) {
-      const isOver = expiresMs <= state.clockMs || sequence <= (state.outcomes[groupOf(sequence)]?.[1] ?? 0);
-      if (isOver) this.idempotency.delete(rowKey);
+    const queues = new OutcomeQueues(state.outcomes);
+    for (const [rowKey, record] of this.idempotency) {
+      if (queues.isForgotten(record, state.clockMs)) this.idempotency.delete(rowKey);
     }
   }
 }

@@ -138,7 +138,6 @@ export class Instance implements Caller {
           limits: world.limits,
           queue,
           copy: world.config.copy,
-          store: { idempotencyRecordsMax: world.config.idempotencyRecordsMax },
           settings: {
             HALO_HOT_KEY_PER_SECOND: hotKeyPerSecond,
             HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,

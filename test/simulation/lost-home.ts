@@ -63,7 +63,7 @@ export async function loseHome(world: World, history: readonly Operation[], rand
     () => {},
     () => {},
   );
-  const { checkpointIndex: index, checkpointState } = completeCopy(copy, config);
+  const { checkpointIndex: index, checkpointState } = completeCopy(copy);
   world.note("operator", "gives up the home", `with ${index} of ${truth.lastIndex}`);
   world.coverage.count("home lost");
   if (index > 0 && truth.hashOf(new Store(copy, checkpointState)) !== truth.at(index)?.stateHash)

@@ -87,6 +87,10 @@ export class SimStorage implements ReplicaStorage {
     for (const { entry } of content.rows) this.logBytes += entry.data.byteLength;
   }
 
+  logBytesAfter(index: number): number {
+    return this.content.rows.reduce((sum, { entry }) => sum + (entry.index > index ? entry.data.byteLength : 0), 0);
+  }
+
   get hardState(): HardState {
     return this.content.hardState;
   }

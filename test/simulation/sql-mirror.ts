@@ -64,6 +64,9 @@ export class SqlMirror implements ReplicaStorage {
   get logBytes(): number {
     return this.#sql.logBytes;
   }
+  logBytesAfter(index: number): number {
+    return this.#sql.logBytesAfter(index);
+  }
 
   term(index: number): number | undefined {
     return this.#read("term", (storage) => storage.term(index));

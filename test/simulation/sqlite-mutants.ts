@@ -88,8 +88,8 @@ export const SQLITE_MUTANTS: readonly Mutant[] = [
     name: "evicted-outcomes-all-gone",
     mistake: "a checkpoint that lets old outcomes go lets those go that are newer",
     file: CHECKPOINT,
-    find: "sequence <= (outcomes",
-    replace: "sequence > (outcomes",
+    find: "return this.#outcomes.isForgotten(",
+    replace: "return !this.#outcomes.isForgotten(",
     workload,
   },
   {

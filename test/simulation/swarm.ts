@@ -192,8 +192,8 @@ export interface SwarmConfig {
   readonly queue?: QueueLimits | undefined;
   /** Limits of a chunk of a slot that moves. Absent: the defaults. */
   readonly copy?: CopyLimits | undefined;
-  /** Outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
-  readonly idempotencyRecordsMax?: number | undefined;
+  /** Bytes of the outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
+  readonly outcomeBytesMax?: number | undefined;
   /** Bytes of the values in one reply. Absent: the default. */
   readonly replyBytesMax?: number | undefined;
   /** How time leaps. Absent: it never does. */

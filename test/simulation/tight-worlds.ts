@@ -21,7 +21,7 @@ export function tightening(world: SwarmConfig, random: SeededRandom): SwarmConfi
       waitingBytesMax: Math.round(random.logarithmic(6_000, 40_000)),
     },
     // More than clients write while one of them repeats a write whose answer was lost.
-    idempotencyRecordsMax: Math.round(random.between(120, 250)),
+    outcomeBytesMax: Math.round(random.between(15_000, 30_000)),
     replyBytesMax: random.pick([10, 300, 1_000_000]),
     limits: { ...world.limits, appendBytesMax: Math.round(random.logarithmic(500, 10_000)) },
     checkpoints: {

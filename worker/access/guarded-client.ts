@@ -79,9 +79,11 @@ export function guardedClient(
  */
 export function purgeRefusal(principal: Judged, scopes: readonly PurgeScope[]): Forbidden | undefined {
   const isAllowed = scopes.every((scope) =>
-    principal.allowsPrefix(scope.namespace, scope.kind === "tag" ? "" : scope.prefix),
+    principal.allowsPrefix(scope.namespace, scope.kind === "prefix" ? scope.prefix : ""),
   );
-  return scopeRefusal(principal, "purge") ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
+  // A purged lock has two holders for a while, and a purged limit allows its budget again.
+  const notAdmin = scopes.some(({ kind }) => kind === "locks") ? scopeRefusal(principal, "admin") : undefined;
+  return scopeRefusal(principal, "purge") ?? notAdmin ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
 }
 
 export function keyRefusal(principal: Judged, scope: Scope, stored: string): Forbidden | undefined {

@@ -54,15 +54,29 @@ export const purgeSchema = named(
       tags: z.array(tag).min(1).max(PURGE_SCOPES_MAX).optional(),
       prefixes: z.array(z.string().min(1)).min(1).max(PURGE_SCOPES_MAX).optional(),
       all: flag.optional(),
+      locksAndLimits: flag
+        .optional()
+        .describe("Also frees all locks and resets all rate limits of the namespace. Needs the scope admin."),
       soft: z.boolean().optional(),
     })
     // Empty tags are skipped, so a list with only empty tags names nothing to purge.
-    .refine(({ keys, tags, prefixes, all }) => [keys, tags?.find(Boolean), prefixes, all].some(Boolean), {
-      error: "expected keys, tags, prefixes or all",
+    .refine(
+      ({ keys, tags, prefixes, all, locksAndLimits }) =>
+        [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
+      {
+        error: "expected keys, tags, prefixes, all or locksAndLimits",
+      },
+    )
+    .refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), {
+      error: "expected no soft beside locksAndLimits",
     })
-    .refine(({ tags = [], prefixes = [], all }) => tags.length + prefixes.length + (all ? 1 : 0) <= PURGE_SCOPES_MAX, {
-      error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
-    }),
+    .refine(
+      ({ tags = [], prefixes = [], all, locksAndLimits }) =>
+        tags.length + prefixes.length + (all ? 1 : 0) + (locksAndLimits ? 1 : 0) <= PURGE_SCOPES_MAX,
+      {
+        error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
+      },
+    ),
 );
 
 export const lockSchema = named("LockRequest", z.strictObject({ ttlMs: count(1, LOCK_TTL_MS_MAX) }));

@@ -50,7 +50,7 @@ export async function handlePurge(
   if (!query.ok) return problemReply(query.problem);
   const body = await readJson(request, purgeSchema, JSON_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
-  const { keys = [], tags = [], prefixes = [], all, soft } = body.value;
+  const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body.value;
   const long = prefixes.find((prefix) => byteLength(prefix) > KEY_BYTES_MAX);
   if (long !== undefined) {
     return problemReply(problem("malformed-body", `prefixes: expected at most ${KEY_BYTES_MAX} bytes in each`));
@@ -60,6 +60,7 @@ export async function handlePurge(
     ...(tagsOf(tags) ?? []).map((tag) => ({ kind: "tag" as const, ...of, tag })),
     ...prefixes.map((prefix) => ({ kind: "prefix" as const, ...of, prefix })),
     ...(all === true ? [{ kind: "prefix" as const, ...of, prefix: "" }] : []),
+    ...(locksAndLimits === true ? [{ kind: "locks" as const, ...of }] : []),
   ];
   const refused = refusalOf(deps, namespace.value, keys, scopes);
   const record = (outcome: string) => audited(deps, namespace.value, keys.length, scopes, soft === true, outcome);

@@ -1,9 +1,18 @@
 // Decides whether there is room for a write: in the shard's storage budget and in its namespace's quota. The leader
-// asks before it proposes the write. Only writes that add bytes are refused. Writes in flight are not counted, so the
-// shard can exceed its budget by what the queues hold, which is limited. Platform-free.
+// asks before it proposes the write. Only writes that add bytes are refused. Rows of all kinds and idempotency
+// records count. Values make room by eviction, and records by being forgotten. Locks and rate limits never do.
+//
+// Writes in flight count only where nothing can be evicted for them. So the shard can exceed its budget by what the queues
+// hold, which is limited. Platform-free.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import type { KeyMutation, Lifetime, TransactionOperation } from "../../store/command.ts";
+import type {
+  ForgetOutcomesMutation,
+  KeyMutation,
+  Lifetime,
+  Mutation,
+  TransactionOperation,
+} from "../../store/command.ts";
 import type { Growth } from "../../store/commands/command.ts";
 import { OPERATIONS } from "../../store/commands/operations.ts";
 import { commandOf } from "../../store/commands/table.ts";
@@ -12,16 +21,20 @@ import {
   DATABASE_BYTES_MAX,
   EVICTION_START_SHARE,
   EVICTION_STOP_SHARE,
+  NAMESPACE_OUTCOME_BYTES_MIN,
+  OUTCOMES_SHARE,
+  OUTCOMES_TRIM_SHARE,
+  PINNED_SHARE,
   STORAGE_BYTES_MAX_DEFAULT,
 } from "../../store/eviction/budget.ts";
 import type { EvictionPolicy } from "../../store/eviction/policy.ts";
-import { parsePartKey, partKey } from "../../store/keyspace.ts";
+import { chargedNamespaceOf, isPinnedKey, parsePartKey, partKey } from "../../store/keyspace.ts";
 import {
   isEvictableNamespace,
   type Namespaces,
   NO_NAMESPACES,
-  quotaNamespaceOf,
   shardQuotaBytes,
+  valueNamespaceOf,
   withDefaultLifetime,
 } from "../../store/namespace-settings.ts";
 import { accountedBytes } from "../../store/sizes.ts";
@@ -34,6 +47,8 @@ export interface StorageOptions {
   /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
   readonly storageBytesMax: number;
   readonly namespaces: Namespaces;
+  /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget. */
+  readonly outcomeBytesMax?: number | undefined;
 }
 
 /** What admission needs of its replica's context. */
@@ -63,7 +78,10 @@ export interface Excess {
 export class Admission {
   readonly #context: AdmissionContext;
   readonly #bytesMax: number;
+  readonly #outcomeBytesMax: number;
   readonly #namespaces: Namespaces;
+  /** By namespace: the bytes that writes in flight will add, and that cannot be evicted. */
+  readonly #reserved = new Map<string, number>();
   /**
    * Whether a whole pass over the rows found nothing to evict. This matters only while the shard is above its budget.
    */
@@ -85,9 +103,10 @@ export class Admission {
   #roomyIndex: number | undefined;
 
   constructor(context: AdmissionContext) {
-    const { storageBytesMax, namespaces } = context.options.storage ?? DEFAULT_STORAGE_OPTIONS;
+    const { storageBytesMax, namespaces, outcomeBytesMax } = context.options.storage ?? DEFAULT_STORAGE_OPTIONS;
     this.#context = context;
     this.#bytesMax = storageBytesMax;
+    this.#outcomeBytesMax = outcomeBytesMax ?? storageBytesMax * OUTCOMES_SHARE;
     this.#namespaces = namespaces;
   }
 
@@ -96,18 +115,19 @@ export class Admission {
    * `whole`: the transaction whose outcome this shard remembers, if `mutation` is only a part of it.
    */
   admit<M extends KeyMutation>(mutation: M, whole: KeyMutation = mutation): Admitted<M> {
-    const { eviction, store } = this.#context;
-    eviction.noteWrite(mutation.key);
+    this.#context.eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
     if (
       this.#isDatabaseFull() &&
-      (growthsOf(mutation).length > 0 || remembersReads(whole)) &&
+      (growthsOf(mutation).some((one) => !isPinnedKey(one.key) || this.#addedBytes(one) > 0) ||
+        remembersReads(whole)) &&
       !this.#isRepeated(mutation)
     ) {
       return { status: "full", reason: "the shard's Durable Object is full: delete values, or add a shard" };
     }
-    const isNearlyFull = store.usage.bytes >= this.#bytesMax * EVICTION_START_SHARE;
-    if (!isNearlyFull && this.#namespaces.size === 0) return { status: "admitted", mutation };
+    const isNearlyFull = this.#usedBytes >= this.#bytesMax * EVICTION_START_SHARE;
+    if (!isNearlyFull && this.#namespaces.size === 0 && !isPinnedKey(mutation.key))
+      return { status: "admitted", mutation };
     if (!this.#isRepeated(mutation)) {
       const limit = this.#limitRefusal(mutation);
       if (limit !== undefined) return limit;
@@ -118,6 +138,27 @@ export class Admission {
       }
     }
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
+  }
+
+  /**
+   * Counts an admitted write until the returned function is called. Race: otherwise all writes of a batch, or of one moment,
+   * would find the same free bytes, and nothing could be evicted afterwards.
+   */
+  reserve(mutation: Mutation): () => void {
+    const reserved: (readonly [string, number])[] = [];
+    for (const growth of growthsOf("transaction" in mutation ? mutation.transaction : mutation)) {
+      const namespace = chargedNamespaceOf(growth.key);
+      if (namespace !== undefined && this.isKept(growth.key)) reserved.push([namespace, this.#addedBytes(growth)]);
+    }
+    const count = (sign: 1 | -1): void => {
+      for (const [namespace, bytes] of reserved) {
+        const sum = (this.#reserved.get(namespace) ?? 0) + sign * bytes;
+        if (sum > 0) this.#reserved.set(namespace, sum);
+        else this.#reserved.delete(namespace);
+      }
+    };
+    count(1);
+    return () => count(-1);
   }
 
   /** Asks once for each checkpoint while there is room: between two, the database grows by a few megabytes. */
@@ -131,7 +172,7 @@ export class Admission {
 
   /** How many bytes must be evicted from the shard. 0: none. `isUnderWay`: whether eviction has started. */
   excessBytes(isUnderWay: boolean): number {
-    const { bytes } = this.#context.store.usage;
+    const bytes = this.#usedBytes;
     const start = this.#bytesMax * (isUnderWay ? EVICTION_STOP_SHARE : EVICTION_START_SHARE);
     return bytes > start ? bytes - this.#bytesMax * EVICTION_STOP_SHARE : 0;
   }
@@ -141,15 +182,53 @@ export class Admission {
     if (this.#namespaces.size === 0) return [];
     const found: Excess[] = [];
     for (const [namespace, settings] of this.#namespaces) {
-      const quota = shardQuotaBytes(settings, this.#slotShare());
-      const { bytes } = this.#context.store.usage.of(namespace);
+      const quota = this.#rowQuota(namespace);
+      const { bytes, pinnedBytes } = this.#context.store.usage.of(namespace);
       const start = quota * (isUnderWay ? EVICTION_STOP_SHARE : EVICTION_START_SHARE);
       const roomy = quota - (this.#wanted.get(namespace) ?? 0);
       if (bytes <= roomy) this.#wanted.delete(namespace);
-      if (settings.evict !== false && bytes > Math.min(start, roomy))
-        found.push({ namespace, bytes: bytes - Math.min(quota * EVICTION_STOP_SHARE, roomy) });
+      // A pass that finds nothing to evict would pause eviction in all namespaces.
+      if (settings.evict === false || bytes === pinnedBytes || bytes <= Math.min(start, roomy)) continue;
+      found.push({ namespace, bytes: bytes - Math.max(pinnedBytes, Math.min(quota * EVICTION_STOP_SHARE, roomy)) });
     }
     return found;
+  }
+
+  /** The mutations that bring idempotency records back within their shares of quotas and of the budget. */
+  outcomeExcesses(): readonly ForgetOutcomesMutation[] {
+    const { outcomeQueues } = this.#context.store;
+    const found: ForgetOutcomesMutation[] = [];
+    const check = (bytes: number, limit: number, namespace?: string): void => {
+      if (bytes > limit)
+        found.push({ kind: "forget_outcomes", bytesMax: Math.floor(limit * OUTCOMES_TRIM_SHARE), namespace });
+    };
+    for (const namespace of this.#namespaces.keys()) {
+      const bytes = outcomeQueues.bytesIn(namespace);
+      if (bytes > NAMESPACE_OUTCOME_BYTES_MIN) {
+        check(bytes, Math.max(NAMESPACE_OUTCOME_BYTES_MIN, this.#quota(namespace) * OUTCOMES_SHARE), namespace);
+      }
+    }
+    // What a namespace has above its own limit must not displace the records of others.
+    if (found.length === 0) check(outcomeQueues.bytes, this.#outcomeBytesMax);
+    return found;
+  }
+
+  /** What counts towards the budget. Records above their limit do not: they are about to be forgotten. */
+  get #usedBytes(): number {
+    const { outcomeQueues, usage } = this.#context.store;
+    return usage.bytes + Math.min(outcomeQueues.bytes, this.#outcomeBytesMax);
+  }
+
+  /** This shard's part of the namespace's quota; infinite if there is no quota. */
+  #quota(namespace: string): number {
+    const { options, ports } = this.#context;
+    return shardQuotaBytes(this.#namespaces.get(namespace), ports.ownership.slotsOf(options.shard) / SLOT_COUNT);
+  }
+
+  /** The part of `#quota` that the namespace's idempotency records leave for rows. */
+  #rowQuota(namespace: string): number {
+    const quota = this.#quota(namespace);
+    return quota - Math.min(this.#context.store.outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
   }
 
   /**
@@ -162,8 +241,10 @@ export class Admission {
     const { usage } = this.#context.store;
     const coming = [size, ...promised];
     const kept = [...this.#namespaces.keys()].filter((name) => !isEvictableNamespace(this.#namespaces, name));
-    const keptBytes = kept.reduce((sum, name) => sum + usage.of(name).bytes, 0);
-    const bytes = usage.bytes + coming.reduce((sum, each) => sum + each.bytes, 0);
+    const keptBytes = kept
+      .map((name) => usage.of(name))
+      .reduce((sum, { bytes, pinnedBytes }) => sum + bytes - pinnedBytes, usage.pinnedBytes);
+    const bytes = this.#usedBytes + coming.reduce((sum, each) => sum + each.bytes, 0);
     const least = keptBytes + coming.reduce((sum, each) => sum + each.keptBytes, 0);
     if (bytes <= this.#bytesMax || least <= this.#bytesMax * EVICTION_STOP_SHARE) return undefined;
     return `${size.bytes} bytes do not fit into the storage budget of ${this.#bytesMax}: ${least} could not be evicted`;
@@ -175,7 +256,7 @@ export class Admission {
   }
 
   isEvictable(key: string): boolean {
-    const namespace = quotaNamespaceOf(key);
+    const namespace = valueNamespaceOf(key);
     return namespace !== undefined && isEvictableNamespace(this.#namespaces, namespace);
   }
 
@@ -204,7 +285,7 @@ export class Admission {
   #valueRefusal(growths: readonly Growth[]): Refusal | undefined {
     const sizes = new Map<string, number>();
     for (const { slot, key, valueBytes: written, isAppended } of growths) {
-      const namespace = quotaNamespaceOf(key) ?? "";
+      const namespace = valueNamespaceOf(key) ?? "";
       const max = this.#namespaces.get(namespace)?.maxValueBytes;
       if (max === undefined) continue;
       const present = isAppended === true ? (sizes.get(key) ?? this.#valueBytes(slot, key)) : 0;
@@ -222,24 +303,38 @@ export class Admission {
     const added = new Map<string, number>();
     let addedInAll = 0;
     for (const growth of growths) {
-      const bytes = Math.max(0, growth.rowBytes - this.#presentBytes(growth));
-      const namespace = quotaNamespaceOf(growth.key);
+      const bytes = this.#addedBytes(growth);
+      const namespace = chargedNamespaceOf(growth.key);
+      const noShare = bytes > 0 && isPinnedKey(growth.key) ? this.#pinnedRefusal(namespace ?? "", bytes) : undefined;
+      if (noShare !== undefined) return noShare;
       if (namespace !== undefined) added.set(namespace, (added.get(namespace) ?? 0) + bytes);
       addedInAll += bytes;
     }
     if (addedInAll === 0) return undefined;
     for (const [namespace, bytes] of added) {
-      const quota = shardQuotaBytes(this.#namespaces.get(namespace), this.#slotShare());
-      if (usage.of(namespace).bytes + bytes <= quota) continue;
-      if (bytes <= quota && isEvictableNamespace(this.#namespaces, namespace)) {
+      const freeBytes = this.#rowQuota(namespace) - (this.#reserved.get(namespace) ?? 0) - bytes;
+      const used = usage.of(namespace);
+      if (bytes === 0 || used.bytes <= freeBytes) continue;
+      if (used.pinnedBytes <= freeBytes && isEvictableNamespace(this.#namespaces, namespace)) {
         this.#wanted.set(namespace, Math.max(bytes, this.#wanted.get(namespace) ?? 0));
         return this.#evictionIsBehind();
       }
       return { status: "full", reason: `the quota of the namespace "${namespace}" is used up in this shard` };
     }
-    if (usage.bytes + addedInAll <= this.#bytesMax) return undefined;
+    if (this.#usedBytes + addedInAll <= this.#bytesMax) return undefined;
     if (!this.isExhausted) return this.#evictionIsBehind();
     return { status: "full", reason: "the shard's storage budget is used up, and nothing in it may be evicted" };
+  }
+
+  /** Refuses a new lock or rate limit if the namespace would hold more of PINNED_SHARE than stays free (as in shares.ts). */
+  #pinnedRefusal(namespace: string, bytes: number): Refusal | undefined {
+    const { usage } = this.#context.store;
+    const freeBytes = this.#bytesMax * PINNED_SHARE - usage.pinnedBytes - bytes;
+    if (usage.of(namespace).pinnedBytes + bytes <= freeBytes) return undefined;
+    return {
+      status: "full",
+      reason: `the namespace "${namespace}" has used up its share of this shard's room for locks and rate limits`,
+    };
   }
 
   /** The refusal while eviction makes room: the client should repeat the write a little later. */
@@ -252,9 +347,10 @@ export class Admission {
     return this.#context.store.read(slot, key, 0)?.value.byteLength ?? 0;
   }
 
-  #presentBytes({ slot, key, rowKey = key }: Growth): number {
+  #addedBytes({ slot, key, rowKey = key, rowBytes, valueBytes, isAppended }: Growth): number {
     const present = this.#context.store.peek(slot, rowKey);
-    return present === undefined ? 0 : accountedBytes(present);
+    if (present === undefined) return rowBytes;
+    return isAppended === true ? valueBytes : Math.max(0, rowBytes - accountedBytes(present));
   }
 
   #withDefaults<M extends KeyMutation>(mutation: M): M {
@@ -265,17 +361,12 @@ export class Admission {
   }
 
   #lasting<T extends KeyMutation | TransactionOperation>(written: T): T {
-    const settings = this.#namespaces.get(quotaNamespaceOf(written.key) ?? "");
+    const settings = this.#namespaces.get(valueNamespaceOf(written.key) ?? "");
     if (settings?.ttlSeconds === undefined || !Object.hasOwn(OPERATIONS, written.kind)) return written;
     // Only operations that add bytes can create an entry, which then needs the default lifetime. Other operations keep
     // the entry's lifetime, or set the one that the client gave.
     const mayCreate = growthsOf(written as KeyMutation).length > 0;
     return mayCreate ? withDefaultLifetime(written as T & Lifetime, settings) : written;
-  }
-
-  #slotShare(): number {
-    const { options, ports } = this.#context;
-    return ports.ownership.slotsOf(options.shard) / SLOT_COUNT;
   }
 }
 
@@ -285,6 +376,6 @@ function remembersReads(mutation: KeyMutation): boolean {
   return operationsOf(mutation).some(({ kind }) => kind === "get");
 }
 
-function growthsOf(mutation: KeyMutation): readonly Growth[] {
-  return commandOf(mutation.kind)?.growthsOf(mutation) ?? [];
+function growthsOf(mutation: Mutation): readonly Growth[] {
+  return commandOf(mutation.kind)?.growthsOf(mutation as KeyMutation) ?? [];
 }

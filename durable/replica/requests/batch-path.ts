@@ -215,8 +215,7 @@ export class BatchPath {
   }
 
   /**
-   * Returns the mutations for which there is room. For each other one, writes into `items` why there is none. Each
-   * mutation is checked as if it came alone.
+   * Returns the mutations for which there is room. For each other one, writes into `items` why there is none.
    */
   #admitted(
     mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
@@ -225,6 +224,7 @@ export class BatchPath {
     const admitted: { mutation: KeyMutation; at: number }[] = [];
     const nowMs = this.#context.ports.timers.now();
     const clockMs = this.#context.clockAt(nowMs);
+    const releases: (() => void)[] = [];
     let returnedBytes = 0;
     for (const { mutation, at } of mutations) {
       // The leader holds all outcomes of the batch until it replies.
@@ -242,11 +242,14 @@ export class BatchPath {
       }
       const answer = this.#context.admission.admit(filled.mutation);
       if (answer.status === "full" || answer.status === "overloaded") this.#context.askForRoom();
+      if (answer.status === "admitted") releases.push(this.#context.admission.reserve(answer.mutation));
       if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
       else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };
       else if (answer.status === "invalid") items[at] = { kind: "invalid", reason: answer.reason, code: answer.code };
       else items[at] = { kind: "not_done", reason: "room is being made; try again a little later" };
     }
+    // The write path reserves the room again, in this turn.
+    for (const release of releases) release();
     return admitted;
   }
 

@@ -336,14 +336,20 @@ export class WritePath {
     const sized = mutations.map((mutation) => {
       this.estimates.begin(mutation);
       const readBytes = this.estimates.of(mutation);
-      return { mutation, readBytes, bytes: mutationBytes(mutation) + (mayReturnValues(mutation) ? readBytes : 0) };
+      const bytes = mutationBytes(mutation) + (mayReturnValues(mutation) ? readBytes : 0);
+      return { mutation, readBytes, bytes, release: this.#context.admission.reserve(mutation) };
     });
     const writes: PendingWrite[] = [];
     const results = sized.map(
       (write) => new Promise<WriteResult>((settle) => writes.push({ ...write, deadlineMs, settle })),
     );
     // A write may be settled twice, but its promise resolves once.
-    for (const [at, mutation] of mutations.entries()) void results[at]?.then(() => this.estimates.end(mutation));
+    for (const [at, { mutation, release }] of sized.entries()) {
+      void results[at]?.then(() => {
+        release();
+        this.estimates.end(mutation);
+      });
+    }
     this.#enqueueUnlocked(writes);
     const nowMs = ports.timers.now();
     this.#timing.noteArrival(nowMs);

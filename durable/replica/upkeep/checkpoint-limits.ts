@@ -1,6 +1,8 @@
 // When a replica takes a checkpoint, and how much log it keeps. These are options, so that a simulation of seconds
 // takes as many checkpoints and sends as many snapshots as a shard does in hours.
 
+import { LOG_SHARE } from "../../store/eviction/budget.ts";
+
 export interface CheckpointLimits {
   /**
    * Number of changed rows at which a checkpoint is due. `dirtyBytes`: their size at which it is due. Several writes of
@@ -14,7 +16,10 @@ export interface CheckpointLimits {
   readonly sliceBytes: number;
   /** Size of the log since the last checkpoint at which the next one is due. This limits the time to recover. */
   readonly logBytes: number;
-  /** Number of log entries kept before the checkpoint, so that a follower that was away briefly needs no snapshot. */
+  /**
+   * Number of log entries kept before the checkpoint, so that a follower that was away briefly needs no snapshot. Fewer
+   * are kept if they have more than `logBytes`.
+   */
   readonly entriesKept: number;
   /**
    * Number of entries since the last checkpoint at which a sleeping replica takes the next one. It may lose its memory
@@ -54,10 +59,26 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
 export const CHECKPOINT_STAGGER = 0.25;
 
 /**
- * Up to this many times `logBytes`, the log keeps the entries that the standby lacks. With the defaults, that is a minute
- * of writes at 4 MB a second.
+ * Up to this many times `logBytes`, the log keeps the entries that the standby or a member lacks. With the defaults, that
+ * is a minute of writes at 4 MB a second.
  */
 export const STANDBY_LOG_FACTOR = 16;
+
+/**
+ * Lowers the limits of the log so that it stays within LOG_SHARE of the storage budget. `keptBytesMax`: maximum size of
+ * the log that a checkpoint leaves for replicas that are behind.
+ */
+export function withinBudget(
+  limits: CheckpointLimits,
+  storageBytesMax: number,
+): CheckpointLimits & { readonly keptBytesMax: number } {
+  // The in-memory test double takes no checkpoints.
+  const logBytesMax = Number.isFinite(limits.logBytes) ? storageBytesMax * LOG_SHARE : Number.POSITIVE_INFINITY;
+  const logBytes = Math.min(limits.logBytes, logBytesMax / 4);
+  const snapshotHoldLogBytes = Math.min(limits.snapshotHoldLogBytes ?? limits.snapshotHoldBytes, logBytesMax / 2);
+  const keptBytesMax = Math.min(STANDBY_LOG_FACTOR * logBytes, logBytesMax - Math.max(logBytes, snapshotHoldLogBytes));
+  return { ...limits, logBytes, snapshotHoldLogBytes, keptBytesMax };
+}
 
 /** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
 export const CHECKPOINT_PAUSE_MS = 20;

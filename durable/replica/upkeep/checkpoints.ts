@@ -3,6 +3,7 @@
 
 import { isIntact, type LogEntry } from "../../replication/entry.ts";
 import { invariant } from "../../replication/invariant.ts";
+import { STORAGE_BYTES_MAX_DEFAULT } from "../../store/eviction/budget.ts";
 import { Store } from "../../store/store.ts";
 import { DEFAULT_TREE_LIMITS } from "../../store/tree/tree.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
@@ -12,12 +13,11 @@ import type { WaitingWork } from "../waiting-work.ts";
 import {
   CHECKPOINT_PAUSE_MS,
   CHECKPOINT_STAGGER,
-  type CheckpointLimits,
   DEFAULT_CHECKPOINT_LIMITS,
   dirtyBytesMax,
   FAST_CHECKPOINT_FACTOR,
   MERGE_PAUSE_MS,
-  STANDBY_LOG_FACTOR,
+  withinBudget,
 } from "./checkpoint-limits.ts";
 import { CheckpointWriter } from "./checkpoint-writer.ts";
 import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
@@ -38,7 +38,7 @@ const DROWSY_SHARE = 1 / 3;
 
 export class Checkpoints {
   readonly #context: ReplicaContext;
-  readonly #limits: CheckpointLimits;
+  readonly #limits: ReturnType<typeof withinBudget>;
   readonly #receiver: SnapshotReceiver;
   readonly #standby: StandbyKeeper;
   /** Called when a snapshot up to `index` has replaced log and store. */
@@ -59,7 +59,8 @@ export class Checkpoints {
   constructor(context: ReplicaContext, standby: StandbyKeeper, onInstalled: (index: number) => void) {
     this.#context = context;
     this.#standby = standby;
-    this.#limits = context.options.checkpoints ?? DEFAULT_CHECKPOINT_LIMITS;
+    const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = context.options;
+    this.#limits = withinBudget(checkpoints, storage?.storageBytesMax ?? STORAGE_BYTES_MAX_DEFAULT);
     this.#receiver = new SnapshotReceiver(context.ports.storage);
     this.#onInstalled = onInstalled;
   }
@@ -134,7 +135,8 @@ export class Checkpoints {
     const isLeftBehind = core.leaderFirstIndex > storage.lastIndex + 1;
     const isDue =
       dirtyKeys >= limits.dirtyKeys * patience ||
-      dirtyBytes >= limits.dirtyBytes ||
+      // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
+      Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.appliedIndex > storage.checkpointIndex);
     if (!this.#isDueAtRest() && !isDue) return;
     const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
@@ -256,19 +258,32 @@ export class Checkpoints {
       storage.compactLog({ index, term, membership: core.membershipAt(index) });
       return;
     }
-    // A member that has just got a snapshot needs the entries after it. Without them it would need another snapshot,
-    // again and again. But a member that answers and stays far behind must not make the log grow without limit.
-    const neededFrom = storage.logBytes < this.#limits.logBytes ? core.lowestIndexNeeded : Number.POSITIVE_INFINITY;
-    // A busy shard takes several checkpoints between two visits of its standby. Without the entries since the last
-    // visit, each visit would copy the whole shard.
-    const mayKeep = storage.logBytes < STANDBY_LOG_FACTOR * this.#limits.logBytes;
-    const owedFrom = mayKeep ? this.#standby.neededFrom : Number.POSITIVE_INFINITY;
-    const compactTo = Math.min(storage.checkpointIndex - this.#limits.entriesKept, neededFrom - 1, owedFrom - 1);
+    const { entriesKept, logBytes, keptBytesMax } = this.#limits;
+    let compactTo = this.#keepingAtMost(logBytes, storage.checkpointIndex - entriesKept);
+    // A member that has just got a snapshot needs the entries after it, and a busy shard takes several checkpoints
+    // between two visits of its standby. Without these entries they would need snapshots again and again. But a replica
+    // that stays far behind must not make the log grow without limit.
+    for (const neededFrom of [core.lowestIndexNeeded, this.#standby.neededFrom]) {
+      if (neededFrom <= compactTo && storage.logBytesAfter(neededFrom - 1) <= keptBytesMax) compactTo = neededFrom - 1;
+    }
     if (compactTo >= core.log.firstIndex) {
       core.compactTo(compactTo);
       storage.compactLog(core.log.snapshot);
     }
     this.#logBytesKept = storage.logBytes;
+  }
+
+  /** The lowest index from `from` on after which the log has at most `bytesMax`, but at most that of the checkpoint. */
+  #keepingAtMost(bytesMax: number, from: number): number {
+    const { storage } = this.#context.ports;
+    if (storage.logBytes <= bytesMax) return from;
+    let [low, high] = [Math.max(from, storage.snapshot.index), storage.checkpointIndex];
+    while (low < high) {
+      const middle = low + Math.floor((high - low) / 2);
+      if (storage.logBytesAfter(middle) <= bytesMax) high = middle;
+      else low = middle + 1;
+    }
+    return low;
   }
 
   /** Sends the checkpoint to a member that needs log entries which are already deleted. */

@@ -34,8 +34,8 @@ export const SLICE_INTERVAL_MS = 80;
 /** Pause between two passes. While the group is awake, dead rows stay at most for this pause and one pass. */
 export const PASS_PAUSE_MS = 60_000;
 /**
- * Pause between two passes while memory for purges is short. A caller that has used its share is refused until a pass
- * has forgotten some purges.
+ * Pause between two passes while callers wait for one: memory for purges is short, or writes were refused although rows
+ * may have expired or been purged.
  */
 export const PURGES_PASS_PAUSE_MS = 1_000;
 /** How long a part that no value names is kept. During this time, an upload or a reader may still need it. */
@@ -136,6 +136,9 @@ export class Housekeeper {
     if (core.asleep && core.lastActivityMs < nowMs) return;
     // Waits until the last removal is applied, so that the next slice does not find the same rows again.
     if (core.role !== "leader" || core.appliedIndex < this.#removals.proposedIndex || !core.canPropose) return;
+    const forgetting = this.#context.admission.outcomeExcesses();
+    if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
+    if (!core.canPropose) return;
     const isPressed = this.#isPressed(nowMs);
     const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
     if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
@@ -201,7 +204,8 @@ export class Housekeeper {
     const rest = this.#rest;
     if (rest === undefined) return true;
     const isShortOfPurges = marks.isHalfFullOfPurges;
-    if (nowMs < rest.endedMs + (isShortOfPurges ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
+    const isAwaited = isShortOfPurges || (admission.hasRefusedForSpace && usage.expiring + marks.purges > 0);
+    if (nowMs < rest.endedMs + (isAwaited ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
     if (hasMoved || revision !== rest.revision) return true;
     if (this.#clockMs(nowMs) >= rest.nextExpiryMs) return true;
     if (this.#orphans.size > 0 || (rest.hasOrphans && !this.#hasSeenAll)) return true;
@@ -344,12 +348,17 @@ export class Housekeeper {
     const { revision, usage } = store;
     eviction.fit(usage.keys);
     const state = { revision, keys: usage.keys };
-    const excess = this.#excessBytes();
+    const excesses = admission.excesses(true);
+    // A namespace above its quota makes room first, so that its writes in flight evict nothing of others.
+    const excess = Math.max(
+      0,
+      excesses.reduce((left, { bytes }) => left - bytes, this.#excessBytes()),
+    );
     // The store evicts no locked value. If the lock lasts, every pass would choose the same value in vain.
     const isStuck = (key: string) => store.marks.transactions.locks.has(key) && locks.isStuck;
     const evictable = alive.filter(({ key }) => admission.isEvictable(key) && !isStuck(key));
     const chosen = new Set(excess === 0 ? [] : eviction.victims(evictable, state, excess));
-    for (const { namespace, bytes } of admission.excesses(true)) {
+    for (const { namespace, bytes } of excesses) {
       const rows = evictable.filter(({ key }) => namespaceOf(key) === namespace);
       const { keys } = usage.of(namespace);
       for (const row of eviction.victims(rows, { revision, keys }, bytes)) chosen.add(row);

@@ -67,7 +67,7 @@ export const increment: Command<IncrementMutation> = {
     const isEmpty = min !== undefined && max !== undefined && isAbove(min, max, isFloat);
     return isEmpty ? "min: expected no more than max" : lifetimeProblem(mutation);
   },
-  growthsOf: ({ slot, key }) => [{ slot, key, rowBytes: accountedBytes(NUMBER_ROW) + key.length, valueBytes: 0 }],
+  growthsOf: ({ slot, key }) => [{ slot, key, rowBytes: accountedBytes({ ...NUMBER_ROW, key }), valueBytes: 0 }],
   wakes: ITS_KEY,
   reads: ITS_ROW,
   apply,

@@ -17,14 +17,15 @@
 // that, the whole allowance counts as taken, at the latest possible time. So after a failover, a request may be refused
 // early, but the limit is never exceeded.
 
-import type { Entry } from "../entry.ts";
+import type { Entry, EntryHead } from "../entry.ts";
 import { bytes, count, oneOf, optional, Row } from "../fields.ts";
-import { limitKey } from "../keyspace.ts";
+import { isPinnedKey, limitKey } from "../keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../limits.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
+import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, NO_PROBLEM, NONE } from "./command.ts";
-import { targetOf } from "./target.ts";
+import { roomRefusal, targetOf } from "./target.ts";
 
 export type LimitAlgorithm = "fixed_window" | "sliding_window";
 
@@ -108,7 +109,14 @@ export const limit: Command<LimitMutation> = {
   keys: ["limit", "quota"],
   heedsConditions: false,
   problemOf: NO_PROBLEM,
-  growthsOf: NONE,
+  growthsOf(mutation) {
+    const { slot, key, cost } = mutation;
+    // A token's quota must be counted even if the shard is full.
+    if (cost === 0 || !isPinnedKey(key)) return [];
+    const rowKey = limitKey(mutation);
+    const rowBytes = accountedBytes({ key: rowKey, size: 0, contentType: "" } as EntryHead);
+    return [{ slot, key, rowKey, rowBytes, valueBytes: 0 }];
+  },
   wakes: NONE,
   reads: (mutation) => [{ slot: mutation.slot, key: limitKey(mutation) }],
   apply,
@@ -124,6 +132,8 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
   const outcome: Outcome = { kind: "limited", isAllowed, remaining, resetMs };
   const hasTaken = isAllowed && cost > 0;
   if (!hasTaken && taken === undefined) return outcome;
+  const noRoom = roomRefusal(work, key, present);
+  if (noRoom !== undefined) return noRoom;
   const { spanMs } = measuresOf(mutation);
   const ahead = hasTaken ? Math.min(mutation.ahead ?? 0, limit - sumOf(takes)) : 0;
   const untilMs = ahead === 0 ? 0 : allowanceEndMs(mutation, nowMs);

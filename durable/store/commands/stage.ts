@@ -6,6 +6,7 @@ import { uploadId } from "../header.ts";
 import { partKey } from "../keyspace.ts";
 import { PART_BYTES_MAX, PARTS_MAX } from "../limits.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
+import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, NO_PROBLEM, NONE } from "./command.ts";
 import { roomRefusal } from "./target.ts";
@@ -31,7 +32,9 @@ export const stage: Command<StageMutation> = {
     // Smallest possible size of the whole value. All earlier parts have PART_BYTES_MAX. This is checked early, because
     // the put may come much later.
     const valueBytes = part * PART_BYTES_MAX + value.byteLength;
-    return [{ slot, key, rowKey: partKey(key, upload, part), rowBytes: key.length + value.byteLength, valueBytes }];
+    const rowKey = partKey(key, upload, part);
+    const rowBytes = accountedBytes({ key: rowKey, value, contentType: "" } as Entry);
+    return [{ slot, key, rowKey, rowBytes, valueBytes }];
   },
   wakes: NONE,
   reads: NONE,

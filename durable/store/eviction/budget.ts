@@ -1,12 +1,11 @@
-// Pure. The storage budget of a replica, in bytes of rows as the log counts them (`accountedBytes`).
+// Pure. The storage budget of a replica, in bytes of rows and idempotency records as the log counts them (sizes.ts).
 //
 //   0 ───────────────────────── 96 % ───── 98 % ───── 100 %
 //                               eviction   eviction   writes that need room are refused
 //                               stops      starts
 
 /**
- * Default budget: a tenth of the platform's limit for an object. SQLite's pages, the log and the idempotency records
- * need room, too.
+ * Default budget: a tenth of the platform's limit for an object. The log and replaced rows need room, too.
  */
 export const STORAGE_BYTES_MAX_DEFAULT = 1024 * 1024 * 1024;
 /** Smallest budget. With less, the largest value would not fit between the percentages above. */
@@ -24,3 +23,19 @@ export const DATABASE_BYTES_MAX = 9_500_000_000;
 
 export const EVICTION_START_SHARE = 0.98;
 export const EVICTION_STOP_SHARE = 0.96;
+
+/** Largest share of the budget for locks and rate limits. A namespace may use as much of it as stays free. */
+export const PINNED_SHARE = 1 / 2;
+
+/** Largest share of the budget, and of a namespace's quota, for idempotency records. Beyond it, the oldest are forgotten. */
+export const OUTCOMES_SHARE = 1 / 8;
+/**
+ * Size of the records that a namespace may keep in a shard, however small its quota is: about 4,000 small ones. With less,
+ * a record could be forgotten before its retry arrives. Only OUTCOMES_SHARE of the quota is charged for them.
+ */
+export const NAMESPACE_OUTCOME_BYTES_MIN = 1024 * 1024;
+/** Records are cut to this share of their limit, so that many writes pass before the next log entry has to cut them. */
+export const OUTCOMES_TRIM_SHARE = 7 / 8;
+
+/** Largest size of the log, as a share of the budget. It comes on top of the budget. */
+export const LOG_SHARE = 1 / 4;

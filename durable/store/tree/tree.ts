@@ -71,6 +71,19 @@ const SEGMENTS_MAX = 512;
 /** All runs are merged once this share of their rows are removals. Removals are too small to cause a merge by size. */
 const REMOVALS_SHARE = 1 / 3;
 
+/** What the owner of a tree knows about its rows. */
+export interface TreeContent {
+  /** Whether a row may be left out when it is merged into the oldest run. Readers must treat such a row as absent. */
+  isForgotten(row: Row): boolean;
+  /** Size from which on the tree has so many replaced, removed and forgotten rows that all runs should be merged. */
+  bytesMax(): number;
+}
+
+const UNKNOWN_CONTENT: TreeContent = { isForgotten: () => false, bytesMax: () => Number.POSITIVE_INFINITY };
+
+/** After a merge of all runs, the tree must grow by at least this factor before its size causes the next one. */
+const GROWTH_MIN = 9 / 8;
+
 /** Merges are behind once there are this many times `runsMerged` runs. Each further run adds two steps to a turn. */
 const BACKLOG_FACTOR = 2;
 /** The most steps of a merge in one turn. They take about 30 ms. */
@@ -84,12 +97,14 @@ interface Merge {
   readonly older: number;
   /** The segments of the result that `runs` already names. */
   readonly written: readonly Segment[];
+  /** The size limit when the merge began. */
+  readonly bytesMax: number;
 }
 
 export class Tree {
   readonly #storage: BlockStorage;
   readonly #limits: TreeLimits;
-  readonly #isForgotten: (row: Row) => boolean;
+  readonly #content: TreeContent;
   readonly #blocks: LRUCache<string, Block>;
   readonly #indexes: LRUCache<Place, Block>;
   #runs: readonly Run[];
@@ -98,20 +113,22 @@ export class Tree {
   readonly #unused = new Set<number>();
   /** 0: this instance has only read so far. */
   #nextId = 0;
-
   /**
-   * Opens a tree. `runs`: the stored list, newest first. `isForgotten`: whether a row may be left out when it is merged
-   * into the oldest run. Readers must treat such a row as absent.
+   * Factor on the owner's size limit. Above 1 if the last merge of all runs could not meet the limit, because rows are
+   * larger than the owner assumes. Otherwise such a tree would be merged for ever.
    */
+  #correction = 1;
+
+  /** Opens a tree. `runs`: the stored list, newest first. */
   constructor(
     storage: BlockStorage,
     runs: readonly Run[],
     limits: TreeLimits = DEFAULT_TREE_LIMITS,
-    isForgotten: (row: Row) => boolean = () => false,
+    content: TreeContent = UNKNOWN_CONTENT,
   ) {
     this.#storage = storage;
     this.#limits = limits;
-    this.#isForgotten = isForgotten;
+    this.#content = content;
     const sizeCalculation = ({ bytes }: Block) => bytes;
     this.#blocks = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation });
     this.#indexes = new LRUCache({ maxSize: limits.indexCacheBytes, sizeCalculation });
@@ -223,10 +240,11 @@ export class Tree {
         writer.endSegment();
         this.#replaceInputs(merge, undefined);
         this.#merge = undefined;
+        if (older === 0) this.#correction = Math.max(1, (GROWTH_MIN * sumOf([writer], "bytes")) / merge.bytesMax);
         return "changed";
       }
       // Nothing is left that a removed key would have to hide.
-      if (older === 0 && (row.value === undefined || this.#isForgotten(row))) continue;
+      if (older === 0 && (row.value === undefined || this.#content.isForgotten(row))) continue;
       writer.add(row);
       if (writer.segments.length === merge.written.length) continue;
       // Counts a finished segment at once. So merging a large run takes little room, and an instance that ends loses
@@ -250,7 +268,11 @@ export class Tree {
     writer.segments.push(...written);
     const older = runs.length - start - inputs - (begun === -1 ? 0 : 1);
     const rows = mergeRows(runs.slice(start, start + inputs).map((run) => this.#rowsOf(run, FIRST_KEY, false)));
-    return { rows, writer, inputs, older, written };
+    return { rows, writer, inputs, older, written, bytesMax: this.#bytesMax() };
+  }
+
+  #bytesMax(): number {
+    return Math.max(this.#content.bytesMax(), this.#limits.segmentBytes);
   }
 
   /** Number of runs, from the newest on, that should be merged. */
@@ -258,6 +280,7 @@ export class Tree {
     const runs = this.#runs;
     const isMostlyRemoved = sumOf(runs, "removals") > REMOVALS_SHARE * sumOf(runs, "rows");
     if (isMostlyRemoved && sumOf(runs, "bytes") >= this.#limits.segmentBytes) return runs.length;
+    if (sumOf(runs, "bytes") > this.#correction * this.#bytesMax()) return runs.length;
     if (runs.length < this.#limits.runsMerged) return 0;
     let [due, newer] = [0, 0];
     for (const [at, run] of runs.entries()) {

@@ -83,7 +83,7 @@ export class Checks {
     const others = reshards ? workloadKeys : world.ownedBy(shard, workloadKeys);
     const registers = reshards ? world.keys : world.ownedBy(shard, world.keys);
     const meaning = reshards ? () => undefined : this.reportOf("commands mean what they say");
-    const model = new LogModel(others, meaning, world.config.idempotencyRecordsMax);
+    const model = new LogModel(others, meaning);
     const report = this.reportOf("applied once");
     this.#truths.set(shard, new GroundTruth(shard, registers, report, model, others, this.#shared));
   }

@@ -116,5 +116,6 @@ function endersOf(
 function covers(scope: PurgeScope, stored: string, tags: readonly string[] | undefined): boolean {
   const { namespace, key } = userKey(stored);
   if (scope.namespace !== namespace) return false;
+  if (scope.kind === "locks") return false;
   return scope.kind === "tag" ? tags?.includes(scope.tag) === true : key.startsWith(scope.prefix);
 }

@@ -92,7 +92,7 @@ export class GroundTruth {
     this.#keys = [...keys, ...otherKeys];
     this.#report = report;
     this.model = model;
-    this.#store = new Store(NOTHING_STORED, EMPTY_STORE_STATE, { idempotencyRecordsMax: model.rememberedMax });
+    this.#store = new Store(NOTHING_STORED, EMPTY_STORE_STATE);
     this.#shared = shared;
     for (const [slot, owner] of shared?.firstOwners ?? []) {
       const toIndex = Number.POSITIVE_INFINITY;

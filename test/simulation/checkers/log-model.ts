@@ -19,8 +19,7 @@ export interface LoggedState {
 }
 
 export class LogModel {
-  readonly #model: StoreModel;
-  readonly rememberedMax: number | undefined;
+  readonly #model = new StoreModel();
   readonly #states = new Map<string, LoggedState[]>();
   /** By id of the attempt: the index of its last intent. */
   readonly #preparedAt = new Map<string, number>();
@@ -34,10 +33,7 @@ export class LogModel {
   evicted = 0;
   forgotten = 0;
 
-  /** `rememberedMax`: outcomes that the shard remembers; absent: all of a run. */
-  constructor(keys: readonly string[], report: Report, rememberedMax?: number) {
-    this.#model = new StoreModel(rememberedMax);
-    this.rememberedMax = rememberedMax;
+  constructor(keys: readonly string[], report: Report) {
     for (const key of keys) this.#states.set(key, [{ fromIndex: 0 }]);
     this.#report = report;
   }
@@ -107,8 +103,8 @@ export class LogModel {
    */
   oldestRemembered(behind: number): string | undefined {
     const { remembered } = this.#model;
-    const last = remembered.findLast(({ isForgotten }) => isForgotten === true);
-    return remembered.filter(({ group, isForgotten }) => group === last?.group && isForgotten !== true)[behind]?.id;
+    const last = remembered.findLast(({ bytesLeft }) => bytesLeft === 0);
+    return remembered.filter(({ group, bytesLeft }) => group === last?.group && bytesLeft > 0)[behind]?.id;
   }
 
   /** The entry in which the command is, and how far behind its beginning; undefined: it is not there, or cannot be told from others. */

@@ -14,7 +14,7 @@ const FRAME_BYTES_MAX = 16;
 
 /** Whether the mutation was in the write queue. The housekeeper proposes its own entries, with limits of their own. */
 function isQueued({ kind }: Mutation): boolean {
-  return kind !== "reclaim" && kind !== "forget_purges";
+  return kind !== "reclaim" && kind !== "forget_purges" && kind !== "forget_outcomes";
 }
 
 /** An entry of one mutation may exceed `limits`; several must keep them together. */

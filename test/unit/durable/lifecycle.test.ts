@@ -115,7 +115,8 @@ describe("checkpoints", () => {
     const group = new ShardGroup(3, limits);
     const leader = await group.lead(0);
     for (let at = 0; at < 100; at++) await group.clock.until(leader.put("hot", "x".repeat(1_000)));
-    expect(leader.replica.status().logBytes).toBeGreaterThan(100_000);
+    expect(leader.replica.status().logBytes).toBeGreaterThan(0.9 * limits.logBytes);
+    expect(leader.replica.status().logBytes).toBeLessThan(2.5 * limits.logBytes);
     expect(leader.replica.status().counters.checkpoints).toBeGreaterThanOrEqual(4);
     expect(leader.replica.status().counters.checkpoints).toBeLessThanOrEqual(6);
   });

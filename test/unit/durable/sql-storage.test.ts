@@ -270,6 +270,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   entries: (storage) => storage.entries(1, 2, ALL),
   configEntries: (storage) => storage.configEntries(),
   entry: (storage) => storage.entry(3, "k"),
+  logBytesAfter: (storage) => storage.logBytesAfter(storage.lastIndex),
   peek: (storage) => storage.peek(3, "k"),
   idempotency: (storage) => storage.idempotency(3, "k", "id"),
   records: (storage) => storage.records(3, { key: "", id: "" }, 9),

@@ -301,12 +301,23 @@ export const forgettings: fc.Arbitrary<Mutation> = fc.record({
   revision: fc.nat({ max: 14 }),
 });
 
+const lockPurges: fc.Arbitrary<Mutation> = fc
+  .constantFrom(...NAMESPACES)
+  .map((namespace) => ({ kind: "purge", scope: { kind: "locks", namespace }, isSoft: false }));
+
+const outcomeTrims: fc.Arbitrary<Mutation> = fc.record({
+  kind: fc.constant("forget_outcomes" as const),
+  bytesMax: fc.nat({ max: 600 }),
+  namespace: fc.constantFrom(undefined, ...NAMESPACES),
+});
+
 /** All kinds of mutations that a log can have. */
 export const anyMutations: fc.Arbitrary<Mutation> = fc.oneof(
   { arbitrary: mutations, weight: 12 },
   { arbitrary: purges, weight: 2 },
   { arbitrary: reclaims, weight: 1 },
   { arbitrary: forgettings, weight: 1 },
+  { arbitrary: fc.oneof(lockPurges, outcomeTrims), weight: 1 },
 );
 
 /** Mostly small steps, some backwards, some past the retention of idempotency records. */

@@ -60,6 +60,7 @@ describe("rows of a checkpoint", () => {
       fingerprint: "f",
       outcome,
       expiresMs: 9,
+      group: 0,
       sequence: 16,
     };
     expect(toTreeRows({ ...NO_ROWS, idempotencyUpserts: [record] }).map(recordFromRow)).toEqual([record]);

@@ -17,16 +17,16 @@ import type {
 } from "../../../durable/store/command.ts";
 import type { Entry, EntryExtras, StoreState, Usage } from "../../../durable/store/entry.ts";
 import { fillRevision } from "../../../durable/store/fill-token.ts";
-import { isSystemKey, parsePartKey, partKey, userKey } from "../../../durable/store/keyspace.ts";
+import { isSystemKey, parseKey, parsePartKey, partKey, userKey } from "../../../durable/store/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
-import { groupOfOwner, NO_OUTCOMES, OUTCOME_GROUPS } from "../../../durable/store/outcome-numbers.ts";
-import { accountedBytes, outcomeBytes } from "../../../durable/store/sizes.ts";
+import { groupOfOwner } from "../../../durable/store/outcome-queues.ts";
+import { accountedBytes, accountedRecordBytes } from "../../../durable/store/sizes.ts";
 import { TransactionModel } from "./transaction-model.ts";
 
 /** A day, as documented. Not imported from the store: the model would then repeat a mistake there. */
 const REMEMBERED_MS = 24 * 60 * 60 * 1_000;
-/** An outcome counts once for each 4 KiB, as documented. */
-const UNIT_BYTES = 4_096;
+/** An expired outcome counts until the next multiple of half a day. */
+const EXPIRY_STEP_MS = REMEMBERED_MS / 2;
 
 interface Remembered {
   readonly key: string;
@@ -35,10 +35,9 @@ interface Remembered {
   readonly outcome: Outcome;
   readonly untilMs: number;
   readonly group: number;
-  /** How many times the outcome counts, and how many of these are left. It is forgotten when none is left. */
-  readonly units: number;
-  unitsLeft: number;
-  isForgotten?: boolean;
+  readonly namespace: string | undefined;
+  /** How many of its bytes still count. It is forgotten when none is left. */
+  bytesLeft: number;
 }
 
 interface Purge extends Pick<PurgeMutation, "scope" | "isSoft"> {
@@ -61,12 +60,6 @@ export class StoreModel {
     (operation) => this.#change(operation),
     (one) => holds(one, this.read(one.key, 0)),
   );
-  /** Maximum number of units. Beyond it, the largest group of callers loses units of its oldest record. */
-  readonly #rememberedMax: number;
-
-  constructor(rememberedMax = Number.POSITIVE_INFINITY) {
-    this.#rememberedMax = rememberedMax;
-  }
 
   apply(batch: Batch): Outcome[] {
     this.clockMs = Math.max(this.clockMs, batch.stampMs);
@@ -85,15 +78,20 @@ export class StoreModel {
     return { ...row, extras: { ...row.extras, staleMs, purgedMs: newest.atMs } };
   }
 
-  get state(): Omit<StoreState, "ranges" | "changes"> {
+  get state(): Omit<StoreState, "ranges" | "changes" | "outcomes"> {
     const rows = [...this.rows.values()];
     const usage = new Map<string, Usage>();
     for (const row of rows) {
       const owner = parsePartKey(row.key)?.key ?? row.key;
-      if (isSystemKey(owner)) continue;
-      const { namespace } = userKey(owner);
-      const { keys, bytes } = usage.get(namespace) ?? { keys: 0, bytes: 0 };
-      usage.set(namespace, { namespace, keys: keys + Number(owner === row.key), bytes: bytes + accountedBytes(row) });
+      const { kind, namespace } = parseKey(owner) ?? {};
+      if (namespace === undefined || kind === "audit" || kind === "quota") continue;
+      const { keys, bytes, pinnedBytes } = usage.get(namespace) ?? { keys: 0, bytes: 0, pinnedBytes: 0 };
+      usage.set(namespace, {
+        namespace,
+        keys: keys + Number(!isSystemKey(row.key)),
+        bytes: bytes + accountedBytes(row),
+        pinnedBytes: pinnedBytes + (kind === "value" ? 0 : accountedBytes(row)),
+      });
     }
     return {
       revision: this.revision,
@@ -101,11 +99,6 @@ export class StoreModel {
       keys: rows.filter(({ key }) => !isSystemKey(key)).length,
       bytes: rows.reduce((sum, row) => sum + accountedBytes(row), 0),
       expiring: rows.filter(({ expiresMs }) => expiresMs !== undefined).length,
-      outcomes: NO_OUTCOMES.map(([first], group) => {
-        const own = this.remembered.filter((one) => one.group === group);
-        const given = own.reduce((sum, { units }) => sum + units, 0);
-        return [first + given * OUTCOME_GROUPS, first + (given - unitsLeftIn(own)) * OUTCOME_GROUPS];
-      }),
       usage: [...usage.values()].sort((a, b) => (a.namespace < b.namespace ? -1 : 1)),
       forgottenPurge: this.forgottenPurge,
     };
@@ -118,9 +111,7 @@ export class StoreModel {
     if (idempotency === undefined) return change();
     const { key } = mutation;
     const { id, fingerprint } = idempotency;
-    const counting = this.remembered.filter(
-      ({ untilMs, isForgotten }) => isForgotten !== true && untilMs > this.clockMs,
-    );
+    const counting = this.remembered.filter(({ untilMs, bytesLeft }) => bytesLeft > 0 && untilMs > this.clockMs);
     const known = counting.findLast((one) => one.key === key && one.id === id);
     if (known !== undefined) {
       return known.fingerprint === fingerprint ? known.outcome : { kind: "idempotency_conflict" };
@@ -129,20 +120,31 @@ export class StoreModel {
     const failure = outcome.kind === "transaction_failed" ? outcome.outcome : outcome;
     if (failure.kind === "incomplete_upload" || failure.kind === "conflict") return outcome;
     const group = groupOfOwner(mutation.owner);
-    const units = Math.ceil(outcomeBytes(outcome) / UNIT_BYTES);
+    const bytesLeft = accountedRecordBytes({ key, id, fingerprint, outcome });
     const untilMs = this.clockMs + REMEMBERED_MS;
-    this.remembered.push({ key, id, fingerprint, outcome, untilMs, group, units, unitsLeft: units });
-    while (unitsLeftIn(this.remembered) > this.#rememberedMax) this.#forgetUnit();
+    const { namespace } = parseKey(key) ?? {};
+    this.remembered.push({ key, id, fingerprint, outcome, untilMs, group, namespace, bytesLeft });
     return outcome;
   }
 
-  #forgetUnit(): void {
-    const counting = this.remembered.filter(({ isForgotten }) => isForgotten !== true);
-    const groups = [...Map.groupBy(counting, ({ group }) => group)].sort(([one], [other]) => one - other);
-    const [oldest] = groups.reduce((most, one) => (unitsLeftIn(one[1]) > unitsLeftIn(most[1]) ? one : most))[1];
-    if (oldest === undefined) return;
-    oldest.unitsLeft -= 1;
-    oldest.isForgotten = oldest.unitsLeft === 0;
+  /** Cuts all callers to the same size, and then the namespaces of each caller, from their oldest outcomes on. */
+  #forgetOutcomes(bytesMax: number, only: string | undefined): void {
+    const counting = this.remembered.filter(({ untilMs, namespace }) => {
+      return Math.ceil(untilMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS > this.clockMs && (only ?? namespace) === namespace;
+    });
+    const callers = [...Map.groupBy(counting, ({ group }) => group).values()];
+    const callerBytesMax = highestLevel(callers, bytesMax);
+    for (const caller of callers) {
+      const queues = [...Map.groupBy(caller, ({ namespace }) => namespace).values()];
+      const queueBytesMax = Math.max(1, highestLevel(queues, callerBytesMax));
+      for (const queue of queues) {
+        let left = queueBytesMax;
+        for (const one of queue.toReversed()) {
+          one.bytesLeft = Math.min(one.bytesLeft, left);
+          left -= one.bytesLeft;
+        }
+      }
+    }
   }
 
   #change(mutation: Mutation | TransactionOperation): Outcome {
@@ -158,6 +160,9 @@ export class StoreModel {
         return { kind: "purged", revision: this.revision };
       case "forget_purges":
         return this.#forget(mutation.revision);
+      case "forget_outcomes":
+        this.#forgetOutcomes(mutation.bytesMax, mutation.namespace);
+        return { kind: "reclaimed", rows: 0 };
       case "reclaim": {
         const gone = mutation.rows.filter(({ key, version }) => {
           const row = this.rows.get(key);
@@ -396,11 +401,17 @@ export class StoreModel {
   }
 }
 
-function unitsLeftIn(records: readonly Remembered[]): number {
-  return records.reduce((sum, { unitsLeft }) => sum + unitsLeft, 0);
+function highestLevel(lists: readonly (readonly Remembered[])[], total: number): number {
+  const sizes = lists.map((list) => list.reduce((sum, { bytesLeft }) => sum + bytesLeft, 0));
+  let level = total;
+  while (sizes.reduce((sum, size) => sum + Math.min(size, level), 0) > total) level -= 1;
+  return level;
 }
 
 function concerns(scope: PurgeMutation["scope"], row: Pick<Entry, "key" | "extras">): boolean {
+  const name = parseKey(row.key);
+  if (scope.kind === "locks")
+    return (name?.kind === "lock" || name?.kind === "limit") && name.namespace === scope.namespace;
   if (isSystemKey(row.key)) return false;
   const { namespace, key } = userKey(row.key);
   if (namespace !== scope.namespace) return false;

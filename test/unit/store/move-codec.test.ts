@@ -19,6 +19,7 @@ const RECORD = {
   fingerprint: "f",
   outcome: { kind: "staged" as const },
   expiresMs: 8,
+  group: 0,
   sequence: 9,
 };
 
@@ -50,7 +51,7 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   [
     "rows",
     { kind: "import", ...ID, chunk: 1, rows: [ROW], removals: ["gone"], records: [RECORD] },
-    [16, 5, 2, 3, 1, [[5, "k", 4, VALUE, "a/b", 1, 2]], ["gone"], [[5, "k", "i", "f", [10], 8, 9]]],
+    [16, 5, 2, 3, 1, [[5, "k", 4, VALUE, "a/b", 1, 2]], ["gone"], [[5, "k", "i", "f", [10], 8, 9, 0]]],
   ],
 ];
 

@@ -31,5 +31,7 @@ export const records: fc.Arbitrary<IdempotencyRecord> = fc.record({
     { kind: "precondition_failed", version: undefined },
   ),
   expiresMs: fc.maxSafeNat(),
+  group: fc.nat(15),
   sequence: fc.maxSafeNat(),
+  isShared: fc.constantFrom(undefined, true as const),
 });

@@ -247,7 +247,16 @@ describe("the target of a move", () => {
     const known = increment("n", "1", { idempotency: { id: "i", fingerprint: "f" } });
     const outcome: Outcome = { kind: "number", value: "1", version: 300, created: true };
     take(shard, { step: "import", ...id, from: S });
-    const record = { slot: SLOT, key: "n", id: "i", fingerprint: "f", outcome, expiresMs: START_MS * 2, sequence: 77 };
+    const record = {
+      slot: SLOT,
+      key: "n",
+      id: "i",
+      fingerprint: "f",
+      outcome,
+      expiresMs: START_MS * 2,
+      group: 13,
+      sequence: 77,
+    };
     shard.do({ kind: "import", ...id, chunk: 1, rows: [], removals: [], records: [record] });
     take(shard, { step: "seal", ...id, chunks: 1, rows: 0, digest: 0 });
     take(shard, { step: "own", ...id, revision: 500, past: [] });

@@ -35,8 +35,8 @@ const STATE: SnapshotChunk["state"] = {
   keys: 3,
   bytes: 300,
   expiring: 1,
-  outcomes: [[4, 1]],
-  usage: [{ namespace: "", keys: 3, bytes: 300 }],
+  outcomes: [{ namespace: "a", group: 1, end: 4, forgotten: 1, expiries: [[9, 4]] }],
+  usage: [{ namespace: "", keys: 3, bytes: 300, pinnedBytes: 0 }],
   forgottenPurge: 5,
   changes: [0, 9],
 };
@@ -72,6 +72,7 @@ const WIDE_STATE: SnapshotChunk["state"] = {
     namespace: String(index).padStart(NAMESPACE_CHARS_MAX, "n"),
     keys: 2 ** 50,
     bytes: 2 ** 50,
+    pinnedBytes: 0,
     owner: "o".repeat(OWNER_CHARS_MAX),
   })),
 };
@@ -97,6 +98,7 @@ const WIDE_RECORD: IdempotencyRecord = {
   fingerprint: "f".repeat(FINGERPRINT_BYTES_MAX),
   outcome: { kind: "stored", version: 2 ** 50, created: true, expiresMs: 2 ** 50 },
   expiresMs: 2 ** 50,
+  group: 1,
   sequence: 2 ** 50,
 };
 
@@ -158,6 +160,7 @@ describe("snapshot chunks", () => {
       id: "i",
       fingerprint: "f",
       expiresMs: 2,
+      group: 1,
       sequence: 3,
     };
     const chunk = {
@@ -167,12 +170,12 @@ describe("snapshot chunks", () => {
       marks: MARKS,
     };
     const wire = [
-      [9, 1_800_000_000_000, 3, 300, 1, [[4, 1]], [["", 3, 300]], 5, [0, 9]],
+      [9, 1_800_000_000_000, 3, 300, 1, [[1, 4, 1, [[9, 4]], "a"]], [["", 3, 300, 0]], 5, [0, 9]],
       [
         [1, "k", 1, new Uint8Array(1), "", 1, 1, 5, [4]],
         [1, "k", 1, new Uint8Array(0), "", 1, 1],
       ],
-      [[1, "k", "i", "f", [13], 2, 3]],
+      [[1, "k", "i", "f", [13], 2, 3, 1]],
       [
         [0, "t", 1, 2, 3],
         [1, "k", 7, 8, 9],
@@ -182,14 +185,11 @@ describe("snapshot chunks", () => {
   });
 
   it.each<[string, unknown]>([
-    ["the chunk", [[9, 1, 3, 300, 1, [[4, 1]], [], 0, []], [], [], [], "new"]],
-    ["the state", [[9, 1, 3, 300, 1, [[4, 1]], [], 0, [], "new"], [], [], []]],
-    ["a namespace's usage", [[9, 1, 3, 300, 1, [[4, 1]], [["", 3, 300, "o", "new"]], 0, []], [], [], []]],
-    [
-      "an entry",
-      [[9, 1, 3, 300, 1, [[4, 1]], [], 0, []], [[1, "k", 1, new Uint8Array(0), "", 1, 1, 5, [4], "new"]], [], []],
-    ],
-    ["a record", [[9, 1, 3, 300, 1, [[4, 1]], [], 0, []], [], [[1, "k", "i", "f", [13], 2, 3, "new"]], []]],
+    ["the chunk", [[9, 1, 3, 300, 1, [], [], 0, []], [], [], [], "new"]],
+    ["the state", [[9, 1, 3, 300, 1, [], [], 0, [], "new"], [], [], []]],
+    ["a namespace's usage", [[9, 1, 3, 300, 1, [], [["", 3, 300, 0, "o", "new"]], 0, []], [], [], []]],
+    ["an entry", [[9, 1, 3, 300, 1, [], [], 0, []], [[1, "k", 1, new Uint8Array(0), "", 1, 1, 5, [4], "new"]], [], []]],
+    ["a record", [[9, 1, 3, 300, 1, [], [], 0, []], [], [[1, "k", "i", "f", [13], 2, 3, 1, true, "new"]], []]],
   ])("are refused if a newer release added a field of %s", (_what, wire) => {
     expect(() => decodeSnapshotChunk(Uint8Array.from([1, ...encode(wire)]))).toThrow(UnknownCodecVersionError);
   });

@@ -133,7 +133,7 @@ describe("the store against a naive model", () => {
           for (const nowMs of [0, model.clockMs + laterMs]) {
             expect(visibleEntries(store, nowMs)).toEqual(KEYS.map((key) => model.read(key, nowMs)));
           }
-          const { ranges: _ranges, changes: _changes, ...counters } = store.state;
+          const { ranges: _ranges, changes: _changes, outcomes: _queues, ...counters } = store.state;
           expect(counters).toEqual(model.state);
         }
       }),
@@ -389,5 +389,6 @@ describe("purges", () => {
 function isInScope(scope: PurgeScope, stored: string, tags: readonly string[] | undefined): boolean {
   const { namespace, key } = userKey(stored);
   if (namespace !== scope.namespace) return false;
+  if (scope.kind === "locks") return false;
   return scope.kind === "tag" ? tags?.includes(scope.tag) === true : key.startsWith(scope.prefix);
 }

@@ -1,9 +1,8 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Conditions, KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
+import type { Conditions, Mutation, Outcome } from "../../../durable/store/command.ts";
 import type { CheckpointReader } from "../../../durable/store/entry.ts";
 import { partKey } from "../../../durable/store/keyspace.ts";
-import { IDEMPOTENCY_RECORDS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
-import { OUTCOME_GROUPS } from "../../../durable/store/outcome-numbers.ts";
+import { IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { prefix, purge, put, remove, SLOT, START_MS, stage, tag } from "./one-shard.ts";
@@ -173,9 +172,7 @@ describe("idempotency", () => {
   it("stores only id and fingerprint of an idempotency key, even if the leader was sent more fields", () => {
     const sent = { ...retry, key: "elsewhere", slot: 1, sequence: 99 };
     apply(START_MS, put("a", "1", { idempotency: sent }));
-    expect(store.checkpointDelta().idempotencyUpserts).toMatchObject([
-      { slot: SLOT, key: "a", id: "i", sequence: OUTCOME_GROUPS },
-    ]);
+    expect(store.checkpointDelta().idempotencyUpserts).toMatchObject([{ slot: SLOT, key: "a", id: "i", group: 0 }]);
   });
 
   it("refuses another request with the same id as a conflict", () => {
@@ -204,31 +201,6 @@ describe("idempotency", () => {
     const mutation = put("a", "1", { idempotency: retry });
     expect(apply(START_MS + IDEMPOTENCY_RETENTION_MS - 1, mutation)).toMatchObject([{ version: 1 }]);
     expect(apply(START_MS + IDEMPOTENCY_RETENTION_MS, mutation)).toMatchObject([{ version: 2 }]);
-  });
-
-  it.each([
-    ["never checkpointed", 0],
-    ["checkpointed on the way", 60],
-  ])("remembers exactly the newest records when there are too many, %s", (_how, checkpointEvery) => {
-    const mutation = put("a", "1", { idempotency: retry });
-    apply(START_MS, mutation);
-    const batchLength = 1_000;
-    const others = (from: number, count: number): KeyMutation[] =>
-      Array.from({ length: count }, (_, index) =>
-        remove("b", { idempotency: { id: String(from + index), fingerprint: "x" } }),
-      );
-    let written = 1;
-    for (let batch = 1; written < IDEMPOTENCY_RECORDS_MAX; batch += 1) {
-      const count = Math.min(batchLength, IDEMPOTENCY_RECORDS_MAX - written);
-      apply(START_MS, ...others(written, count));
-      written += count;
-      if (checkpointEvery > 0 && batch % checkpointEvery === 0) checkpoint();
-    }
-    expect(apply(START_MS, mutation)).toMatchObject([{ version: 1 }]);
-    apply(START_MS, ...others(written, 1));
-    expect(apply(START_MS, mutation)).toMatchObject([{ version: store.revision }]);
-    checkpoint();
-    expect(table.recordCount).toBe(IDEMPOTENCY_RECORDS_MAX);
   });
 });
 

@@ -17,6 +17,7 @@ import {
   KEY_BYTES_MAX,
   METADATA_BYTES_MAX,
   NAMESPACES_MAX,
+  OWNER_CHARS_MAX,
   TAG_CHARS_MAX,
   TAGS_MAX,
   TRANSACTION_OPERATIONS_MAX,
@@ -24,6 +25,7 @@ import {
   VALUE_BYTES_MAX,
 } from "../../../durable/store/limits.ts";
 import { mutationBytes } from "../../../durable/store/mutations.ts";
+import { OUTCOME_GROUPS, OUTCOME_QUEUES_MAX } from "../../../durable/store/outcome-queues.ts";
 import { entryBytes, idempotencyRecordBytes } from "../../../durable/store/sizes.ts";
 import { encodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../durable/store/snapshot-codec.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
@@ -96,7 +98,7 @@ function entryOf(fields: Partial<Entry>): Entry {
 }
 
 function recordOf(outcome: Outcome, key = "k"): IdempotencyRecord {
-  return { slot: 1_023, key, id: "i", fingerprint: "f", outcome, expiresMs: 2 ** 42, sequence: 2 ** 40 };
+  return { slot: 1_023, key, id: "i", fingerprint: "f", outcome, expiresMs: 2 ** 42, group: 15, sequence: 2 ** 40 };
 }
 
 const RETURNED = { version: 2 ** 52, value: new Uint8Array(0), contentType: wide(CONTENT_TYPE_BYTES_MAX) };
@@ -152,9 +154,14 @@ describe("a part of a snapshot that ends with the largest row is accepted by rec
     namespace: String(at).padStart(64, "n"),
     keys: 2 ** 40,
     bytes: 2 ** 50,
+    pinnedBytes: 2 ** 50,
+    owner: "o".repeat(OWNER_CHARS_MAX),
   }));
+  const expiries = new Array(4).fill([2 ** 42, 2 ** 50]);
+  const queue = { namespace: NAMESPACE, group: 15, end: 2 ** 50, forgotten: 2 ** 50, expiries };
+  const outcomes = new Array(OUTCOME_QUEUES_MAX + OUTCOME_GROUPS).fill(queue);
   const changes = new Array(CHANGE_CELLS).fill(2 ** 39);
-  const state: StoreState = { ...EMPTY_STORE_STATE, revision: 2 ** 52, clockMs: 2 ** 42, usage, changes };
+  const state: StoreState = { ...EMPTY_STORE_STATE, revision: 2 ** 52, clockMs: 2 ** 42, usage, changes, outcomes };
 
   it.each(ENTRIES)("%s", (_, entry) => {
     const entries = [...until(SNAPSHOT_CHUNK_BYTES_TARGET, entry, entryBytes), WIDEST];

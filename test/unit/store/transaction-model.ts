@@ -62,6 +62,7 @@ export class TransactionModel {
       return false;
     if (mutation.kind !== "purge") return this.locked.some((key) => keysIn(mutation).includes(key));
     const { scope } = mutation;
+    if (scope.kind === "locks") return false;
     const prefix = scope.kind === "tag" ? "" : scope.prefix;
     return this.locked
       .map(userKey)

@@ -396,7 +396,7 @@ describe("mutationProblem", () => {
       "a purge of an unknown scope",
       purge(tag("t")),
       { scope: { kind: "all" } },
-      'scope: expected one of kind "tag" or "prefix"',
+      'scope: expected one of kind "tag", "prefix" or "locks"',
     ],
     ["a purge of nothing", purge(tag("t")), { scope: null }, "scope: expected"],
     ["a purge of a bad namespace", purge(prefix("", "A B")), {}, "namespace: expected lower-case letters"],

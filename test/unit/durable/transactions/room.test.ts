@@ -115,7 +115,7 @@ test("a snapshot has room for the largest intent after an almost full chunk, wit
   }
   const usage = Array.from({ length: NAMESPACES_MAX }, (_, at) => {
     const namespace = String(at).padStart(NAMESPACE_CHARS_MAX, "n");
-    return { namespace, keys: 1_000, bytes: 100_000, owner: "o".repeat(OWNER_CHARS_MAX) };
+    return { namespace, keys: 1_000, bytes: 100_000, pinnedBytes: 0, owner: "o".repeat(OWNER_CHARS_MAX) };
   });
   store.noteChange("key", 1);
   storage.stageRows(store.checkpointDelta());

@@ -51,11 +51,11 @@ describe("a fixed window", () => {
     expect([shard.store.state, shard.store.dirtyKeys]).toEqual([state, 0]);
   });
 
-  it("has a row that expires with its window, and counts towards no namespace", () => {
+  it("has a row that expires with its window, and counts towards its namespace", () => {
     take(START_MS + 10, 1, "fixed_window");
     expect(shard.read(limitKey(limit("l")), START_MS + WINDOW_MS - 1)).toBeDefined();
     expect(shard.read(limitKey(limit("l")), START_MS + WINDOW_MS)).toBeUndefined();
-    expect(shard.store.state).toMatchObject({ keys: 0, usage: [], expiring: 1 });
+    expect(shard.store.state).toMatchObject({ keys: 0, usage: [{ namespace: "", keys: 0 }], expiring: 1 });
   });
 });
 

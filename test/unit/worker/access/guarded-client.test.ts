@@ -153,6 +153,12 @@ describe("a token with a prefix", () => {
     });
   });
 
+  test("purges locks and rate limits only with the scope admin", () => {
+    const locks = [{ kind: "locks", namespace: "" }] as const;
+    expect(purgeRefusal(of(["read", "write", "purge"]), locks)).toMatchObject({ status: "forbidden" });
+    expect(purgeRefusal(of(["purge", "admin"]), locks)).toBeUndefined();
+  });
+
   test("cannot purge by skipping the check of the route", async () => {
     const { asked, client } = recorder();
     const purge = guardedClient(client, principal, "purge").purge([{ kind: "tag", namespace: "", tag: "t" }], false);
