@@ -1,6 +1,6 @@
 // `npm run test:frameworks [-- NAME…]`: installs the frameworks and Halo's package in a copy of examples/frameworks/,
-// builds each example, and visits it in workerd, bound to a local cluster. Needs the npm registry and takes minutes, so
-// `npm test` does not run it.
+// builds each example, and visits it in workerd, bound to a local cluster. Then visits Next.js's own server behind the
+// proxy, in Chromium. Needs the npm registry and takes minutes, so `npm test` does not run it.
 
 import { strict as assert } from "node:assert";
 import { execFile } from "node:child_process";
@@ -10,15 +10,16 @@ import path from "node:path";
 import { promisify } from "node:util";
 import { Halo } from "../../client/index.ts";
 import { type LocalCluster, startLocal } from "../../cluster/local.ts";
+import { freePort } from "../../cluster/ports.ts";
 import { projectRoot } from "../../cluster/project.ts";
 import { untilAllAnswer } from "../../cluster/status.ts";
 import { newToken } from "../../cluster/token.ts";
 import { environmentOf, packInto, UserProject } from "../package/project.ts";
+import { visitBehindProxy } from "./behind-proxy.ts";
 import { PATIENCE, VISITS } from "./visits.ts";
 
 const BUILD_TIMEOUT_MS = 1_200_000;
 const NO_TELEMETRY = {
-  NEXT_TELEMETRY_DISABLED: "1",
   ASTRO_TELEMETRY_DISABLED: "1",
   CLOUDFLARE_CF_FETCH_ENABLED: "false",
 };
@@ -44,11 +45,19 @@ try {
     const secret = `SESSION_SECRET:${newToken()}`;
     const serve = () => project.serve("--cwd", name, "--var", secret);
     await visit({ serve, halo: new Halo(cluster), directory: path.join(directory, name) });
+    if (name === "next") await visitNextBehindProxy();
     console.log(`${name} works`);
   }
 } finally {
   await cluster?.stop();
   await project.dispose();
+}
+
+async function visitNextBehindProxy(): Promise<void> {
+  const port = await freePort();
+  const origin = await project.start(port, /Ready in/, "next", "start", "next", "-H", "127.0.0.1", "-p", String(port));
+  await visitBehindProxy(origin.url);
+  await origin.stop();
 }
 
 async function npm(...args: readonly string[]): Promise<void> {
