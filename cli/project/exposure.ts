@@ -69,7 +69,9 @@ async function ignoreIn(directory: string, name: string, files: readonly string[
   const file = path.join(directory, name);
   const before = await textOf(file);
   const relative = files.map((each) => path.relative(directory, each).split(path.sep).join("/"));
-  const after = relative.reduce((text, each) => ignoring(text, each), before ?? initial);
+  // Halo's folder also has the tokens of other environments.
+  const hidden = relative.map((each) => each.replace(/(^|\/)\.halo\/.*/, "$1.halo"));
+  const after = hidden.reduce((text, each) => ignoring(text, each), before ?? initial);
   return after === before ? [] : [{ file, before, after }];
 }
 

@@ -50,7 +50,7 @@ describe("no token is published or committed", () => {
     const project = await createProject({ assets: { directory: "public" } });
     await symlink(".", project.at("public"));
     await project.init("--http");
-    expect(await project.read(".assetsignore")).toBe("/_worker.js\n/.dev.vars\n/.halo/secrets.json\n");
+    expect(await project.read(".assetsignore")).toBe("/_worker.js\n/.dev.vars\n/.halo\n");
   });
 
   test("if a Worker in a folder further up publishes this one", async () => {
