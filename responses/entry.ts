@@ -80,7 +80,11 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
     return new Entry(store, selector, { ...place, value: marker, token: undefined, request });
   }
   const key = variantKey(urlKey, index, await variantOf(selector, shared, index));
-  return new Entry(store, selector, { ...(await look(key)), urlKey, key, index, request: shared });
+  const other = new Entry(store, selector, { ...(await look(key)), urlKey, key, index, request: shared });
+  // The shared variant replaces the exact one, whose body every later hit would otherwise read with the index.
+  if (other.hasRight && token === undefined && index.isFirstExact === true && other.missCause === "")
+    await first.vacate().catch(() => undefined);
+  return other;
 }
 
 /** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
@@ -222,19 +226,20 @@ export class Entry {
     const { urlKey, index, token, value } = this.place;
     if (index === undefined) return;
     // No later request looks for an exact variant under another key.
-    if (stale !== undefined && index.first !== undefined && index.isFirstExact !== true) {
+    const isCopied = stale !== undefined && index.isFirstExact !== true;
+    if (isCopied && index.first !== undefined) {
       // Race: a purge may reach the shard of the copy before this write. The index keeps the tags, so the purge removes
       // the index too, and no caller finds the copy.
       const retention = { ...retentionOf(stale), ttlSeconds: 1 };
       await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
     }
     const record: CacheRecord = { index: { ...index, first: undefined, isFirstExact: undefined } };
-    await this.#store.put(
-      urlKey,
-      encodeRecord(record),
-      { ttlSeconds: INDEX_SECONDS, tags: stale?.tags },
-      { token, version: value?.version },
-    );
+    const retention = { ttlSeconds: INDEX_SECONDS, tags: isCopied ? stale.tags : undefined };
+    const isVacated = await this.#store.put(urlKey, encodeRecord(record), retention, {
+      token,
+      version: value?.version,
+    });
+    if (isVacated && !isCopied) await this.#retire(this.response?.body);
   }
 
   async release(): Promise<void> {

@@ -56,10 +56,13 @@ const OF_THE_ROUTE = anyOf([
   "x-azure-(?:ref|clientip|socketip|requestchain)|x-arr-log-id|x-appgw-trace-id|x-ms-(?:client-)?request-id",
   "x-vercel-(?:id|forwarded-for|proxied-for)|x-nf-(?:request-id|client-connection-ip)|rndr-id|x-railway-request-id",
   "x-envoy-(?:external-address|attempt-count|expected-rq-timeout-ms)|x-varnish|x-timer|fastly-ff|x-kong-request-id",
+  "x-newrelic-(?:id|transaction)|x-unique-id|x-client-port|client-ip|connect-time|total-route-time|akamai-origin-hop",
   "cf-(?:ray|request-id|visitor|connecting-(?:ip|ipv6|o2o)|pseudo-ipv4|ew-via|worker|timezone|bot-score|ja3-hash|ja4)",
   "cf-(?:ip(?:country|city|continent|latitude|longitude)|region|region-code|metro-code|postal-code)",
 ]);
 
+/** The members of Via by which Halo's proxies detect a loop. Others may name one of many servers, as CloudFront's do. */
+const VIA_HALO = /1\.1 halo-\w+/g;
 /** The parameters of Forwarded that hold addresses (RFC 7239 section 5). */
 const FORWARDED_ADDRESSES = /(?<=^|[;,])\s*(?:for|by)=(?:"[^"]*"|[^;,]*);?/gi;
 
@@ -94,7 +97,10 @@ function keyedFields({ fields, policy, codings }: Selector, isSent: (name: strin
     if (OF_THE_CACHE.test(name) || HOP_BY_HOP.includes(name) || !isSent(name)) continue;
     if (isNamed(policy, name)) keyed.set(name, value);
     else if (name === "forwarded") keyed.set(name, value.replace(FORWARDED_ADDRESSES, ""));
-    else if (!OF_THE_ROUTE.test(name)) keyed.set(name, value);
+    else if (name === "via") {
+      const halos = value.match(VIA_HALO);
+      if (halos !== null) keyed.set(name, halos.join(", "));
+    } else if (!OF_THE_ROUTE.test(name)) keyed.set(name, value);
   }
   return keyed;
 }

@@ -90,14 +90,17 @@ describe("a stored response", () => {
   test("to the first visitor's own headers reaches no other visitor, and never had its address", async () => {
     const site = echoing("User-Agent", FRESH);
     await site.visit(browser("evil", ADDRESS));
-    expect(await bodies(site, "a", "b", "evil")).toEqual(["halo-cache", "halo-cache", "evil"]);
+    expect(await bodies(site, "evil", "a", "b", "evil")).toEqual(["evil", "halo-cache", "halo-cache", "halo-cache"]);
     expect(site.asked.map(({ headers }) => headers.has("X-Forwarded-For"))).toEqual([false, false]);
   });
 
-  test("takes two requests, however many browsers miss together", async () => {
-    const site = new Site();
-    await Promise.all(Array.from({ length: 20 }, (_, at) => site.visit(browser(`${at}`))));
+  test("takes two requests, however many browsers miss together, and one after a purge", async () => {
+    const site = new Site({ ...FRESH, "Cache-Tag": "tea" });
+    const together = () => Promise.all(Array.from({ length: 20 }, (_, at) => site.visit(browser(`${at}`))));
+    await together();
     expect(site.asked).toHaveLength(2);
+    await site.halo.purge({ tags: ["tea"] });
+    expect([...new Set((await together()).map(({ body }) => body)), site.asked.length]).toEqual(["3", 3]);
   });
 
   test("that varies by a header of the browser has a variant for each value", async () => {
@@ -116,6 +119,7 @@ describe("a stored response", () => {
     "X-Azure-Ref",
     "X-Request-Start",
     "CF-Ray",
+    "Via",
   ])("does not depend on %s", async (name) => {
     const site = new Site();
     for (const id of ["1", "2"]) expect((await site.visit({ headers: { [name]: id } })).body).toBe("1");
