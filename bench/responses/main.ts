@@ -1,6 +1,7 @@
 // `npm run bench -- responses`: the caching proxy in workerd, in front of a server in this process.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { request } from "undici";
 import { startOrigin } from "../../cluster/origin.ts";
 import { CONSTANT_TEXT } from "../data-set.ts";
 import { bar, type Finding, judge, verdictLine } from "../harness/bars.ts";
@@ -64,8 +65,9 @@ async function contendersOf(stage: Stage, near: System, far: System): Promise<Co
   const { headers } = far.target;
   for (let page = 0; page < PAGES; page++) {
     await fetch(`${far.url}/v1/kv/${page}`, { method: "PUT", headers, body: CONSTANT_TEXT });
-    await firstByteMs(`${far.url}/pages/${page}`, FIRST_VARIANT);
-    await firstByteMs(`${far.url}/pages/${page}`, OTHER_VARIANT);
+    // `fetch` would add headers that the load does not have, and so store other variants.
+    for (const variant of [FIRST_VARIANT, OTHER_VARIANT])
+      await (await request(`${far.url}/pages/${page}`, { headers: variant })).body.dump();
   }
   const contender = (id: string, { url, pids }: System, prefix: string, pages: number): Contender => {
     let count = 0;

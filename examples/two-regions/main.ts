@@ -20,12 +20,14 @@ const cluster = await startRegionCluster({
 });
 
 const { edges, url, token } = cluster;
+// The host is part of the key. On Cloudflare, all edges have the same.
+const site = { Host: "shop.example.com" };
 try {
-  for (const edge of edges) console.log(`${edge.region}: ${await visit(`${edge.url}/tea`)}`);
+  for (const edge of edges) console.log(`${edge.region}: ${await visit(`${edge.url}/tea`, site)}`);
   price = 300;
   await new Halo({ url, token, namespace: "proxy" }).purge({ tags: ["product:tea"] });
   console.log("purged in weur");
-  for (const edge of edges.toReversed()) console.log(`${edge.region}: ${await visit(`${edge.url}/tea`)}`);
+  for (const edge of edges.toReversed()) console.log(`${edge.region}: ${await visit(`${edge.url}/tea`, site)}`);
 } finally {
   await cluster.stop();
   shop.stop();
