@@ -44,6 +44,7 @@ import {
   type StandbyDebt,
 } from "./ports.ts";
 import { Admission, type StorageOptions } from "./requests/admission.ts";
+import { ExpiryGuard } from "./requests/expiry-guard.ts";
 import { FillRights } from "./requests/fill-rights.ts";
 import type { QueueLimits } from "./requests/write-queue.ts";
 import { LockQueue } from "./transactions/lock-queue.ts";
@@ -149,6 +150,7 @@ export class ReplicaContext {
   readonly hits = new HitCounter();
   readonly held: HeldReplies;
   readonly locks: LockQueue = new LockQueue(this);
+  readonly expiry: ExpiryGuard = new ExpiryGuard(this);
   readonly background: BackgroundPause;
   readonly telemetry: ReplicaTelemetry;
   /** Measures the billed time of this object. */

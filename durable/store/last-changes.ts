@@ -41,9 +41,14 @@ export class LastChanges {
 
   /** Whether the key may have changed after `revision`. False: it has not. */
   mayHaveChangedSince(key: string, revision: number): boolean {
-    if (this.#cells === undefined) return false;
+    return this.latestOf(key) > revision;
+  }
+
+  /** Upper bound of the revision of the key's last change. Every change of the key increases it. */
+  latestOf(key: string): number {
+    if (this.#cells === undefined) return 0;
     const [one, other] = cellsOf(key);
-    return Math.min(this.#cells[one] ?? 0, this.#cells[other] ?? 0) > revision;
+    return Math.min(this.#cells[one] ?? 0, this.#cells[other] ?? 0);
   }
 
   /** The revisions in all cells. Empty: no key has changed. */

@@ -223,7 +223,14 @@ export interface ReadOk {
 export type ReadReply = ReadOk | Refusal;
 
 export type WriteReply =
-  | { readonly status: "ok"; readonly outcome: Outcome; readonly from: Provenance; readonly clockMs: number }
+  | {
+      readonly status: "ok";
+      readonly outcome: Outcome;
+      readonly from: Provenance;
+      readonly clockMs: number;
+      /** Only for a `ReadStep`. If two replies of a shard have the same text, no key has changed between them. */
+      readonly versions?: string | undefined;
+    }
   /** The write may be committed already, may be committed later, or may never be. */
   | { readonly status: "unknown"; readonly reason: string; readonly term: number; readonly leader?: number | undefined }
   | Refusal;

@@ -442,7 +442,7 @@ export class Instance implements Caller {
         if (host === undefined) throw new Error(`no replica ${to.name}`);
         const { step } = request;
         return world.rpc.call(this, host, {
-          label: `${step.kind} ${step.kind === "finish" ? step.id : step.attempt.id}`,
+          label: `${step.kind} ${step.kind === "finish" ? step.id : step.kind === "read" ? step.transaction.key : step.attempt.id}`,
           kind: "other",
           isRepeatable: true,
           onLeave: () => world.checks.told(this),

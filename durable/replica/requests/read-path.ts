@@ -2,6 +2,7 @@
 // a round with a majority. Platform-free.
 
 import { isQuietGroup } from "../../replication/config.ts";
+import { encodeBatch } from "../../store/codec.ts";
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
 import { partKey } from "../../store/keyspace.ts";
@@ -71,7 +72,9 @@ export class ReadPath {
     if (refusal !== undefined) return refusal;
     const { held, locks, store } = this.#context;
     const answer = (level: ConsistencyLevel, nowMs: number) =>
-      locks.isIdle ? this.#answer(request, level, nowMs) : this.#amongLocks(request, level, nowMs);
+      locks.isIdle && !this.#isUndecided([request.key], level, nowMs, request.maxStaleMs)
+        ? this.#answer(request, level, nowMs)
+        : this.#amongLocks(request, level, nowMs);
     const isEverywhere = () => held.isServedEverywhere(request.key);
     return this.serve<ReadReply>(request, answer, isEverywhere, () =>
       isWithoutLifetime(store.find(request.slot, request.key)),
@@ -85,9 +88,8 @@ export class ReadPath {
   #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
     const { ports, store } = this.#context;
     const intent = store.marks.transactions.locks.get(request.key);
-    const wait = this.unlocked(readClaim([request.key], request.level), (met, atMs) =>
-      this.#answer(request, met, atMs),
-    );
+    const claim = readClaim([request.key], request.level);
+    const wait = this.unlocked(claim, (met, atMs) => this.#answer(request, met, atMs), request.maxStaleMs);
     if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
     const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
     if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();
@@ -96,20 +98,56 @@ export class ReadPath {
 
   /**
    * Delays `answer` until no intent locks the keys: its transaction may be committed, and visible in other shards. Only the
-   * leader waits. The level still holds then, because the state only gets newer.
+   * leader waits. The level still holds then, because the state only gets newer. If the claim lists its keys, also waits
+   * until their expiry is decided (expiry-guard.ts). `maxStaleMs`: as in `ReadRequest`.
    */
-  unlocked<T>(claim: Claim, answer: (level: ConsistencyLevel, nowMs: number) => T): Answer<T | Refusal> {
+  unlocked<T>(claim: Claim, answer: Answer<T>, maxStaleMs?: number): Answer<T | Refusal> {
     const { core, driver, locks, ports } = this.#context;
-    return (level, nowMs) => {
-      if (locks.isIdle || locks.isFree(claim)) return answer(level, nowMs);
-      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, this.unlocked(claim, answer));
+    const keys = typeof claim.keys === "function" ? [] : claim.keys;
+    const whenDecided: Answer<T | Refusal> = (level, nowMs) =>
+      this.#isUndecided(keys, level, nowMs, maxStaleMs)
+        ? this.afterOpenEntries(level, nowMs, whenFree)
+        : answer(level, nowMs);
+    const whenFree: Answer<T | Refusal> = (level, nowMs) => {
+      if (locks.isIdle || locks.isFree(claim)) return whenDecided(level, nowMs);
+      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
-          resolve(isFree ? answer(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
+          resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
         locks.wait({ ...claim, deadlineMs: nowMs + LOCK_WAIT_MS, settle });
         driver.backgroundTurn();
       });
     };
+    return whenFree;
+  }
+
+  #isUndecided(keys: readonly string[], level: ConsistencyLevel, nowMs: number, maxStaleMs?: number): boolean {
+    const time = { level, clockMs: this.#context.clockAt(nowMs), maxStaleMs };
+    return keys.some((key) => this.#context.expiry.isUndecided(key, time));
+  }
+
+  /**
+   * Calls `answer` when the leader has applied all entries that were stamped before `nowMs`. The read keeps that time, so
+   * later writes cannot delay it again. Other replicas refer the read to the leader.
+   */
+  async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
+    const { core, driver, ports } = this.#context;
+    const { leaderState } = core;
+    // The caller may be inside a turn, and turns do not nest.
+    await Promise.resolve();
+    if (leaderState === undefined) return this.#fromLeader({ level: "strong" }, answer);
+    if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+    let applied: Promise<boolean> | undefined;
+    driver.turn((turnMs) => {
+      // A leader that was elected while its group slept has no entry of its term yet.
+      if (core.leaderState === leaderState && core.log.lastIndex < leaderState.termStartIndex) {
+        core.propose("batch", encodeBatch({ stampMs: turnMs, mutations: [] }), turnMs, { isClients: false });
+      }
+      const index = Math.max(core.log.lastIndex, leaderState.termStartIndex);
+      applied = this.#queue.waitFor(index, ports.timers.now() + READ_INDEX_WAIT_MS);
+    });
+    const isDecided = (await applied) === true && core.leaderState === leaderState;
+    return isDecided ? answer(level, nowMs) : this.#context.notApplied("no majority has stored the last write in time");
   }
 
   /** Returns one part of a large value. */

@@ -11,7 +11,7 @@ import { scanRows } from "../../store/rows.ts";
 import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
 import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { ReadPath } from "./read-path.ts";
+import type { Answer, ReadPath } from "./read-path.ts";
 
 /** Maximum number of items in one page. */
 export const SCAN_LIMIT_MAX = 1_000;
@@ -39,15 +39,17 @@ export class ScanPath {
     const { namespace, prefix } = request;
     const isListed = (key: string) =>
       namespace === ALL_NAMESPACES || mayConcern({ kind: "prefix", namespace, prefix }, key);
-    return this.#reads.serve(
-      request,
-      this.#reads.unlocked({ keys: isListed, mode: "stored" }, (level, nowMs) => {
+    const answer: Answer<ScanReply> = this.#reads.unlocked<ScanReply>(
+      { keys: isListed, mode: "stored" },
+      (level, nowMs) => {
         // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
         // pages would miss or repeat rows.
         const slots = this.#slotsOf(request);
-        return "status" in slots ? slots : this.#page(request, slots, level, nowMs);
-      }),
+        if ("status" in slots) return slots;
+        return this.#page(request, slots, level, nowMs) ?? this.#reads.afterOpenEntries(level, nowMs, answer);
+      },
     );
+    return this.#reads.serve(request, answer);
   }
 
   /** The slots to list, in order. A refusal if this shard does not own what the caller expects. */
@@ -66,8 +68,9 @@ export class ScanPath {
     return slots;
   }
 
-  #page(request: ScanRequest, slots: readonly number[], level: ConsistencyLevel, nowMs: number): ScanOk {
-    const { ports, store } = this.#context;
+  /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
+  #page(request: ScanRequest, slots: readonly number[], level: ConsistencyLevel, nowMs: number): ScanOk | undefined {
+    const { expiry, ports, store } = this.#context;
     const { epoch, namespace, prefix, start = BEFORE_ALL, limit, what } = request;
     const clockMs = this.#context.clockAt(nowMs);
     const items: ScanItem[] = [];
@@ -81,6 +84,7 @@ export class ScanPath {
     };
     for (const head of scanRows({ store, reader: ports.storage, slots, namespace, prefix, start })) {
       if (items.length >= limit || rows >= SCAN_ROWS_MAX) return finish(seen);
+      if (expiry.isRowUndecided(head, { level, clockMs })) return undefined;
       const alive = aliveAt(store, head, clockMs);
       if (alive !== undefined && what !== "count") {
         const value =

@@ -217,6 +217,7 @@ export class WritePath {
     const { counters, store } = this.#context;
     const own = this.#proposed.get(entry.index);
     this.#proposed.delete(entry.index);
+    this.#context.expiry.applied(entry.index);
     if (entry.kind !== "batch") {
       this.#queue.settleApplied(entry.index, entry.term, []);
       return;
@@ -239,6 +240,7 @@ export class WritePath {
   replacedBySnapshot(index: number): void {
     this.#queue.settleReplaced(index);
     this.#proposed.clear();
+    this.#context.expiry.applied(index);
   }
 
   leadershipWon(): void {
@@ -304,13 +306,15 @@ export class WritePath {
       if (!this.#timing.mayPropose(nowMs)) return;
       const writes = this.#queue.takeBatch();
       const batch: Batch = {
-        stampMs: Math.max(nowMs, store.clockMs),
+        // Race: a read of this turn may have seen a later time than `nowMs`, and found a value expired.
+        stampMs: Math.max(this.#context.ports.timers.now(), store.clockMs),
         mutations: writes.map(({ mutation }) => mutation),
       };
       const proposal = core.propose("batch", encodeBatch(batch), nowMs);
       if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
       this.#queue.noteProposed(proposal.index, proposal.term, writes);
       this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
+      this.#context.expiry.proposed(proposal.index, batch);
       this.#timing.noteProposal(nowMs);
       counters.batches++;
       if (this.#waitingTrace !== undefined) {

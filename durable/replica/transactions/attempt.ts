@@ -29,7 +29,7 @@ export interface Plan {
   readonly voteBytesMax: number;
 }
 
-const TOO_LARGE: Refusal = {
+export const TOO_LARGE: Refusal = {
   status: "invalid",
   code: "value_too_large",
   reason:

@@ -64,7 +64,7 @@ export function latchPart(
   const { driver, locks, ports } = context;
   const claim = { keys: keysOf(part), mode: "latch" } as const;
   const take = (): Latch => {
-    const isFutile = !hasElse && failsNow(context, part);
+    const isFutile = !hasElse && failsNow(context, part, ports.timers.now());
     const unlatch = locks.latch(isFutile ? [] : claim.keys);
     return {
       isFutile,
@@ -83,9 +83,7 @@ export function latchPart(
   });
 }
 
-/** Whether a comparison of the part fails by what this replica knows. */
-export function failsNow({ locks, ports }: ReplicaContext, { compare }: TransactionMutation): boolean {
-  return compare.some(
-    (one) => !conditionsHold(one, locks.read(one.slot, one.key, ports.timers.now()), (entry) => entry),
-  );
+/** Whether a comparison of the part fails at `clockMs`, by what this replica knows. */
+export function failsNow({ locks }: ReplicaContext, { compare }: TransactionMutation, clockMs: number): boolean {
+  return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, clockMs), (entry) => entry));
 }

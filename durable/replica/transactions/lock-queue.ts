@@ -1,4 +1,4 @@
-// The leader's queue for keys that transactions have locked. Requests get their keys in order of arrival, all at once.
+// The leader's queue for keys that transactions have locked. Transactions get their keys in order of arrival, all at once.
 // The queue only provides fairness: the store itself refuses a mutation of a locked key. Platform-free.
 //
 // A key is locked by an intent in the store, or by a latch in this memory. A participant has a latch until its intent is
@@ -142,23 +142,35 @@ export class LockQueue {
     };
   }
 
-  /** Called at the end of a turn. Ends the waits that are over, in order of arrival. */
+  /**
+   * Called at the end of a turn. Ends the waits that are over. Reads and writes keep no keys, so they pass before any
+   * transaction takes the keys: they wait for one holder, however many transactions are queued. Transactions follow in
+   * order of arrival.
+   */
   turnEnded(nowMs: number, leads: boolean): void {
     if (this.#waiting.length === 0) return;
-    const waiters = this.#waiting;
+    const isOver = ({ deadlineMs }: Waiter) => !leads || nowMs >= deadlineMs;
+    const all = this.#waiting;
     this.#waiting = [];
+    const waiters = all.filter((waiter) => {
+      const passes = isOver(waiter) || (waiter.mode !== "latch" && !this.#isLocked(waiter));
+      if (passes) this.#end(waiter, !isOver(waiter));
+      return !passes;
+    });
     const earlier = new Wanted([]);
     for (const waiter of waiters) {
-      const isOver = !leads || nowMs >= waiter.deadlineMs;
-      if (!isOver && (this.#isLocked(waiter) || (waiter.mode === "latch" && earlier.overlaps(waiter.keys)))) {
+      if (waiter.mode === "latch" && !this.#isLocked(waiter) && !earlier.overlaps(waiter.keys)) this.#end(waiter, true);
+      else {
         this.#waiting.push(waiter);
         if (this.#reserves(waiter)) earlier.add(waiter);
-        continue;
       }
-      this.#sharesOf(waiter).giveBack(waiter.owner);
-      this.bytes -= waiter.bytes ?? 0;
-      waiter.settle(!isOver);
     }
+  }
+
+  #end(waiter: Waiter, isFree: boolean): void {
+    this.#sharesOf(waiter).giveBack(waiter.owner);
+    this.bytes -= waiter.bytes ?? 0;
+    waiter.settle(isFree);
   }
 
   #sharesOf({ mode }: Claim): Shares {

@@ -12,6 +12,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { ReadPath } from "../requests/read-path.ts";
 import type { WritePath } from "../requests/write-path.ts";
 import { failsNow, latchPart } from "./claims.ts";
+import type { PartReader } from "./part-reader.ts";
 import type { Resolver } from "./resolver.ts";
 
 interface Preparing {
@@ -24,11 +25,13 @@ export class Participant {
   readonly #context: ReplicaContext;
   readonly #reads: ReadPath;
   readonly #writes: WritePath;
+  readonly #reader: PartReader;
   readonly #resolver: Resolver;
   /** By id of the attempt. */
   readonly #preparing = new Map<string, Preparing>();
 
-  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath, resolver: Resolver) {
+  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath, reader: PartReader, resolver: Resolver) {
+    this.#reader = reader;
     this.#context = context;
     this.#reads = reads;
     this.#writes = writes;
@@ -39,6 +42,7 @@ export class Participant {
     const { step, urgency } = request;
     const refusal = this.#context.shardRefusal(request) ?? this.#stepRefusal(step);
     if (refusal !== undefined) return refusal;
+    if (step.kind === "read") return withinBytes(await this.#reader.read(step), request.voteBytesMax);
     const deadlineMs = this.#context.ports.timers.now() + request.deadlineMs;
     // The other steps free keys, so a full queue must not refuse them.
     const elsewhere = await (step.kind === "prepare"
@@ -62,9 +66,9 @@ export class Participant {
   }
 
   #stepRefusal(step: StepRequest["step"]): Refusal | undefined {
-    const problem = mutationProblem(step);
+    const problem = mutationProblem(step.kind === "read" ? step.transaction : step);
     if (problem !== undefined) return { status: "invalid", reason: problem };
-    if (step.kind !== "prepare") return this.#context.ownerRefusal(slotOfStep(step));
+    if (!("transaction" in step)) return this.#context.ownerRefusal(slotOfStep(step));
     return targetsOf(step.transaction)
       .map(({ slot, key }) => this.#context.slotRefusal(slot, key))
       .find((refusal) => refusal !== undefined);
@@ -104,10 +108,14 @@ export class Participant {
 
   /** A failed comparison promises nothing, so a strong read proves it, without a log entry. */
   async #voteNo(step: PrepareMutation): Promise<WriteReply> {
-    return this.#reads.serve({ level: "strong" }, () => {
+    const { expiry, locks } = this.#context;
+    const keys = keysOf(step.transaction);
+    return this.#reads.serve({ level: "strong" }, (level, nowMs) => {
       // Race: while the leadership was confirmed, keys may have been changed or locked, and slots may have moved.
-      const isKnown = this.#context.locks.isFree({ keys: keysOf(step.transaction), mode: "read" });
-      const fails = isKnown && failsNow(this.#context, step.transaction);
+      const clockMs = this.#context.clockAt(nowMs);
+      const isKnown =
+        locks.isFree({ keys, mode: "read" }) && !keys.some((key) => expiry.isUndecided(key, { level, clockMs }));
+      const fails = isKnown && failsNow(this.#context, step.transaction, clockMs);
       return this.#stepRefusal(step) ?? this.#answer(fails ? VOTE_NO : CONFLICT);
     });
   }

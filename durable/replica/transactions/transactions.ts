@@ -9,6 +9,7 @@ import type { ReadPath } from "../requests/read-path.ts";
 import type { WritePath } from "../requests/write-path.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import { Coordinator } from "./coordinator.ts";
+import { PartReader } from "./part-reader.ts";
 import { Participant } from "./participant.ts";
 import { Resolver } from "./resolver.ts";
 import { ShardCalls } from "./shard-calls.ts";
@@ -25,8 +26,9 @@ export class Transactions {
     this.#context = context;
     this.#waker = waker;
     this.#resolver = new Resolver(context, writes, calls);
-    this.#participant = new Participant(context, reads, writes, this.#resolver);
-    this.coordinator = new Coordinator(context, writes, calls);
+    const reader = new PartReader(context, reads);
+    this.#participant = new Participant(context, reads, writes, reader, this.#resolver);
+    this.coordinator = new Coordinator(context, writes, reader, calls);
   }
 
   get waitingWork(): WaitingWork {
@@ -47,6 +49,8 @@ export class Transactions {
     this.#waker.checkLeader(slot);
     if (suspect === undefined) this.#waker.askForLeader();
     else await this.#waker.suspect({ v: PROTOCOL_VERSION, to, ...suspect });
+    // A read holds its own reply back.
+    if (step.kind === "read") return this.#participant.take(request);
     const shown = () => (step.kind === "prepare" ? targetsOf(step.transaction).map((one) => one.slot) : [slot]);
     return this.#context.held.hold(this.#participant.take(request), shown);
   }

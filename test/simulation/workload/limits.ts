@@ -33,13 +33,18 @@ export class RateLimit implements WorkloadObject {
   }
 
   async #take(actor: Actor): Promise<void> {
-    const { told } = await actor.write(this.name, {
-      kind: "limit",
-      slot: slotOf(this.#key),
-      key: this.#key,
-      ...actor.random.pick(this.#limits),
-      cost: actor.random.pick([0, 1, 1, 2]),
-    });
+    // An idempotency key keeps the leader from opening an allowance, so few requests have one.
+    const { told } = await actor.write(
+      this.name,
+      {
+        kind: "limit",
+        slot: slotOf(this.#key),
+        key: this.#key,
+        ...actor.random.pick(this.#limits),
+        cost: actor.random.pick([0, 1, 1, 2]),
+      },
+      actor.random.chance(0.15),
+    );
     if (told?.kind === "limited")
       actor.world.coverage.count(told.isAllowed ? "request allowed" : "request over its limit");
   }
