@@ -89,8 +89,10 @@ export class HeldReplies {
   hold<T>(reply: Promise<T>, shownBy: (reply: T) => Concerned): Promise<T>;
   hold<T>(reply: T | Promise<T>, shownBy: (reply: T) => Concerned): T | Promise<T>;
   hold<T>(reply: T | Promise<T>, shownBy: (reply: T) => Concerned): T | Promise<T> {
-    if (this.#everywhere.length === 0) return reply;
+    // Race: a replica that starts empty learns the namespaces while its first request waits. So nothing is decided
+    // before the reply is ready.
     if (reply instanceof Promise) return reply.then((ready) => this.hold(ready, shownBy));
+    if (this.#everywhere.length === 0) return reply;
     return this.settled(shownBy(reply))?.then(() => reply) ?? reply;
   }
 

@@ -6,6 +6,8 @@ import { ROUND_TRIP_MARGIN, widestRoundTripMs } from "../../routing/region-dista
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../replication/config.ts";
 import type { Message } from "../replication/message.ts";
 import { Replica } from "../replication/replica.ts";
+import type { KeyMutation } from "../store/command.ts";
+import { targetsOf } from "../store/commands/transaction.ts";
 import { Store } from "../store/store.ts";
 import { ActivityMeter } from "../telemetry/activity.ts";
 import { RequestWatch } from "../telemetry/request-watch.ts";
@@ -170,9 +172,7 @@ export class ShardReplica {
     const shed = this.#shed(request.urgency);
     if (shed !== undefined) return shed;
     const { held } = this.#context;
-    const reply = held.hold(this.#reads.read(request), (ready) => {
-      return ready.status === "ok" && ready.level === "strong" ? held.slotsServed([request]) : [];
-    });
+    const reply = held.hold(this.#reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms. Only a trace needs to
     // record it.
     if (!(reply instanceof Promise) && request.trace === undefined) return reply;
@@ -208,7 +208,9 @@ export class ShardReplica {
     this.#waker.askForLeader();
     const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
     const shed = this.#shed(ranked.urgency);
-    if (shed !== undefined) return Promise.resolve(this.#writes.firstAnswer(request) ?? shed);
+    const { held } = this.#context;
+    const shown = (ready: WriteReply) => (ready.status === "ok" ? slotsOf(request.mutation) : []);
+    if (shed !== undefined) return Promise.resolve(held.hold(this.#writes.firstAnswer(request) ?? shed, shown));
     const { kind: operation, key } = request.mutation;
     const trace = this.#watch.traceOf(request.trace);
     const traced = trace === undefined ? ranked : { ...ranked, trace: trace.traceparent };
@@ -217,10 +219,7 @@ export class ShardReplica {
       mutation.kind === "transaction"
         ? this.#transactions.coordinator.run(traced, mutation)
         : this.#writes.write(traced);
-    return this.#watch.timed(
-      { operation, level: null, key, trace },
-      this.#context.held.hold(reply, () => [request.slot]),
-    );
+    return this.#watch.timed({ operation, level: null, key, trace }, held.hold(reply, shown));
   }
 
   /**
@@ -234,12 +233,13 @@ export class ShardReplica {
     const [first] = request.operations;
     if (first !== undefined) this.#waker.checkLeader(first.slot);
     const shed = this.#shed(request.urgency);
-    if (shed !== undefined) return Promise.resolve(this.#batches.withFirstAnswers(request, shed));
     const { held } = this.#context;
+    const shown = (ready: BatchReply) => (isStrong(ready) ? held.slotsServed(request.operations) : []);
+    if (shed !== undefined) return Promise.resolve(held.hold(this.#batches.withFirstAnswers(request, shed), shown));
     const trace = this.#watch.traceOf(request.trace);
     return this.#watch.timed(
       { operation: "batch", level: request.level, key: null, trace },
-      held.hold(this.#batches.run(request), () => held.slotsServed(request.operations)),
+      held.hold(this.#batches.run(request), shown),
     );
   }
 
@@ -253,7 +253,9 @@ export class ShardReplica {
     const shed = this.#shed(request.urgency);
     if (shed !== undefined) return shed;
     const { held } = this.#context;
-    return held.hold(this.#scans.scan(request), () => (held.isNamespaceServed(request.namespace) ? "all" : []));
+    return held.hold(this.#scans.scan(request), (ready) =>
+      isStrong(ready) && held.isNamespaceServed(request.namespace) ? "all" : [],
+    );
   }
 
   purge(request: PurgeRequest): Promise<PurgeReply> {
@@ -463,6 +465,15 @@ export class ShardReplica {
   get #nowMs(): number {
     return this.#context.ports.timers.now();
   }
+}
+
+/** Whether the reply claims to be linearizable. Only such a reply has to wait for read replicas with a lease. */
+function isStrong(reply: ReadReply | BatchReply | ScanReply): boolean {
+  return reply.status === "ok" && reply.level === "strong";
+}
+
+function slotsOf(mutation: KeyMutation): readonly number[] {
+  return targetsOf(mutation).map(({ slot }) => slot);
 }
 
 /** Lowers the urgency of a write to a hot key. So it is refused while there is still room for writes of other keys. */

@@ -1,11 +1,12 @@
 // Namespaces that are read everywhere: a read replica answers their strong reads under a lease, and no reply shows a
 // write before every holder of a lease has it.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { READ_LEASE_MS } from "../../../durable/replication/read-leases.ts";
+import type { PutMutation } from "../../../durable/store/command.ts";
 import { type BatchReply, PROTOCOL_VERSION, type ReadReply, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { type Host, ShardGroup, textIn } from "./shard-group.ts";
+import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
 const EVERYWHERE = new Map([["", { reads: "everywhere" as const }]]);
 const ONE_WAY_MS = 40;
@@ -18,8 +19,10 @@ interface Scene {
 }
 
 /** A group that holds `key: first`, and two read replicas that have answered a strong read. */
-async function scene(): Promise<Scene> {
+async function scene(requestsPerSecondMax?: number): Promise<Scene> {
   const group = new ShardGroup(3, undefined, { storageBytesMax: Number.POSITIVE_INFINITY, namespaces: EVERYWHERE });
+  group.requestsPerSecondMax = requestsPerSecondMax;
+  restarted(group.host(0));
   const leader = await group.lead(0);
   await group.clock.until(leader.put("key", "first"));
   const [near, far] = [group.startReadReplica("oc"), group.startReadReplica("apac")];
@@ -34,9 +37,9 @@ function read({ group }: Scene, from: Host): Promise<ReadReply> {
 }
 
 /** Reads the key in a batch. */
-function readTogether({ group }: Scene, from: Host): Promise<BatchReply> {
+function readTogether({ group }: Scene, from: Host, level: "strong" | "eventual" = "strong"): Promise<BatchReply> {
   const operations = [{ kind: "get", slot: slotOf("key"), key: "key" }] as const;
-  const header = { v: PROTOCOL_VERSION, to: from.name, epoch: 0, level: "strong", deadlineMs: 2_000 } as const;
+  const header = { v: PROTOCOL_VERSION, to: from.name, epoch: 0, level, deadlineMs: 2_000 } as const;
   return group.clock.until(from.replica.batch({ ...header, operations }));
 }
 
@@ -132,4 +135,78 @@ test("a weaker read does not wait for holders, even at a replica that has just s
   const reply = follower.read("key", "session");
   expect(follower.replica.waitingWork["replies that wait for read replicas"]).toBe(0);
   expect(reply).not.toBeInstanceOf(Promise);
+});
+
+/** Starts a write that reaches the leader and `near`, while `far` is cut off and keeps its lease. */
+async function unsettledWrite(all: Scene, options: Parameters<Host["put"]>[2] = {}): Promise<void> {
+  await read(all, all.far);
+  all.group.network.fault(all.far.member, "silent");
+  void all.leader.put("key", "second", options);
+  await all.group.clock.pass(3 * ONE_WAY_MS);
+}
+
+/** Checks that `far` no longer shows the old value once `shown` has resolved. */
+async function expectSettledAfter(all: Scene, shown: unknown): Promise<void> {
+  expect(await all.group.clock.until(Promise.resolve(shown))).toMatchObject({ status: "ok" });
+  expect(await read(all, all.far)).toMatchObject({ status: "not_leader" });
+}
+
+const COLD_REPLICAS = {
+  new: ({ group }: Scene) => group.startReadReplica("enam"),
+  restarted: ({ near }: Scene) => restarted(near),
+};
+
+describe.each(["new", "restarted"] as const)("a %s read replica", (kind) => {
+  test("shows no write in its first read that another holder lacks", async () => {
+    const all = await scene();
+    await unsettledWrite(all);
+    await expectSettledAfter(all, COLD_REPLICAS[kind](all).read("key", "strong"));
+  });
+
+  test("shows no such write in its first batch", async () => {
+    const all = await scene();
+    await unsettledWrite(all);
+    await expectSettledAfter(all, readTogether(all, COLD_REPLICAS[kind](all)));
+  });
+
+  test("does not hold back a weaker batch", async () => {
+    const all = await scene();
+    await unsettledWrite(all);
+    const { reply, tookMs } = await timed(all, readTogether(all, COLD_REPLICAS[kind](all), "eventual"));
+    expect(reply).toMatchObject({ status: "ok", level: "eventual" });
+    expect(tookMs).toBeLessThan(READ_LEASE_MS / 2);
+  });
+});
+
+describe("an overloaded leader acknowledges a repeated write only when every holder has it", () => {
+  const idempotency = { id: "id", fingerprint: "fingerprint" };
+
+  async function overloaded(): Promise<Scene> {
+    const all = await scene(20);
+    await unsettledWrite(all, { idempotency });
+    for (let n = 0; n < 100; n++) void all.leader.read("other", "eventual");
+    expect(all.leader.read("other", "eventual")).toMatchObject({ status: "overloaded" });
+    return all;
+  }
+
+  test("alone", async () => {
+    const all = await overloaded();
+    await expectSettledAfter(all, all.leader.put("key", "second", { idempotency }));
+  });
+
+  test("in a batch", async () => {
+    const all = await overloaded();
+    const { mutation, ...header } = all.leader.putRequest("key", "second", { idempotency });
+    const operations = [mutation as PutMutation];
+    await expectSettledAfter(all, all.leader.replica.batch({ ...header, level: "strong", operations }));
+  });
+});
+
+test("a transaction shows no write that another holder lacks, whichever of its keys has it", async () => {
+  const all = await scene();
+  await unsettledWrite(all);
+  const first = { slot: slotOf("other"), key: "other" };
+  const onSuccess = [first, { slot: slotOf("key"), key: "key" }].map((target) => ({ kind: "get" as const, ...target }));
+  const mutation = { kind: "transaction", ...first, compare: [], onSuccess, onFailure: [] } as const;
+  await expectSettledAfter(all, all.leader.replica.write({ ...all.leader.putRequest("other", ""), mutation }));
 });
