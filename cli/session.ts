@@ -81,11 +81,17 @@ export class Session {
   }
 
   /** Sends a request once, with a body that is streamed from a file. Rejects only if there is no reply. */
-  async request(method: HaloRequest["method"], path: string, body: Blob): Promise<HaloResponse> {
+  async request(
+    method: HaloRequest["method"],
+    path: string,
+    body: Blob,
+    idempotencyKey: string,
+  ): Promise<HaloResponse> {
     const { url, token } = await this.target();
     const send = httpTransport(url, token, (at, init) => this.#reach.fetch(at, { ...init, body }));
     try {
-      return await send({ method, path, headers: { "Content-Type": "application/x-ndjson" } }, this.signal);
+      const headers = { "Content-Type": "application/x-ndjson", "Idempotency-Key": idempotencyKey };
+      return await send({ method, path, headers }, this.signal);
     } catch (cause) {
       this.signal.throwIfAborted();
       const detail = `no reply to ${method}: ${cause instanceof Error ? cause.message : cause}`;

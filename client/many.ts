@@ -194,8 +194,8 @@ export class ManyClient extends ValueClient {
    * @example
    * await halo.purge({ tags: ["users"] });
    */
-  async purge(scope: PurgeScope, options: CallOptions = {}): Promise<PurgeResult> {
-    return await this.core.json({ method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "repeatable" }, options);
+  async purge(scope: PurgeScope, options: WriteOptions = {}): Promise<PurgeResult> {
+    return await this.core.json({ method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "keyed" }, options);
   }
 
   /**

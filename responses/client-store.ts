@@ -48,10 +48,10 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
       await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token } });
     },
     async touch(key, ttlSeconds) {
-      await change("POST", "/v1/touch/", key, { headers: writeHeaders({ ttlSeconds }) });
+      await change("POST", "/v1/touch/", key, { headers: writeHeaders({ ttlSeconds }), kind: "keyed" });
     },
     async delete(key, version) {
-      await change("DELETE", KEYS, key, { headers: writeHeaders({ ifVersion: version }) });
+      await change("DELETE", KEYS, key, { headers: writeHeaders({ ifVersion: version }), kind: "keyed" });
     },
   };
 }

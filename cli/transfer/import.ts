@@ -104,8 +104,9 @@ interface Sending {
 async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
   const { blob, segment, at } = sending;
   const body = blob.slice(segment.start, segment.start + segment.bytes);
+  const idempotencyKey = crypto.randomUUID();
   for (let attempt = 1; ; attempt++) {
-    const found = await sendSegment(session, body, sending.mode);
+    const found = await sendSegment(session, body, sending.mode, idempotencyKey);
     if (!(found instanceof Error)) return found;
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
     if (!isTemporary) throw found;
@@ -119,12 +120,17 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
 
 /**
  * Sends one segment. Returns the counts in the cluster's reply, or the error that ended the segment. Sending a segment
- * again is safe in every mode.
+ * again with the same idempotency key is safe in every mode.
  */
-async function sendSegment(session: Session, body: Blob, mode: ImportMode): Promise<Counts | HaloError> {
+async function sendSegment(
+  session: Session,
+  body: Blob,
+  mode: ImportMode,
+  idempotencyKey: string,
+): Promise<Counts | HaloError> {
   let response: HaloResponse;
   try {
-    response = await session.request("POST", `/admin/v1/import?mode=${mode}`, body);
+    response = await session.request("POST", `/admin/v1/import?mode=${mode}`, body, idempotencyKey);
   } catch (error) {
     if (error instanceof HaloNetworkError) return error;
     throw error;

@@ -6,7 +6,7 @@
 
 import type { ReclaimMutation } from "./commands/reclaim.ts";
 import type { KeyMutation } from "./commands/table.ts";
-import type { PurgeScope } from "./mutation.ts";
+import type { PurgeAttempt, PurgeScope } from "./mutation.ts";
 import type { SlotMutation } from "./slot-mutation.ts";
 import type { TransactionStep } from "./transactions/steps.ts";
 
@@ -32,6 +32,8 @@ export interface PurgeMutation {
   readonly isSoft: boolean;
   /** Id of the caller's token, whose share of the shard's tables this uses (shares.ts). Absent: an administrator. */
   readonly owner?: string | undefined;
+  /** Lets the shard recognize duplicates. Absent: the purge is applied each time. */
+  readonly attempt?: PurgeAttempt | undefined;
   readonly idempotency?: undefined;
 }
 

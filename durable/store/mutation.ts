@@ -214,3 +214,12 @@ export type Outcome =
   | { readonly kind: "incomplete_upload" }
   /** The operation at index `at` failed with `outcome`, so no operation of the transaction was applied. */
   | { readonly kind: "transaction_failed"; readonly at: number; readonly outcome: Outcome };
+
+/**
+ * Identifies one purge across its retries. A shard applies it again only in a higher `round`. An edge starts a new round
+ * when rows that are not purged yet may have moved to the shard.
+ */
+export interface PurgeAttempt {
+  readonly id: string;
+  readonly round: number;
+}

@@ -10,7 +10,7 @@ import type { ReclaimMutation } from "./commands/reclaim.ts";
 import { COMMANDS, commandOf, type KeyMutation } from "./commands/table.ts";
 import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, optional, Row } from "./fields.ts";
 import { asArray, asCount, asString, MalformedBytesError, UnknownCodecVersionError, type Wire } from "./framing.ts";
-import { keyLengthProblem, owner, tagField } from "./header.ts";
+import { keyLengthProblem, owner, requestId, tagField } from "./header.ts";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "./keyspace.ts";
 import { RECLAIM_ROWS_MAX } from "./limits.ts";
 import { isSlotKind, RECORDS, slotMutationFromWire, slotMutationToWire } from "./move-codec.ts";
@@ -57,11 +57,13 @@ export function scopeProblem(given: unknown): string | undefined {
 const ROW_OVERHEAD_BYTES = 24;
 const reclaimed = new Row<ReclaimMutation["rows"][number]>({ slot: count(), key: anyText, version: count() });
 
+const attempt = optional(new Row({ id: requestId, round: count() }));
+
 type OwnFields<M> = Row<Omit<M, "kind" | "idempotency">>;
 /** Kinds of mutations that only a leader creates. Clients cannot send them. Their numbers are never reused. */
 const OWN = {
   ...STEPS,
-  purge: { number: 9, fields: new Row({ scope, isSoft: boolean, owner }) as OwnFields<PurgeMutation> },
+  purge: { number: 9, fields: new Row({ scope, isSoft: boolean, owner, attempt }) as OwnFields<PurgeMutation> },
   reclaim: {
     number: 10,
     fields: new Row({

@@ -9,7 +9,8 @@
 
 import { LRUCache } from "lru-cache";
 import { hash32, hashBytes } from "../../routing/hash.ts";
-import type { Batch, Idempotency, KeyMutation, Mutation, Outcome } from "./command.ts";
+import { slotOf } from "../../routing/slots.ts";
+import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
 import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
 import { reclaim } from "./commands/reclaim.ts";
@@ -24,6 +25,7 @@ import type {
   StoreState,
 } from "./entry.ts";
 import { encodeMark } from "./entry-codec.ts";
+import { storedKey } from "./keyspace.ts";
 import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "./limits.ts";
 import { Marks, mayConcern } from "./marks.ts";
 import { groupOfOwner, OutcomeQueues } from "./outcome-queues.ts";
@@ -324,7 +326,7 @@ export class Store implements MoveWorkspace {
   #applyMutation(mutation: Mutation): Outcome {
     switch (mutation.kind) {
       case "purge":
-        return this.#purge(mutation);
+        return this.#purgeOnce(mutation);
       case "reclaim":
         return reclaim(this, mutation);
       case "forget_purges":
@@ -375,11 +377,28 @@ export class Store implements MoveWorkspace {
   }
 
   /**
+   * Race: a delayed attempt may arrive after its retry was acknowledged, and would delete the values written since. So the
+   * outcome is remembered, under the empty key of the namespace. The record's fingerprint is the round.
+   */
+  #purgeOnce(mutation: PurgeMutation): Outcome {
+    const { scope, owner, attempt } = mutation;
+    if (attempt === undefined) return this.#purge(mutation);
+    const key = storedKey(scope.namespace, "");
+    const slot = slotOf(key);
+    const known = this.remembered(slot, key, attempt.id);
+    if (known !== undefined && Number(known.fingerprint) >= attempt.round) return known.outcome;
+    const outcome = this.#purge(mutation);
+    const idempotency = { id: attempt.id, fingerprint: String(attempt.round) };
+    if (outcome.kind === "purged") this.#remember({ slot, key, owner }, idempotency, outcome);
+    return outcome;
+  }
+
+  /**
    * Applies a purge, or refuses it while a slot is frozen. Race: the slot's rows have been copied, and the move may be
    * decided at any moment. The copy would not reflect this purge. The caller repeats the purge after the move, and also
    * purges the new owner.
    */
-  #purge({ scope, isSoft, owner }: Extract<Mutation, { kind: "purge" }>): Outcome {
+  #purge({ scope, isSoft, owner }: PurgeMutation): Outcome {
     if (this.marks.slots.hasFrozen) return { kind: "moving" };
     if (this.marks.transactions.locksAny((key) => mayConcern(scope, key))) return { kind: "conflict" };
     const revision = this.#revision + 1;
@@ -393,7 +412,11 @@ export class Store implements MoveWorkspace {
     return importRows(this, mutation, (record) => this.#outcomes.keep(record));
   }
 
-  #remember({ slot, key, owner }: KeyMutation, { id, fingerprint }: Idempotency, outcome: Outcome): void {
+  #remember(
+    { slot, key, owner }: Pick<KeyMutation, "slot" | "key" | "owner">,
+    { id, fingerprint }: Idempotency,
+    outcome: Outcome,
+  ): void {
     const expiresMs = this.#clockMs + IDEMPOTENCY_RETENTION_MS;
     this.#outcomes.keep({ slot, key, id, fingerprint, outcome, expiresMs, group: groupOfOwner(owner) });
   }

@@ -9,7 +9,7 @@ import type { Topology } from "../../routing/topology.ts";
 import type { OperationMutation } from "../store/commands/operations.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras, RowPosition } from "../store/entry.ts";
-import type { GetOperation, LogPlace, Outcome, PurgeScope } from "../store/mutation.ts";
+import type { GetOperation, LogPlace, Outcome, PurgeAttempt, PurgeScope } from "../store/mutation.ts";
 import type { ImportMutation, MoveMutation } from "../store/slot-mutation.ts";
 import type { ConsistencyLevel } from "./consistency-level.ts";
 import type { EdgeReport } from "./edge-report.ts";
@@ -349,6 +349,8 @@ export type ScanReply = ScanOk | Refusal;
 export interface PurgeRequest extends ShardHeader {
   readonly scopes: readonly PurgeScope[];
   readonly isSoft: boolean;
+  /** The same in all retries of one round. Absent: the purge must not be repeated. */
+  readonly attempt?: PurgeAttempt | undefined;
   readonly deadlineMs: number;
   /** Id of the caller's token, whose share of the shard's tables this uses (shares.ts). Absent: an administrator. */
   readonly owner?: string | undefined;

@@ -62,7 +62,7 @@ export const COMMANDS: readonly Mutant[] = [
     name: "batch-sent-again",
     mistake: "the edge sends a batch again whose fate is open, whether or not the store would know it again",
     file: SHARD_REQUESTS,
-    find: "writePlan(wanted.isRepeatable === true || mutations.every(hasIdempotency))",
+    find: "writePlan(mutations.every(hasIdempotency))",
     replace: "writePlan(mutations.length > 0 || mutations.every(hasIdempotency))",
     workload: "laggards",
   },

@@ -362,7 +362,7 @@ export class Edge {
           rpc.call(caller, host, {
             label: `purge of ${request.scopes.length}`,
             kind: "purge",
-            isRepeatable: false,
+            isRepeatable: true,
             run: (instance) => instance.atEpoch(request.epoch, () => instance.replica.purge(request)),
             ifRetired: ({ refusing }) => refusing.purge(request),
           }),

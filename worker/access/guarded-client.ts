@@ -65,10 +65,10 @@ export function guardedClient(
     part: async (slot, key, upload, part) => onKey("read", key) ?? client.part(slot, key, upload, part),
     // The call names no key, so it needs no right to keys.
     leader: (shard) => client.leader(shard),
-    purge: async (scopes, isSoft) => {
+    purge: async (scopes, isSoft, _owner, id) => {
       // The route has already checked the whole purge. A refusal here, shard by shard, would leave the purge half done.
       if (purgeRefusal(principal, scopes) !== undefined) throw new Error("halo: a purge is judged before it is sent");
-      return client.purge(scopes, isSoft, owner);
+      return client.purge(scopes, isSoft, owner, id);
     },
   };
 }

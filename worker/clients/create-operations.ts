@@ -19,12 +19,14 @@ const EMPTY_COUNT = {
 export function createOperations(deps: ShardRequestDeps): Operations {
   const { topology } = deps;
   const requests = new ShardRequests(deps);
+  let purges = 0;
+  const newId = () => `${deps.context.random()} ${++purges}`;
   return {
     batch: (operations, wanted) => batchByShard(requests, topology, operations, wanted),
     fill: (wish) => requests.fill(wish),
     scan: (query) => scanShards(requests, topology, query),
     count: (query) => countShards(requests, topology, query),
-    purge: (scopes, isSoft, owner) => purgeShards(requests, topology, scopes, isSoft, owner),
+    purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),
     async leader(shard) {
       const page = await requests.scan(shard, topology.view, EMPTY_COUNT);
       return page.status === "ok" ? page.from : page;

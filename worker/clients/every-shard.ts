@@ -1,6 +1,5 @@
 // Operations that ask every shard: scans, counts and purges.
 
-import type { PurgeScope } from "../../durable/store/command.ts";
 import type { RowPosition } from "../../durable/store/entry.ts";
 import type { ScanOk } from "../../durable/wire/protocol.ts";
 import type { TopologyView } from "../../routing/topology-view.ts";
@@ -14,7 +13,7 @@ import {
   VIEWS_MAX,
 } from "./operations.ts";
 import { mergePages, OVERTAKEN } from "./shard-answers.ts";
-import type { ShardRequests } from "./shard-requests.ts";
+import type { ShardPurgeRequest, ShardRequests } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
 type CountQuery = Parameters<Operations["count"]>[0];
@@ -79,20 +78,21 @@ async function countShard(
 export async function purgeShards(
   requests: ShardRequests,
   topology: TopologyHolder,
-  scopes: readonly PurgeScope[],
-  isSoft: boolean,
-  owner: string | undefined,
+  { id, ...request }: Omit<ShardPurgeRequest, "attempt"> & { readonly id: string },
 ): Promise<readonly ShardPurge[]> {
   const purge = async (view: TopologyView): Promise<readonly ShardPurge[]> => {
     const { moves = [], cancelled = [] } = view.topology;
     const targets = [...new Set([...moves, ...cancelled].map(({ to }) => to))];
-    const purgeAll = (shards: readonly number[]) =>
-      Promise.all(shards.map((shard) => requests.purge(shard, view, scopes, isSoft, owner)));
-    const all = await purgeAll([...new Set([...ownersIn(view), ...targets])]);
+    // Each epoch has two rounds. Within a round, a shard applies the purge once, however often it arrives.
+    const purgeAll = (shards: readonly number[], pass: 0 | 1) => {
+      const attempt = { id, round: 2 * view.epoch + pass };
+      return Promise.all(shards.map((shard) => requests.purge(shard, view, { ...request, attempt })));
+    };
+    const all = await purgeAll([...new Set([...ownersIn(view), ...targets])], 0);
     // Race: a slot may move from a shard that is not purged yet to a shard that already is. The purge then misses the
     // rows of that slot. So the targets of moves are purged again once all shards have answered. By then, a slot that
     // left its source before the purge has arrived. A slot that left later has taken the purge along.
-    const again = await purgeAll(isPurged(all) ? targets : []);
+    const again = await purgeAll(isPurged(all) ? targets : [], 1);
     return all.map((first) => again.find(({ shard }) => shard === first.shard) ?? first);
   };
   const purged = await withOneView(topology, purge, isPurged);

@@ -47,8 +47,6 @@ export interface Wanted extends Omit<Freshness, "after"> {
   readonly urgency?: number | undefined;
   /** The `traceparent` header for the calls, if the request's trace is recorded. */
   readonly trace?: string | undefined;
-  /** Whether applying any of the mutations twice has the effect of once, even without an idempotency key. */
-  readonly isRepeatable?: boolean | undefined;
   /** If set, `get` operations return everything about an entry except its value. */
   readonly omitValues?: true | undefined;
 }
@@ -116,9 +114,10 @@ export interface Operations {
   count(query: Omit<ScanQuery, "start" | "limit" | "withValues">): Promise<number | FinalRefusal>;
   /**
    * Purges on every shard. `owner`: id of the token whose share of the shards' tables this uses. Absent: an
-   * administrator.
+   * administrator. `id`: calls with the same id and scopes are one purge, which each shard applies once. Default: a new
+   * id.
    */
-  purge(scopes: readonly PurgeScope[], isSoft: boolean, owner?: string): Promise<readonly ShardPurge[]>;
+  purge(scopes: readonly PurgeScope[], isSoft: boolean, owner?: string, id?: string): Promise<readonly ShardPurge[]>;
   /**
    * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a sleeping
    * group.

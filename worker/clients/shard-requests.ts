@@ -1,6 +1,6 @@
 // Requests about several keys, as one shard gets them. Each has its plan for retries (call-plan.ts).
 
-import type { PurgeScope } from "../../durable/store/command.ts";
+import type { PurgeAttempt } from "../../durable/store/command.ts";
 import { namespaceOf } from "../../durable/store/keyspace.ts";
 import {
   type BatchItem,
@@ -9,6 +9,7 @@ import {
   type Freshness,
   type PartReply,
   PROTOCOL_VERSION,
+  type PurgeRequest,
   type ScanOk,
   type ScanRequest,
 } from "../../durable/wire/protocol.ts";
@@ -58,6 +59,8 @@ export type ShardBatchResult =
 export type ShardScan = Wanted &
   Pick<ScanRequest, "namespace" | "prefix" | "start" | "limit" | "what" | "valueBytesMax">;
 
+export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
+
 /** Stands for the slot in calls that name their shard. */
 const NO_SLOT = -1;
 /**
@@ -92,7 +95,7 @@ export class ShardRequests {
             ...this.#readPlan(wanted, namespaceOf(operations[0]?.key ?? "")),
             ...(wanted.level === "strong" ? this.#deps.strongPlan(operations) : {}),
           }
-        : writePlan(wanted.isRepeatable === true || mutations.every(hasIdempotency));
+        : writePlan(mutations.every(hasIdempotency));
     return ShardCall.run<ShardBatchResult>(context, {
       ...plan,
       ...this.#target(shard, view),
@@ -136,13 +139,11 @@ export class ShardRequests {
   async purge(
     shard: number,
     view: TopologyView,
-    scopes: readonly PurgeScope[],
-    isSoft: boolean,
-    owner: string | undefined,
+    { scopes, isSoft, owner, attempt }: ShardPurgeRequest,
   ): Promise<ShardPurge> {
     const { context, port } = this.#deps;
     const result = await ShardCall.run<ShardPurge["result"]>(context, {
-      // A purge can be repeated, because a second one has no further effect.
+      // A purge can be repeated, because the shard recognizes `attempt`.
       ...writePlan(true),
       ...this.#target(shard, view),
       send: (address, _epoch, remainingMs) =>
@@ -153,6 +154,7 @@ export class ShardRequests {
           ...header(address, view.epoch),
           scopes,
           isSoft,
+          attempt,
           ...(owner === undefined ? {} : { owner }),
           deadlineMs: this.#deadlineMs(remainingMs),
         }),

@@ -121,9 +121,9 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
           for (const key of written) near.drop(key);
         });
     },
-    purge: (scopes, isSoft, owner) =>
+    purge: (...request) =>
       client
-        .purge(scopes, isSoft, owner)
+        .purge(...request)
         .then((shards) => {
           for (const { result } of shards) if (result.status === "ok") near.noteWritten(result.from);
           return shards;

@@ -9,6 +9,9 @@ import { type Parsed, parsed, refused } from "../http/problem.ts";
 /** The longest id. Every write that has an id stores it. A UUID has 36 characters. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255;
 
+/** 128 bits of a digest, in hexadecimal. */
+const REQUEST_ID_CHARS = 32;
+
 const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
 
 export function parseIdempotencyKey(header: string): Parsed<string> {
@@ -35,6 +38,19 @@ export async function withIdempotency<T extends KeyMutation>(
   // A remembered outcome contains the values that were read. A token that may only read could fill the shard with them.
   if (isReadOnly(mutation)) return parsed(mutation);
   return parsed({ ...mutation, idempotency: { id: id.value, fingerprint: await fingerprintOf(mutation, digest) } });
+}
+
+/**
+ * The id of a request that makes many changes, such as a purge or an import. Retries with the same Idempotency-Key and
+ * `content` get the same id. Without that header, the id is new, and still makes the edge's own retries safe.
+ */
+export async function requestIdOf(headers: Headers, content: unknown): Promise<Parsed<string>> {
+  const header = headers.get("Idempotency-Key");
+  if (header === null) return parsed(crypto.randomUUID());
+  const key = parseIdempotencyKey(header);
+  if (!key.ok) return key;
+  const digest = await digestOf(new TextEncoder().encode(JSON.stringify([key.value, content])));
+  return parsed(digest.slice(0, REQUEST_ID_CHARS));
 }
 
 /**

@@ -16,6 +16,7 @@ import { parseNamespace } from "../http/namespace.ts";
 import { problem } from "../http/problem.ts";
 import { PROXY_NAMESPACE, PROXY_PURGE_WAIT_MS } from "../http/response-keys.ts";
 import { tagsOf } from "../http/tags.ts";
+import { requestIdOf } from "./idempotency.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 import { jsonReply, problemOfRefusal, problemReply, refusalReply, TABLE_RETRY_AFTER_SECONDS } from "./replies.ts";
@@ -68,7 +69,9 @@ export async function handlePurge(
     await record(FORBIDDEN);
     return refusalReply(refused);
   }
-  const purge = purgeAll(deps, namespace.value, keys, scopes, soft === true);
+  const id = await requestIdOf(request.headers, [deps.principal.id, namespace.value, body.value]);
+  if (!id.ok) return problemReply(id.problem);
+  const purge = purgeAll(deps, id.value, namespace.value, keys, scopes, soft === true);
   // The reply does not wait for the audit log, because purges are part of serving data.
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));
@@ -123,19 +126,20 @@ function audited(
 
 async function purgeAll(
   { client }: KvDeps,
+  id: string,
   namespace: string,
   keys: readonly string[],
   scopes: readonly PurgeScope[],
   isSoft: boolean,
 ): Promise<Purged> {
   const operations = keys.map((key): BatchMutation => {
-    const target = targetIn(namespace, key);
+    // Race: a delayed attempt may arrive after its retry was acknowledged, and the key was written again.
+    const target = { ...targetIn(namespace, key), idempotency: { id, fingerprint: "purge" } };
     return isSoft ? { kind: "touch", ...target, softens: true } : { kind: "delete", ...target };
   });
   const [byKey, purged] = await Promise.all([
-    // Deleting twice has the same effect as deleting once.
-    operations.length === 0 ? undefined : client.batch(operations, { level: "strong", isRepeatable: true }),
-    scopes.length === 0 ? [] : client.purge(scopes, isSoft),
+    operations.length === 0 ? undefined : client.batch(operations, { level: "strong" }),
+    scopes.length === 0 ? [] : client.purge(scopes, isSoft, undefined, id),
   ]);
   const failedKeys = keys.filter((_, at) => {
     const item = byKey?.items[at];

@@ -28,7 +28,10 @@ export const WRITE_ATTEMPTS_MAX = 10;
 const PAUSE_MIN_MS = 100;
 const PAUSE_MAX_MS = 5_000;
 
-/** Problems after which the write is repeated, which is always safe here. */
+/** Number of characters of a block's digest that identify the block in an idempotency key. */
+const DIGEST_CHARS = 12;
+
+/** Problems after which the write is repeated. Its idempotency key makes that safe. */
 const PASSING: ReadonlySet<string> = new Set(["unavailable", "overloaded", "unknown-outcome"] satisfies ProblemSlug[]);
 
 export interface ImporterDeps extends PatientWriter {
@@ -40,6 +43,8 @@ export interface ImporterDeps extends PatientWriter {
 
 export interface ImportWish {
   readonly mode: ImportMode;
+  /** The same for all attempts to import this file. With it, shards apply each entry once. */
+  readonly id: string;
   /**
    * The digest of the last block that is already stored, to continue after it. Undefined: begin with the first block.
    */
@@ -97,7 +102,7 @@ export class Importer {
     if (!this.#hasBegun) this.#progress = { ...this.#progress, start };
     this.#hasBegun = true;
     if (this.#isApplying) {
-      const failure = await this.#apply(lines);
+      const failure = await this.#apply(lines, sha256);
       if (failure !== undefined) return failure;
       this.#count({ entries });
     } else {
@@ -114,9 +119,9 @@ export class Importer {
     return undefined;
   }
 
-  async #apply(lines: readonly ContentLine[]): Promise<Problem | undefined> {
+  async #apply(lines: readonly ContentLine[], digest: string): Promise<Problem | undefined> {
     const puts: Put[] = [];
-    for (const line of lines) {
+    for (const [at, line] of lines.entries()) {
       const target = targetOf(line);
       if (!target.ok) return target.problem;
       if (line.type === "part") {
@@ -126,8 +131,10 @@ export class Importer {
       }
       const value = await this.#valueOf(line);
       if (!value.ok) return value.problem;
+      // Race: a delayed attempt may arrive after the import has ended, and the key was written or deleted again.
+      const idempotency = { id: `${this.#wish.id} ${digest.slice(0, DIGEST_CHARS)} ${at}`, fingerprint: "import" };
       if (isExpired(line, this.#deps.now())) this.#count({ expired: 1 });
-      else puts.push({ line, mutation: mutationOf(line, target.value, value.value) });
+      else puts.push({ line, mutation: { ...mutationOf(line, target.value, value.value), idempotency } });
     }
     return puts.length === 0 ? undefined : this.#write(puts);
   }
@@ -179,7 +186,7 @@ export class Importer {
       this.#count({ skipped: open.length - conditional.length });
       if (conditional.length === 0) return undefined;
       const operations = conditional.map(({ mutation }) => mutation);
-      const { items } = await this.#deps.client.batch(operations, { level: "strong", isRepeatable: true });
+      const { items } = await this.#deps.client.batch(operations, { level: "strong" });
       const failed: Put[] = [];
       for (const [at, put] of conditional.entries()) {
         const found = this.#outcome(items[at]);

@@ -17,7 +17,7 @@ import type {
 } from "../../../durable/store/command.ts";
 import type { Entry, EntryExtras, StoreState, Usage } from "../../../durable/store/entry.ts";
 import { fillRevision } from "../../../durable/store/fill-token.ts";
-import { isSystemKey, parseKey, parsePartKey, partKey, userKey } from "../../../durable/store/keyspace.ts";
+import { isSystemKey, parseKey, parsePartKey, partKey, storedKey, userKey } from "../../../durable/store/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { groupOfOwner } from "../../../durable/store/outcome-queues.ts";
 import { accountedBytes, accountedRecordBytes } from "../../../durable/store/sizes.ts";
@@ -107,20 +107,42 @@ export class StoreModel {
   #applyOnce(logged: Mutation): Outcome {
     const mutation = logged.kind === "decide" ? logged.transaction : logged;
     const change = (): Outcome => (this.#transactions.blocks(logged) ? { kind: "conflict" } : this.#change(logged));
+    if (mutation.kind === "purge") return this.#purgeOnce(mutation, change);
     const { idempotency } = mutation;
     if (idempotency === undefined) return change();
     const { key } = mutation;
     const { id, fingerprint } = idempotency;
-    const counting = this.remembered.filter(({ untilMs, bytesLeft }) => bytesLeft > 0 && untilMs > this.clockMs);
-    const known = counting.findLast((one) => one.key === key && one.id === id);
+    const known = this.#known(key, id);
     if (known !== undefined) {
       return known.fingerprint === fingerprint ? known.outcome : { kind: "idempotency_conflict" };
     }
     const outcome = change();
     const failure = outcome.kind === "transaction_failed" ? outcome.outcome : outcome;
     if (failure.kind === "incomplete_upload" || failure.kind === "conflict") return outcome;
-    const group = groupOfOwner(mutation.owner);
-    const bytesLeft = accountedRecordBytes({ key, id, fingerprint, outcome });
+    return this.#remember({ key, id, fingerprint, outcome }, mutation.owner);
+  }
+
+  /** A purge is applied once in each round, and not at all in a round below one that was applied. */
+  #purgeOnce({ attempt, owner, scope }: PurgeMutation, change: () => Outcome): Outcome {
+    if (attempt === undefined) return change();
+    const { id, round } = attempt;
+    const key = storedKey(scope.namespace, "");
+    const known = this.#known(key, id);
+    if (known !== undefined && round <= Number(known.fingerprint)) return known.outcome;
+    const outcome = change();
+    return outcome.kind === "purged" ? this.#remember({ key, id, fingerprint: `${round}`, outcome }, owner) : outcome;
+  }
+
+  #known(key: string, id: string): Remembered | undefined {
+    return this.remembered.findLast(
+      (one) => one.key === key && one.id === id && one.bytesLeft > 0 && one.untilMs > this.clockMs,
+    );
+  }
+
+  #remember(record: Pick<Remembered, "key" | "id" | "fingerprint" | "outcome">, owner: string | undefined): Outcome {
+    const { key, id, fingerprint, outcome } = record;
+    const group = groupOfOwner(owner);
+    const bytesLeft = accountedRecordBytes(record);
     const untilMs = this.clockMs + REMEMBERED_MS;
     const { namespace } = parseKey(key) ?? {};
     this.remembered.push({ key, id, fingerprint, outcome, untilMs, group, namespace, bytesLeft });

@@ -13,6 +13,7 @@ import { type Parsed, type Problem, type ProblemSlug, parsed, problem } from "..
 import { decodeExportCursor, type ExportScope } from "../../transfer/export-cursor.ts";
 import { type ExporterDeps, exportSegment, readExportPage } from "../../transfer/exporter.ts";
 import { Importer, type ImporterDeps } from "../../transfer/importer.ts";
+import { requestIdOf } from "../idempotency.ts";
 import type { WaitUntil } from "../kv-context.ts";
 import { jsonReply, problemReply, refusalReply } from "../replies.ts";
 import type { OpenStreams } from "./open-streams.ts";
@@ -103,10 +104,12 @@ export async function handleImport(deps: TransferDeps, request: Request, waitUnt
   const { mode = "if-absent", resume } = query.value;
   const { body } = request;
   if (body === null) return problemReply(problem("malformed-import", "the body is empty; expected an export"));
+  const id = await requestIdOf(request.headers, [deps.principal.id, mode]);
+  if (!id.ok) return problemReply(id.problem);
   const transfer = deps.transfers.open(deps.principal.id, deps.now());
   if (transfer === undefined) return tooMany(deps);
   const onBlock = () => deps.transfers.read(transfer, deps.now());
-  const importer = new Importer({ ...deps, client: deps.whole, onBlock }, { mode, resume });
+  const importer = new Importer({ ...deps, client: deps.whole, onBlock }, { mode, resume, id: id.value });
   const done = importer.run(body).then(async (failure) => {
     const { confirmed: _, ...counts } = importer.progress;
     await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");

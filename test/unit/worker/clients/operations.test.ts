@@ -182,17 +182,6 @@ describe("a batch", () => {
     expect(sent).toBeGreaterThan(1);
   });
 
-  test("is repeated if its caller says that repeating has no further effect, as for a purge by key", async () => {
-    const { client, port, clock } = setUp(buildTopology(CLUSTER));
-    let sent = 0;
-    port.onBatch = ({ shard }, request) => (++sent === 1 ? "silence" : answered(shard, request));
-    const softens: BatchOperation = { kind: "touch", key: "a", slot: slotOf("a"), softens: true };
-    const pending = client.batch([softens], { ...STRONG, isRepeatable: true });
-    await clock.advance(10_000);
-    expect((await pending).items).toMatchObject([{ kind: "entry" }]);
-    expect(sent).toBeGreaterThan(1);
-  });
-
   test("that was repeated reports a write without room as unknown: the first attempt may have found room", async () => {
     const { client, port, clock } = setUp(buildTopology(CLUSTER));
     let sent = 0;
@@ -377,8 +366,10 @@ describe("a purge", () => {
     const { client, port } = setUp(planned);
     const purged: string[] = [];
     let answerSource: () => void = () => {};
-    port.onPurge = ({ shard }) => {
+    const attempts: unknown[] = [];
+    port.onPurge = ({ shard }, { attempt }) => {
       purged.push(`${shard} asked`);
+      if (shard === 3) attempts.push(attempt);
       const reply = {
         status: "ok",
         outcomes: [{ kind: "purged", revision: 1 }],
@@ -398,6 +389,8 @@ describe("a purge", () => {
     answerSource();
     expect((await pending).map(({ shard }) => shard).sort()).toEqual([0, 1, 2, 3]);
     expect(purged.slice(-2)).toEqual(["0 answered", "3 asked"]);
+    // In the same round, the target would take the second call for a duplicate.
+    expect(attempts).toMatchObject([{ round: 2 * planned.epoch }, { round: 2 * planned.epoch + 1 }]);
   });
 
   test("is repeated on all shards if one of them no longer owns slots that the edge expected there", async () => {

@@ -65,7 +65,7 @@ async function imported(
   mode: ImportMode = "if-absent",
   resume?: string,
 ) {
-  const importer = new Importer({ client, timers, now, random: () => 0.5 }, { mode, resume });
+  const importer = new Importer({ client, timers, now, random: () => 0.5 }, { mode, resume, id: "import" });
   const problem = await importer.run(streamOf(text));
   return { problem, ...importer.progress };
 }
@@ -86,7 +86,7 @@ describe("what is exported", () => {
       const target = new MemoryClient();
       const importer = new Importer(
         { client: target, timers, now, random: Math.random },
-        { mode: "if-absent", resume: undefined },
+        { mode: "if-absent", resume: undefined, id: "import" },
       );
       expect(await importer.run(streamOf(text, pieceBytes))).toBeUndefined();
       expect(importer.progress).toMatchObject({ complete: true, start: null, entries: 8, stored: 8, skipped: 0 });
@@ -364,10 +364,22 @@ describe("a file that is not whole", () => {
     });
     const importer = new Importer(
       { client: new MemoryClient(), timers, now, random: Math.random },
-      { mode: "if-absent", resume: undefined },
+      { mode: "if-absent", resume: undefined, id: "import" },
     );
     expect(await importer.run(body)).toMatchObject({ slug: "malformed-import" });
   });
+});
+
+test("every attempt to import an entry has the same idempotency key, which no other entry has", async () => {
+  const text = await segment(filled());
+  const idsOf = async () => {
+    const target = new MemoryClient();
+    await imported(target, text, "overwrite");
+    return target.batches.flat().map((operation) => (operation.kind === "get" ? undefined : operation.idempotency?.id));
+  };
+  const ids = await idsOf();
+  expect(new Set(ids.filter((id) => id !== undefined)).size).toBe(8);
+  expect(await idsOf()).toEqual(ids);
 });
 
 describe("an import that stops half way", () => {
