@@ -14,7 +14,7 @@ import { type Configuration, editedText, findConfiguration, writeConfiguration }
 import { checkEnvironment, placeOf } from "./project/environments.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
-import { formatCount, formatDuration, plural } from "./terminal/units.ts";
+import { formatCount, formatDuration, formatSlots, plural } from "./terminal/units.ts";
 
 export interface RecoverOptions {
   readonly from: string;
@@ -70,7 +70,7 @@ const COLUMNS = [
   { title: "MISSING AT MOST" },
 ] as const;
 
-function printCopies({ out }: Session, { atMs, copies, movingSlots }: CopiesView): void {
+function printCopies({ out }: Session, { atMs, copies, slotsAtRisk }: CopiesView): void {
   const rows = copies.map(({ shard, index, keys, writtenMs }) =>
     index === 0
       ? [shard, "-", "-", { text: "nothing is there", paint: out.paint("red") }, "everything, if it was ever written"]
@@ -78,11 +78,16 @@ function printCopies({ out }: Session, { atMs, copies, movingSlots }: CopiesView
   );
   out.table(COLUMNS, rows);
   out.line();
-  if (movingSlots > 0) {
-    out.line(
-      `${plural(movingSlots, "slot")} moved between shards: those of the last minute may have two owners or none`,
-    );
-  }
+  if (slotsAtRisk.length > 0) out.line(slotsAtRiskText(slotsAtRisk));
+}
+
+/** Pure. Names the slots about which the copies disagree, by the shard that will own them. */
+export function slotsAtRiskText(slots: CopiesView["slotsAtRisk"]): string {
+  const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
+    ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
+  );
+  const warning = `warning: ${plural(slots.length, "slot")} moved shortly before the loss and may have lost data`;
+  return [`${warning}. Write their keys again:`, ...lines, ""].join("\n");
 }
 
 function missingText(ms: number): string {

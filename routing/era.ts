@@ -69,30 +69,3 @@ export function startingTopology(stored: Topology | undefined, founding: Topolog
   const isCurrent = stored?.cluster === founding.cluster && stored.epoch >= founding.epoch;
   return isCurrent ? stored : founding;
 }
-
-/**
- * The last topology of a lost home, with all replicas in the new home. `founding`: the topology that follows from the
- * variables of the new era. The slots stay where they are, because the shards' logs know their owners.
- */
-export function recoveredTopology(lost: Topology, founding: Topology): Topology {
-  const placed = founding.shards[0]?.replicas[0];
-  if (placed === undefined) throw new Error("a topology has shards with replicas");
-  const { cluster, slots, moves, cancelled, movedAt, nextShard } = lost;
-  const shards = lost.shards.map(({ shard, weight, replicas }) => ({
-    shard,
-    weight,
-    replicas: replicas.map((_, replica) => ({ ...placed, replica })),
-    since: founding.epoch,
-  }));
-  const epoch = founding.epoch + Math.min(1, lost.epoch - eraStartOf(lost.epoch));
-  return {
-    cluster,
-    epoch,
-    shards,
-    slots,
-    ...(moves === undefined ? {} : { moves }),
-    ...(cancelled === undefined ? {} : { cancelled }),
-    ...(movedAt === undefined ? {} : { movedAt }),
-    ...(nextShard === undefined ? {} : { nextShard }),
-  };
-}

@@ -21,3 +21,14 @@ function hashedPart(key: string): string {
   const close = key.indexOf("}", open + 1);
   return close > open + 1 ? key.slice(open + 1, close) : key;
 }
+
+/** Writes a set of slots as a bitmap in hexadecimal: digit n has slots 4n to 4n + 3, the lowest bit first. */
+export function slotsToHex(has: (slot: number) => boolean): string {
+  const digitAt = (first: number) => [0, 1, 2, 3].reduce((sum, bit) => sum + (has(first + bit) ? 1 << bit : 0), 0);
+  return Array.from({ length: SLOT_COUNT / 4 }, (_, at) => digitAt(4 * at).toString(16)).join("");
+}
+
+/** Whether the set that `slotsToHex` has written contains the slot. */
+export function hexHasSlot(hex: string, slot: number): boolean {
+  return (Number.parseInt(hex.charAt(slot >> 2), 16) & (1 << (slot & 3))) !== 0;
+}

@@ -125,6 +125,11 @@ export function buildTopology(config: ClusterConfig): Topology {
   return { cluster: config.cluster, epoch, shards, slots: placed.slots };
 }
 
+/** The slots that the topology gives to the shard, in ascending order. */
+export function slotsOfShard({ slots }: Pick<Topology, "slots">, shard: number): readonly number[] {
+  return slots.flatMap((owner, slot) => (owner === shard ? [slot] : []));
+}
+
 /** Number of the replica that normally leads: the first to be asked and the first to campaign. */
 export function preferredLeader(shard: ShardPlacement): number {
   const [first] = shard.replicas;

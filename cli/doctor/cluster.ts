@@ -3,7 +3,7 @@
 import type { ClusterConfig } from "../../routing/cluster-config.ts";
 import type { ClusterView, ReplicaView } from "../../worker/api/admin-schemas.ts";
 import { shardStatus } from "../shared/shard-status.ts";
-import { formatBytes, formatDuration, plural } from "../terminal/units.ts";
+import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/units.ts";
 import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 import { checkHome, checkPlacement, type PlacementSettings } from "./placement.ts";
@@ -55,6 +55,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     ...checkEra(findings.view, findings.local?.cluster),
     ...checkReplicas(findings.view),
     checkLag(findings.view),
+    checkOwnership(findings.view),
     checkMoves(findings.view),
     checkBackground(findings.view),
     checkSweep(findings),
@@ -162,6 +163,18 @@ function checkLag({ shards }: ClusterView): Check {
     text,
     "watch it with `npx halo-cache top`: it should shrink; if not, the replica is overloaded or far away",
   );
+}
+
+function checkOwnership({ ownership }: ClusterView): Check {
+  const name = "slot ownership";
+  if (ownership === undefined) return pass(name, "the logs of the shards that answer agree with the topology");
+  const { unowned, conflicting } = ownership;
+  const findings = [
+    ...(unowned.length === 0 ? [] : [`not owned by the listed shard: ${formatSlots(unowned)}`]),
+    ...(conflicting.length === 0 ? [] : [`owned by another shard: ${formatSlots(conflicting)}`]),
+  ];
+  const advice = "run this again if slots have just moved; if it stays so, export the data and report it as a bug";
+  return fail(name, findings.join("; "), advice);
 }
 
 function checkMoves({ moves }: ClusterView): Check {

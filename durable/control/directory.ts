@@ -10,8 +10,9 @@
 import { DurableObject } from "cloudflare:workers";
 import { createDurable } from "itty-durable";
 import type { ClusterConfig } from "../../routing/cluster-config.ts";
-import { type Era, recoveredTopology } from "../../routing/era.ts";
+import type { Era } from "../../routing/era.ts";
 import { type Foundation, foundationOf, foundedConfig, parseFoundation } from "../../routing/foundation.ts";
+import { recoveredTopology } from "../../routing/recovery.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/retired-shards.ts";
 import { withCompleted, withSettled } from "../../routing/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology.ts";
@@ -210,15 +211,16 @@ export class Directory extends DurableObject<Variables> {
 
   /**
    * In a new era, asks the copies for the last topology of the lost home. Rejects until they answer: without that
-   * topology, shards that were added later would be missing.
+   * topology, shards that were added later would be missing. Race: of two concurrent calls, the first one's choice of
+   * slot owners stays, because both have the same epoch.
    */
   async #begin(): Promise<void> {
     const { number, from } = this.#era;
     const { kv } = this.ctx.storage;
     if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
     const first = buildTopology({ ...this.#config, era: number - 1 });
-    const { topology } = await readCopies(this.env, first, from);
-    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config))]);
+    const { topology, copies } = await readCopies(this.env, first, from);
+    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), copies)]);
     kv.put(BEGUN_KEY, true);
   }
 

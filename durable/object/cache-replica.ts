@@ -98,7 +98,14 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // replicas do so too.
     const foundation = foundingTopologyOf(foundedConfig(config, kv.get<Foundation>(FOUNDATION_KEY)));
     this.#ownership = new Ownership(startingTopology(kv.get<Topology>(TOPOLOGY_KEY), foundation));
-    this.#copies = new CopyHolder({ env, storage: ctx.storage, settings: this.#settings, ownership: this.#ownership });
+    this.#copies = new CopyHolder({
+      env,
+      storage: ctx.storage,
+      settings: this.#settings,
+      ownership: this.#ownership,
+      founding: foundation,
+      readTopology: directory.read,
+    });
     this.#topology = new TopologyWatch({
       ownership: this.#ownership,
       read: directory.read,

@@ -3,12 +3,13 @@
 
 import { firstEpochOf } from "../../routing/era.ts";
 import { parseReplicaName } from "../../routing/replica-name.ts";
-import { generationIn } from "../../routing/topology.ts";
+import { generationIn, slotsOfShard, type Topology } from "../../routing/topology.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { SqlReplicaStorage } from "../adapters/sql-storage.ts";
 import { memberId, type Ownership } from "../replica/ownership.ts";
 import type { SnapshotCursor } from "../replica/ports.ts";
 import { type CopyPart, completeCopy, copyPart, takeOver } from "../replica/takeover.ts";
+import { slotClaims } from "../store/recovered-slots.ts";
 import type { CopyStatus } from "../wire/status.ts";
 import { copyIn } from "./copies.ts";
 import type { HaloEnv } from "./namespaces.ts";
@@ -25,6 +26,10 @@ interface HolderParts {
   readonly storage: DurableObjectStorage;
   readonly settings: Pick<ObjectSettings, "HALO_ERA">;
   readonly ownership: Ownership;
+  /** The topology that follows from the variables. */
+  readonly founding: Topology;
+  /** Reads the Directory's topology. Rejects if the Directory does not answer. */
+  readonly readTopology: () => Promise<Topology>;
 }
 
 export class CopyHolder {
@@ -40,8 +45,11 @@ export class CopyHolder {
   /** `open`: the running replica. Undefined: none runs. */
   status(name: string, open: OpenReplica | undefined): Omit<CopyStatus, "topology"> {
     if (open?.isReadReplica === true) open.replica.storeAll();
-    const { checkpointIndex: index, checkpointState } = open?.storage ?? completeCopy(this.#stored(name));
-    return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys };
+    const copy = open?.storage ?? completeCopy(this.#stored(name));
+    const { checkpointIndex: index, checkpointState } = copy;
+    const firstSlots = slotsOfShard(this.#parts.founding, parseReplicaName(name)?.shard ?? 0);
+    const claims = index === 0 ? [] : slotClaims(copy.marks(), firstSlots);
+    return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys, claims };
   }
 
   /** Must not be called while a replica runs here. */
@@ -65,13 +73,15 @@ export class CopyHolder {
   }
 
   async #takeOver(name: string): Promise<void> {
-    const { env, settings, storage } = this.#parts;
+    const { env, readTopology, settings, storage } = this.#parts;
     const { number, from } = settings.HALO_ERA;
     const identity = parseReplicaName(name);
     if (identity === undefined || from === undefined) throw new Error(`${name} has no copy to take over`);
     const { cluster, shard } = identity;
     const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
-    await takeOver(this.#stored(name), memberId(identity), async (after) => {
+    // Only the Directory has seen the copies of all shards, and knows which slots this one keeps.
+    const successor = { member: memberId(identity), shard, topology: await readTopology() };
+    await takeOver(this.#stored(name), successor, async (after) => {
       for (let tries = 1; ; tries++) {
         const copy = copyIn(env, from, source);
         const reply = await copy.stub.handOver(copy.name, after).catch((error: unknown) => {

@@ -1,5 +1,6 @@
 // What a replica reports about itself. Platform-free.
 
+import { slotsToHex } from "../../routing/slots.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
 import type { MembershipKeeper } from "./membership-keeper.ts";
 import { type ReplicaContext, replicaOf } from "./replica-context.ts";
@@ -8,6 +9,7 @@ import type { Checkpoints } from "./upkeep/checkpoints.ts";
 export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, members: MembershipKeeper): ReplicaStatus {
   const { core, counters, driver, hits, hotKeys, options, ports, role, store, telemetry } = context;
   const { storage } = ports;
+  const { slots } = store.marks;
   const nowMs = ports.timers.now();
   const { name, shard, replica, generation, region } = options;
   return {
@@ -27,6 +29,7 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     leaseRemainingMs: core.leaderState?.leaseRemainingMs(core) ?? 0,
     quiesced: core.asleep,
     epoch: ports.ownership.epoch,
+    ...(slots.isFounded ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
     keys: store.usage.keys,
     bytes: store.usage.bytes,
     transactions: store.marks.transactions.counts,

@@ -3,10 +3,20 @@
 // empty ones could elect a leader without the data. Platform-free.
 
 import { continuedIn, eraNumberOf } from "../../routing/era.ts";
+import { ownershipEpochOf } from "../../routing/recovery.ts";
+import { slotsOfShard, type Topology } from "../../routing/topology.ts";
 import { decodeBatch } from "../store/codec.ts";
-import { decodeSnapshotChunk, encodeSnapshotChunk } from "../store/snapshot-codec.ts";
+import type { Mark } from "../store/entry.ts";
+import { withAdoptedSlots } from "../store/recovered-slots.ts";
+import { markBytes } from "../store/sizes.ts";
+import {
+  decodeSnapshotChunk,
+  encodeSnapshotChunk,
+  SNAPSHOT_CHUNK_BYTES_TARGET,
+  type SnapshotChunk,
+} from "../store/snapshot-codec.ts";
 import { Store, type StoreOptions } from "../store/store.ts";
-import { placedIn } from "./ownership.ts";
+import { compareMarks } from "../store/tree/checkpoint-codec.ts";
 import type { ReplicaStorage, SnapshotCursor } from "./ports.ts";
 
 /** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
@@ -41,20 +51,38 @@ export function copyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined
   return { index, term: copy.term(index) ?? copy.snapshot.term, ...copy.exportChunk(after) };
 }
 
-/**
- * Fills an empty storage with the copy. `member`: id of the replica that the storage belongs to. If this is interrupted,
- * it begins again.
- */
+/** The replica that takes over a copy. */
+export interface Successor {
+  /** Its id in its group. */
+  readonly member: string;
+  readonly shard: number;
+  /** A topology of the new era from its Directory. No slot of this shard can move before the shard has started. */
+  readonly topology: Topology;
+}
+
+/** Fills the successor's empty storage with the copy. If this is interrupted, it begins again. */
 export async function takeOver(
   storage: ReplicaStorage,
-  member: string,
+  { member, shard, topology }: Successor,
   readPart: (after: SnapshotCursor | undefined) => Promise<CopyPart>,
 ): Promise<void> {
-  const era = eraNumberOf(placedIn(member));
+  const era = eraNumberOf(topology.epoch);
   let part = await readPart(undefined);
   storage.beginImport();
+  // A snapshot begins with its marks. They are collected, because they are rewritten as a whole.
+  let marks: Mark[] | undefined = [];
   for (;;) {
-    storage.importChunk(inNewEra(part.bytes, era));
+    const chunk = decodeSnapshotChunk(part.bytes);
+    const state = inNewEra(chunk.state, era);
+    marks?.push(...chunk.marks);
+    const hasRows = chunk.entries.length + chunk.idempotency.length > 0;
+    if (marks !== undefined && (hasRows || part.next === undefined)) {
+      const epoch = Math.min(topology.epoch, ownershipEpochOf(era));
+      const adoption = { slots: slotsOfShard(topology, shard), epoch, revision: state.revision };
+      importMarks(storage, state, withAdoptedSlots(marks, adoption));
+      marks = undefined;
+    }
+    if (hasRows) storage.importChunk(encodeSnapshotChunk({ ...chunk, state, marks: [] }));
     if (part.next === undefined) break;
     part = await readPart(part.next);
   }
@@ -67,8 +95,23 @@ export async function takeOver(
  * Versions and lock tokens continue far above all that the lost home can have given. Its last purges may be missing, so
  * they count as forgotten: values that were loaded under its fill tokens are refused.
  */
-function inNewEra(bytes: Uint8Array, era: number): Uint8Array {
-  const chunk = decodeSnapshotChunk(bytes);
-  const revision = continuedIn(era, chunk.state.revision);
-  return encodeSnapshotChunk({ ...chunk, state: { ...chunk.state, revision, forgottenPurge: revision } });
+function inNewEra(state: SnapshotChunk["state"], era: number): SnapshotChunk["state"] {
+  const revision = continuedIn(era, state.revision);
+  return { ...state, revision, forgottenPurge: revision };
+}
+
+/** Imports the marks in the order of the tree, in chunks of the usual size. A larger mark has a chunk of its own. */
+function importMarks(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly Mark[]): void {
+  let marks: Mark[] = [];
+  let bytes = 0;
+  const flush = () => storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], marks }));
+  for (const mark of all.toSorted(compareMarks)) {
+    if (bytes > 0 && bytes + markBytes(mark) > SNAPSHOT_CHUNK_BYTES_TARGET) {
+      flush();
+      [marks, bytes] = [[], 0];
+    }
+    marks.push(mark);
+    bytes += markBytes(mark);
+  }
+  flush();
 }

@@ -1,5 +1,6 @@
 // Pure. Messages about the state of a replica: its own report, and an edge's suspicion that it is dead.
 
+import type { SlotClaim } from "../../routing/recovery.ts";
 import type { Topology } from "../../routing/topology.ts";
 import type { Traffic } from "../../routing/traffic.ts";
 import type { HitCounts } from "../replica/hit-counts.ts";
@@ -56,6 +57,11 @@ export interface StateSummary {
  * epoch by the replica's own clock.
  */
 export interface ReplicaStatus {
+  /**
+   * The slots that the applied log owns, as a bitmap in hexadecimal: digit n has slots 4n to 4n + 3, the lowest bit first.
+   * Absent: no slot has ever moved, and the topology alone decides.
+   */
+  readonly ownedSlots?: string | undefined;
   readonly name: string;
   readonly shard: number;
   readonly replica: number;
@@ -175,6 +181,8 @@ export interface CopyStatus {
   /** When the last stored write was made, by the leader's clock. All earlier writes are stored, too. */
   readonly writtenMs: number;
   readonly keys: number;
+  /** What the copy has of each slot. */
+  readonly claims: readonly SlotClaim[];
   /** The newest topology that the object has stored. Null: it knows only the one that follows from the variables. */
   readonly topology: Topology | null;
 }

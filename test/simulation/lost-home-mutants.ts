@@ -19,8 +19,8 @@ export const LOST_HOME_MUTANTS: readonly Mutant[] = [
     name: "versions-of-a-lost-home-again",
     mistake: "a new home gives versions and lock tokens that the lost one may have given already",
     file: TAKEOVER,
-    find: "const revision = continuedIn(era, chunk.state.revision);",
-    replace: "const revision = chunk.state.revision;",
+    find: "const revision = continuedIn(era, state.revision);",
+    replace: "const revision = state.revision;",
     workload: "lost_home",
   },
   {

@@ -4,7 +4,8 @@
 
 import { completeCopy, copyPart, takeOver } from "../../durable/replica/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
-import { ERA_STRIDE, recoveredTopology, startingTopology } from "../../routing/era.ts";
+import { ERA_STRIDE, startingTopology } from "../../routing/era.ts";
+import { recoveredTopology } from "../../routing/recovery.ts";
 import type { Region } from "../../routing/region.ts";
 import { standbyOf } from "../../routing/standby.ts";
 import { buildTopology } from "../../routing/topology.ts";
@@ -114,8 +115,9 @@ async function begin(
     }
     first.restart();
   }
-  if (random.chance(0.3)) await takeOver(first.storage, first.member, interrupted).catch(() => restarted(first));
-  await takeOver(first.storage, first.member, async (after) => copyPart(copy, after));
+  const successor = { member: first.member, shard: SHARD, topology: group.topology };
+  if (random.chance(0.3)) await takeOver(first.storage, successor, interrupted).catch(() => restarted(first));
+  await takeOver(first.storage, successor, async (after) => copyPart(copy, after));
   restarted(first);
   const leader = await group.lead(0, keys[0]);
   for (const key of keys) {
@@ -157,7 +159,7 @@ async function returnHome(world: World, region: Region, history: readonly Operat
   network.isCalm = true;
   network.mendAll();
   for (const host of old) returned(host, startingTopology(host.topology, founding));
-  world.publish(recoveredTopology(world.directory, founding));
+  world.publish(recoveredTopology(world.directory, founding, new Map()));
   const returnedMs = loop.nowMs;
   await loop.run(returnedMs + RETURN_MS);
   const served = history.find(({ invokedMs, outcome }) => invokedMs > returnedMs && outcome === "ok");

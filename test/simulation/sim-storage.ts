@@ -313,11 +313,11 @@ export class SimStorage implements ReplicaStorage {
     const { tables, checkpointState } = this.content;
     const start: RowCursor = { entriesDone: 0, recordsDone: 0, marksDone: 0 };
     const { entriesDone, recordsDone, marksDone } = (after as RowCursor | undefined) ?? start;
-    const entries = this.#partOf(tables.entries, entriesDone);
+    const marks = this.#partOf(tables.marks, marksDone);
+    const entries = marks.length > 0 ? [] : this.#partOf(tables.entries, entriesDone);
     for (const entry of entries) this.#checkedEntry(entry);
-    const idempotency = entries.length > 0 ? [] : this.#partOf(tables.idempotency, recordsDone);
+    const idempotency = marks.length + entries.length > 0 ? [] : this.#partOf(tables.idempotency, recordsDone);
     for (const record of idempotency) this.#checkedRecord(record);
-    const marks = entries.length + idempotency.length > 0 ? [] : this.#partOf(tables.marks, marksDone);
     const next: RowCursor = {
       entriesDone: entriesDone + entries.length,
       recordsDone: recordsDone + idempotency.length,

@@ -109,6 +109,13 @@ export const clusterViewSchema = named(
     underReplicated: z.array(z.object({ shard: shardNumber, missing: z.array(z.string()).readonly() })).meta({
       description: "Shards with listed replicas that do not answer or do not vote",
     }),
+    ownership: z
+      .object({
+        unowned: z.array(z.int()).meta({ description: "Slots that the log of their listed shard does not own" }),
+        conflicting: z.array(z.int()).meta({ description: "Slots that the log of another shard owns" }),
+      })
+      .meta({ description: "Where the shards' logs contradict the topology, apart from moves; absent: nowhere" })
+      .optional(),
     background: z.object({
       paused: z.boolean(),
       untilMs: known(z.int()).meta({ description: "When it goes on by itself" }),
@@ -329,7 +336,9 @@ export const copiesSchema = named(
     atMs: time,
     era: z.int().meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" }),
     epoch: z.int().meta({ description: "The newest topology that the copies or this edge know" }),
-    movingSlots: z.int().meta({ description: "Slots that were moving between shards" }),
+    slotsAtRisk: z.array(z.object({ slot: z.int(), owner: shardNumber })).meta({
+      description: "Slots that moved shortly before the loss and may lack data, each with its owner after a recovery",
+    }),
     copies: z.array(
       z.object({
         shard: shardNumber,

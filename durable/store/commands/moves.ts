@@ -81,7 +81,7 @@ function begin(work: MoveWorkspace, slot: number, move: number, to: number): Slo
   const mayBegin = state === "owned" ? move > (known?.move ?? 0) : state === "copying" && move >= (known?.move ?? 0);
   if (!mayBegin) return "refused";
   const { since = 0, base = 0, revision = 0 } = known ?? {};
-  return { ...blank(slot), state: "copying", since, base, revision, move, attempt: work.nextVersion(), peer: to };
+  return { ...blankSlot(slot), state: "copying", since, base, revision, move, attempt: work.nextVersion(), peer: to };
 }
 
 function thaw({ marks }: Workspace, id: MoveId): SlotMark | "refused" {
@@ -105,7 +105,7 @@ function callOff({ marks }: Workspace, slot: number, move: number): SlotMark | "
   if (!isOurs || (known !== undefined && known.state === "owned" && known.move >= move)) return "done";
   if (known !== undefined && known.move > move) return "done";
   const { since = 0, base = 0, revision = 0 } = known ?? {};
-  return { ...blank(slot), state: "owned", since, base, revision, move };
+  return { ...blankSlot(slot), state: "owned", since, base, revision, move };
 }
 
 // --- target ---
@@ -122,7 +122,7 @@ function importBegin(
   if (isSame && known.attempt === attempt) return "done";
   const isNewer = known === undefined || move > known.move || (isSame && attempt > known.attempt);
   if (!isNewer) return "refused";
-  return { ...blank(slot), state: "importing", move, attempt, peer: from, base: work.nextVersion() };
+  return { ...blankSlot(slot), state: "importing", move, attempt, peer: from, base: work.nextVersion() };
 }
 
 export function importRows(
@@ -193,7 +193,7 @@ function drop({ marks }: Workspace, slot: number, move: number): SlotMark | "ref
     return known.state === "dropped" || known.move > move ? "done" : "refused";
   }
   const { base = 0, peer = 0 } = known ?? {};
-  return { ...blank(slot), state: "dropped", move, base, peer };
+  return { ...blankSlot(slot), state: "dropped", move, base, peer };
 }
 
 /** Hash of a row. It tells apart rows with the same key. The value is left out, because the version identifies it. */
@@ -205,7 +205,7 @@ function isOf(known: SlotMark, { move, attempt }: MoveId): boolean {
   return known.move === move && known.attempt === attempt;
 }
 
-function blank(slot: number): Omit<SlotMark, "state" | "move"> {
+export function blankSlot(slot: number): Omit<SlotMark, "state" | "move"> {
   const nothing = { since: 0, attempt: 0, peer: 0, base: 0, chunks: 0, rows: 0, digest: 0, revision: 0 };
   return { kind: "slot", name: String(slot), slot, ...nothing };
 }

@@ -21,7 +21,9 @@ function copyOf(host: Host) {
 async function recovered(era: number, copy = groupIn(1).host(0).storage): Promise<Host> {
   const group = groupIn(era);
   const first = group.host(0);
-  await takeOver(first.storage, first.member, async (after) => copyPart(copy, after));
+  await takeOver(first.storage, { member: first.member, shard: 0, topology: group.topology }, async (after) =>
+    copyPart(copy, after),
+  );
   restarted(first);
   return group.lead(0);
 }

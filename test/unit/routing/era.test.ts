@@ -1,7 +1,8 @@
 // Eras: whatever a lost home has given or stored is older than anything of the new one.
 
 import { expect, test } from "vitest";
-import { ERA_STRIDE, ERAS_MAX, firstEpochOf, recoveredTopology, startingTopology } from "../../../routing/era.ts";
+import { ERA_STRIDE, ERAS_MAX, firstEpochOf, startingTopology } from "../../../routing/era.ts";
+import { recoveredTopology } from "../../../routing/recovery.ts";
 import { standbyRegionOf } from "../../../routing/standby.ts";
 import { buildTopology } from "../../../routing/topology.ts";
 import { changedTopology, successorProblem } from "../../../routing/topology-change.ts";
@@ -29,7 +30,7 @@ test("an object of a lost home starts with the topology of the new era, and one 
 test("shards that were added to the lost home keep their slots in the new one", () => {
   const changed = changedTopology(first, { kind: "add_shard", replicas: 3 });
   if (!changed.ok) throw new Error(changed.problem);
-  const recovered = recoveredTopology(changed.topology, second);
+  const recovered = recoveredTopology(changed.topology, second, new Map());
   expect(parseTopology(recovered)).toMatchObject({ ok: true });
   expect(recovered.epoch).toBeGreaterThan(second.epoch);
   expect(recovered.slots).toEqual(changed.topology.slots);
@@ -47,7 +48,7 @@ test("the last era still has valid epochs, and positions that fit into a bookmar
 test("topology changes never reach the epochs of the next era, and a recovery makes all epochs available again", () => {
   const late = { ...first, epoch: firstEpochOf(2) - 2 };
   expect(successorProblem(late, { ...late, epoch: late.epoch + 1 })).toContain("no epochs left");
-  expect(recoveredTopology(late, second).epoch).toBe(second.epoch + 1);
+  expect(recoveredTopology(late, second, new Map()).epoch).toBe(second.epoch + 2);
 });
 
 const at = (...regions: ("weur" | "eeur" | "enam" | "apac")[]) => regions.map((region) => ({ region }));

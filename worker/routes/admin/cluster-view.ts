@@ -7,6 +7,7 @@ import { isolateId } from "../../../durable/object/isolate.ts";
 import { addedHits } from "../../../durable/replica/hit-counts.ts";
 import { inTime } from "../../../durable/replica/in-time.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import { hexHasSlot } from "../../../routing/slots.ts";
 import type { Topology } from "../../../routing/topology.ts";
 import {
   type ShardView as ListedShard,
@@ -83,8 +84,29 @@ export function clusterViewOf({
     moves: { ...progressOf(topology), ...waitingAmong(view, reports) },
     hits: addedHits([...reports.values()].flatMap((report) => ("error" in report ? [] : report.hits))),
     underReplicated: view.shards.flatMap((shard) => underReplicated({ shard, answers: answersOf(shard, reports) })),
+    ...ownershipAmong(view, reports),
     shards,
   };
+}
+
+/** Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are skipped. */
+function ownershipAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView, "ownership"> {
+  const { slots, moves = [], cancelled = [] } = view.topology;
+  const moving = new Set([...moves, ...cancelled].map(({ slot }) => slot));
+  const logs = view.shards.flatMap((listed) => {
+    const [newest] = [...answersOf(listed, reports).values()].sort(
+      (one, other) => other.appliedIndex - one.appliedIndex,
+    );
+    return newest?.ownedSlots === undefined ? [] : [{ shard: listed.shard, owned: newest.ownedSlots }];
+  });
+  const resting = [...slots.keys()].filter((slot) => !moving.has(slot));
+  const unowned = resting.filter((slot) =>
+    logs.some(({ shard, owned }) => shard === slots[slot] && !hexHasSlot(owned, slot)),
+  );
+  const conflicting = resting.filter((slot) =>
+    logs.some(({ shard, owned }) => shard !== slots[slot] && hexHasSlot(owned, slot)),
+  );
+  return unowned.length + conflicting.length === 0 ? {} : { ownership: { unowned, conflicting } };
 }
 
 /** Returns the moves that wait for room in their target shard. The leaders of the source shards report them. */

@@ -4,6 +4,7 @@
 import { inTime } from "../../../durable/replica/in-time.ts";
 import type { Copies } from "../../../durable/wire/status.ts";
 import { eraNumberOf } from "../../../routing/era.ts";
+import { recoveredSlots } from "../../../routing/recovery.ts";
 import type { Region } from "../../../routing/region.ts";
 import type { Topology } from "../../../routing/topology.ts";
 import { type CopiesView, copiesQuerySchema } from "../../api/admin-schemas.ts";
@@ -39,7 +40,9 @@ export async function handleCopies(deps: CopiesDeps, request: Request): Promise<
     atMs: now(),
     era: eraNumberOf(topology.epoch),
     epoch: topology.epoch,
-    movingSlots: (topology.moves ?? []).length,
+    slotsAtRisk: recoveredSlots(topology, copies).flatMap(({ slot, owner, mayHaveLostData }) =>
+      mayHaveLostData ? [{ slot, owner }] : [],
+    ),
     copies: [...copies]
       .map(([shard, { index, writtenMs, keys }]) => ({ shard, index, writtenMs, keys }))
       .toSorted((one, other) => one.shard - other.shard),

@@ -1,0 +1,54 @@
+// Pure. A shard's slots across a recovery: what its copy claims, and how it adopts the owners that routing/recovery.ts has
+// chosen from the claims of all shards.
+
+import type { SlotClaim } from "../../routing/recovery.ts";
+import { SLOT_COUNT, slotOf } from "../../routing/slots.ts";
+import { blankSlot } from "./commands/moves.ts";
+import type { Mark } from "./entry.ts";
+import { isOfSlots, type SlotMark, SlotTable, slotBitmap } from "./slots.ts";
+
+/** `firstSlots`: the slots that the cluster's first topology gave the shard. They count until it takes part in a move. */
+export function slotClaims(marks: readonly Mark[], firstSlots: readonly number[]): readonly SlotClaim[] {
+  const table = new SlotTable(marks);
+  table.recordFounding(slotBitmap(firstSlots));
+  return allSlots().flatMap((slot): SlotClaim[] => {
+    if (table.owns(slot)) return [{ slot, state: "owned", move: table.ownedSince(slot), attempt: 0 }];
+    const record = table.record(slot);
+    if (record?.state !== "sealed" && record?.state !== "moved") return [];
+    return [{ slot, state: record.state, move: record.move, attempt: record.attempt }];
+  });
+}
+
+export interface Adoption {
+  /** The slots that the shard owns from now on. */
+  readonly slots: readonly number[];
+  /** Epoch with which the shard records every slot. Requests for all shards are refused with an earlier one. */
+  readonly epoch: number;
+  /** The shard's first revision in the new era. */
+  readonly revision: number;
+}
+
+/**
+ * The marks of a shard that owns exactly `slots`, and takes part in no move. Housekeeping deletes the rows of all other
+ * slots. Their open transactions end here, because no request for these slots reaches this shard any more.
+ */
+export function withAdoptedSlots(marks: readonly Mark[], { slots, epoch, revision }: Adoption): readonly Mark[] {
+  const table = new SlotTable(marks);
+  const owned = new Set(slots);
+  const records = allSlots().map((slot): SlotMark => {
+    const { state, base = 0 } = table.record(slot) ?? {};
+    if (!owned.has(slot)) return { ...blankSlot(slot), state: "dropped", move: epoch };
+    // The rows of an unfinished or abandoned copy may be of any age, so they are ignored.
+    const isPartial = state === "importing" || state === "dropped";
+    return { ...blankSlot(slot), state: "owned", since: epoch, move: epoch, base: isPartial ? revision : base };
+  });
+  const kept = marks.filter((mark) => {
+    if (mark.kind === "intent") return mark.keys.every((key) => owned.has(slotOf(key)));
+    return mark.kind === "record" ? owned.has(mark.slot) : !isOfSlots(mark);
+  });
+  return [{ kind: "founding", name: "", slots: slotBitmap(slots) }, ...records, ...kept];
+}
+
+function allSlots(): readonly number[] {
+  return Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
+}

@@ -1,0 +1,45 @@
+// The copies of two shards are from different moments of a slot's move. After a recovery, one of them owns the slot.
+
+import { expect, test } from "vitest";
+import { blankSlot } from "../../../durable/store/commands/moves.ts";
+import type { Mark } from "../../../durable/store/entry.ts";
+import type { SlotState } from "../../../durable/store/mutation.ts";
+import { slotClaims, withAdoptedSlots } from "../../../durable/store/recovered-slots.ts";
+import { SlotTable } from "../../../durable/store/slots.ts";
+import { recoveredSlots, recoveredTopology } from "../../../routing/recovery.ts";
+import { buildTopology, slotsOfShard } from "../../../routing/topology.ts";
+import { parseTopology } from "../../../routing/topology-parser.ts";
+
+const config = { cluster: "test", replicas: 3, regions: ["weur"], weights: [1, 1] } as const;
+const first = buildTopology(config);
+const slot = first.slots.indexOf(0);
+const lost = { ...first, epoch: 2, slots: first.slots.with(slot, 1), movedAt: [{ epoch: 1, slots: [slot] }] };
+
+function marksIn(state: SlotState | undefined): readonly Mark[] {
+  if (state === undefined) return [];
+  return [{ ...blankSlot(slot), state, move: 1, attempt: 1, since: state === "owned" ? 1 : 0 }];
+}
+
+test.each([
+  ["moved", undefined, 0, true],
+  ["moved", "importing", 0, true],
+  ["moved", "sealed", 1, true],
+  ["moved", "owned", 1, false],
+  ["frozen", "sealed", 0, true],
+  ["copying", "owned", 1, true],
+  [undefined, "owned", 1, true],
+  [undefined, undefined, 0, true],
+] as const)("source %s, target %s: only shard %i owns the slot", (source, target, owner, mayHaveLostData) => {
+  const marks = [marksIn(source), marksIn(target)];
+  const copies = new Map(marks.map((own, shard) => [shard, { claims: slotClaims(own, slotsOfShard(first, shard)) }]));
+  const named = recoveredSlots(lost, copies).filter((one) => one.mayHaveLostData);
+  expect(named).toEqual(mayHaveLostData ? [{ slot, owner, target: 1, mayHaveLostData }] : []);
+  const topology = recoveredTopology(lost, buildTopology({ ...config, era: 2 }), copies);
+  expect(parseTopology(topology)).toMatchObject({ ok: true });
+  expect(topology.slots).toEqual(first.slots.with(slot, owner));
+  for (const [shard, own] of marks.entries()) {
+    const table = new SlotTable(withAdoptedSlots(own, { slots: slotsOfShard(topology, shard), epoch: 9, revision: 9 }));
+    expect(topology.slots.map((_, at) => table.owns(at))).toEqual(topology.slots.map((one) => one === shard));
+    expect(table.hasFrozen).toBe(false);
+  }
+});
