@@ -43,7 +43,7 @@ export class KeyValueStore {
   /** Reads many texts in one request. Undefined: there is no value, or its bytes are not UTF-8. */
   async getTexts(names: readonly string[]): Promise<(string | undefined)[]> {
     const results = await this.#batch("get", names, ({ value }: { value?: unknown }, key) => {
-      const found = (value as { readonly text?: string } | undefined)?.text;
+      const found = textIn(value);
       return isHashed(key) ? found?.slice(found.indexOf("\n") + 1) : found;
     });
     return await Promise.all(
@@ -100,6 +100,18 @@ export class KeyValueStore {
   async #batch<Wire, T>(op: string, names: readonly string[], read: (result: Wire, key: string) => T) {
     const keys = await Promise.all(names.map(keyOf));
     return await this.#halo.batch(keys.map((key) => ({ wire: { op, key }, read: (wire) => read(wire as Wire, key) })));
+  }
+}
+
+/** Returns the text of a value. Undefined: its bytes are not UTF-8. The API sends text with many escapes as `base64`. */
+function textIn(value: unknown): string | undefined {
+  const { text, base64 } = (value ?? {}) as { readonly text?: string; readonly base64?: string };
+  if (base64 === undefined) return text;
+  try {
+    const bytes = Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return undefined;
   }
 }
 

@@ -156,7 +156,7 @@ export class Load {
     const [exchange, entry] = [this.#exchange, this.#entry];
     const [note, arrivedMs] = [`${this.#note}; stored`, Date.now()];
     const hasBody = response.body !== null;
-    const recording = new Recording(response);
+    const recording = new Recording(response, exchange.store.bodyMemory?.());
     const isEncoded = exchange.codings !== undefined && storable.fields.has("content-encoding");
     let saved: Promise<void> | undefined;
     const recorded = new Promise<StoredResponse | undefined>((resolve) => {

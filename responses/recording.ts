@@ -2,11 +2,11 @@
 // delays no other. When it reaches a limit, it ends, and the caller gets the rest at its own speed.
 
 import type { ByteStream, Bytes } from "../client/transport.ts";
-import { concat, INLINE_BYTES_MAX } from "./record.ts";
+import { isolateBudget, RESPONSES_CALLER, SMALL_BYTES_MAX } from "../worker/memory/budget.ts";
+import { concat } from "./record.ts";
 import { BODY_BYTES_MAX } from "./rules/storing.ts";
+import type { BodyMemory } from "./store.ts";
 
-/** The most bytes of large bodies that one isolate holds. Small bodies do not count, so large ones cannot displace them. */
-export const RECORDED_BYTES_MAX = 24 * 1024 * 1024;
 /** The estimated memory of a chunk beside its bytes. */
 const CHUNK_OVERHEAD_BYTES = 256;
 /**
@@ -19,25 +19,9 @@ export const RESERVATION_MS = 120_000;
 export const BODY_FAILURES = ["broken-body", "large-body", "slow-body", "no-memory"] as const;
 export type BodyFailure = (typeof BODY_FAILURES)[number];
 
-interface Reservation {
-  bytes: number;
-  readonly untilMs: number;
-  /** Frees the bytes. The body then fails for its caller. */
-  evict(): void;
-}
-
-const reservations = new Set<Reservation>();
-
 export class Recording {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
-  readonly #reservation: Reservation = {
-    bytes: 0,
-    untilMs: Date.now() + RESERVATION_MS,
-    evict: () => {
-      this.#isEvicted = true;
-      this.#unread?.splice(0);
-    },
-  };
+  readonly #memory: BodyMemory;
   /** The length that the response announces. */
   readonly #length: number | undefined;
   /** The chunks for the cache, and those that the caller has not read yet. Undefined: that side has finished. */
@@ -50,7 +34,8 @@ export class Recording {
   /** The two sides, as long as they hold chunks. */
   #holders = 2;
 
-  constructor({ body, headers }: Response) {
+  constructor({ body, headers }: Response, memory?: BodyMemory) {
+    this.#memory = memory ?? leasedMemory(() => this.#evict());
     this.#reader = body?.getReader();
     // `fetch` decodes a body, and leaves the length of the encoded one in the headers.
     const length = headers.has("content-encoding") ? null : headers.get("content-length");
@@ -80,7 +65,7 @@ export class Recording {
           if (this.#isEvicted) throw new Error("the body was read too slowly, and the cache needed its memory");
           while (this.#unread?.length === 0 && !this.#isEnded) await this.#read();
           chunk = this.#unread?.shift();
-          if (this.#holders === 1 && this.#unread?.length === 0) reservations.delete(this.#reservation);
+          if (this.#holders === 1 && this.#unread?.length === 0) this.#memory.release();
         } finally {
           if (chunk === undefined) await source.cancel();
         }
@@ -106,12 +91,28 @@ export class Recording {
   async #readAll(): Promise<Bytes | BodyFailure> {
     while (this.#recorded !== undefined) {
       if (this.#size > BODY_BYTES_MAX) return "large-body";
-      if (this.#isEnded) return (this.#length ?? this.#size) === this.#size ? concat(this.#recorded) : "broken-body";
-      if (!maybeReserve(this.#reservation, this.#size + this.#recorded.length * CHUNK_OVERHEAD_BYTES))
-        return "no-memory";
+      if (this.#isEnded)
+        return (this.#length ?? this.#size) === this.#size ? this.#joined(this.#recorded) : "broken-body";
+      if (!this.#memory.tryResize(this.#size + (this.#recorded.length + 1) * CHUNK_OVERHEAD_BYTES)) return "no-memory";
       await this.#read();
     }
     return "slow-body";
+  }
+
+  /** Joins the chunks. The unread ones become views of the result, so that the body is in memory only once. */
+  #joined(chunks: readonly Uint8Array[]): Bytes {
+    const body = concat(chunks);
+    let at = body.byteLength - (this.#unread ?? []).reduce((sum, chunk) => sum + chunk.byteLength, 0);
+    this.#unread = this.#unread?.map(({ byteLength }) => {
+      at += byteLength;
+      return body.subarray(at - byteLength, at);
+    });
+    return body;
+  }
+
+  #evict(): void {
+    this.#isEvicted = true;
+    this.#unread?.splice(0);
   }
 
   /** Reads one chunk for both sides. After a failure, every call rejects. */
@@ -130,7 +131,7 @@ export class Recording {
 
   #leave(): void {
     if (--this.#holders > 0) return;
-    reservations.delete(this.#reservation);
+    this.#memory.release();
     this.#reader?.cancel().catch(() => undefined);
   }
 }
@@ -141,17 +142,11 @@ function bytesOf(chunk: ArrayBufferView | ArrayBuffer | string): Uint8Array {
   return typeof chunk === "string" ? new TextEncoder().encode(chunk) : new Uint8Array(chunk);
 }
 
-function maybeReserve(own: Reservation, bytes: number): boolean {
-  if (bytes <= INLINE_BYTES_MAX) return true;
-  own.bytes = bytes;
-  reservations.add(own);
-  let total = 0;
-  for (const reservation of reservations) total += reservation.bytes;
-  for (const reservation of reservations) {
-    if (total <= RECORDED_BYTES_MAX || Date.now() < reservation.untilMs) break;
-    total -= reservation.bytes;
-    reservations.delete(reservation);
-    reservation.evict();
-  }
-  return total <= RECORDED_BYTES_MAX;
+/** Memory for a recording outside the edge. `onExpired` frees the bytes; the body then fails for its caller. */
+function leasedMemory(onExpired: () => void): BodyMemory {
+  const lease = { caller: RESPONSES_CALLER, durationMs: RESERVATION_MS, onExpired };
+  return {
+    tryResize: (bytes) => isolateBudget.tryResize(lease, bytes, bytes <= SMALL_BYTES_MAX),
+    release: () => isolateBudget.resize(lease, 0),
+  };
 }

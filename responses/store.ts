@@ -39,6 +39,13 @@ export interface Guard {
   readonly version?: number | undefined;
 }
 
+/** The memory of a body that is being recorded, in the isolate's budget. */
+export interface BodyMemory {
+  /** Reserves `bytes` in all. False: they do not fit. */
+  tryResize(bytes: number): boolean;
+  release(): void;
+}
+
 /** Every method rejects if the cluster fails or refuses. */
 export interface Store {
   /** Reads a value, however stale. */
@@ -53,4 +60,6 @@ export interface Store {
   touch(key: string, ttlSeconds: number): Promise<void>;
   /** `version`: removes only this version. */
   delete(key: string, version?: number): Promise<void>;
+  /** Returns memory for a recording. Absent: the recording takes a lease of its own. */
+  bodyMemory?(): BodyMemory;
 }

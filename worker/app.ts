@@ -23,6 +23,7 @@ import { describeConsistency } from "./http/consistency.ts";
 import { KEY_PATH, keyOf } from "./http/key.ts";
 import { problem } from "./http/problem.ts";
 import { createNearClient, type NearClientDeps } from "./l1/near-client.ts";
+import { MemoryBudget } from "./memory/budget.ts";
 import { createAuthenticator } from "./middleware/authenticator.ts";
 import { answerOrigin } from "./middleware/cross-origin.ts";
 import { createGate } from "./middleware/gate.ts";
@@ -30,9 +31,10 @@ import { replyAfterBody } from "./middleware/unread-body.ts";
 import { pathIn } from "./path-in.ts";
 import { type ProxyLoader, withProxy } from "./proxy/with-proxy.ts";
 import type { CreateRouteGroup, RouteGroup, Serve } from "./route-group.ts";
-import { EVENT_STREAMS, OpenStreams, TRANSFERS } from "./routes/admin/open-streams.ts";
+import { EVENT_STREAMS, OpenStreams } from "./routes/admin/open-streams.ts";
 import type { TopologyAdmin } from "./routes/admin/topology.ts";
 import { KEY_ROUTE } from "./routes/key-route.ts";
+import type { Shared } from "./routes/kv-context.ts";
 import { problemReply } from "./routes/replies.ts";
 import type { EdgeDeps } from "./routes/route.ts";
 import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
@@ -41,6 +43,8 @@ export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
   readonly admin: TopologyAdmin;
   readonly replicas: AdminPort;
   readonly config: EdgeConfig;
+  /** The memory budget of the isolate. Absent: this edge has one of its own. */
+  readonly budget?: MemoryBudget;
   /** The unparsed settings, for exports. */
   readonly variables?: EdgeDeps["variables"];
   /** Asks the Directory which replicas are healthy. */
@@ -94,14 +98,14 @@ export function createApp(deps: AppDeps): Hono {
       ? shards
       : createNearClient(shards, { ...deps, ...l1, counts, eventualMs: settings.HALO_L1_MS });
   const auditLog = deps.auditLog ?? clusterAuditLog(deps, shards);
-  const edge: EdgeDeps = {
+  const edge: Shared<EdgeDeps> = {
     ...deps,
+    budget: deps.budget ?? new MemoryBudget(() => deps.now()),
     client,
     telemetry,
     whole: client,
     defaults: { consistency: describeConsistency(settings.HALO_DEFAULT_CONSISTENCY), balance: settings.HALO_BALANCE },
     streams: new OpenStreams(EVENT_STREAMS),
-    transfers: new OpenStreams(TRANSFERS),
     cluster: config.cluster.cluster,
     settings,
     bookmarkTag: clusterTag(config.cluster.cluster),

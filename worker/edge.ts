@@ -25,6 +25,7 @@ import { SharedTimers, type TimerPlatform } from "./clients/shared-timers.ts";
 import { TopologyHolder } from "./clients/topology-holder.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
 import { dataCentreCopies } from "./l1/data-centre.ts";
+import { isolateBudget } from "./memory/budget.ts";
 import { createClosedEdge } from "./middleware/misconfigured.ts";
 import { replyAfterBody } from "./middleware/unread-body.ts";
 import type { TopologyAdmin } from "./routes/admin/topology.ts";
@@ -138,6 +139,7 @@ function createEdge(env: Env): Edge {
   const directory = createDirectoryClient(env, config.cluster.cluster);
   return createApp({
     config,
+    budget: isolateBudget,
     port,
     replicas: port,
     variables: env,

@@ -34,7 +34,10 @@ function platformRequest({ method, path, headers, body, cf }: HaloRequest): Requ
   if (body !== undefined) init.body = body;
   // In Node, a request with a stream needs this.
   if (body instanceof ReadableStream) init.duplex = "half";
-  return new Request(`${ORIGIN}${path}`, init);
+  const request = new Request(`${ORIGIN}${path}`, init);
+  // With the length, the edge reserves only the memory that the body needs.
+  if (body instanceof Uint8Array) request.headers.set("Content-Length", String(body.byteLength));
+  return request;
 }
 
 /** Checks the path as the URL parser resolves it: dot segments can lead from /v1/ to another path. */
@@ -43,8 +46,8 @@ function isDataPath(path: string): boolean {
 }
 
 /**
- * A reply without Content-Length was made in memory, as a whole. Values that are stored in parts have the header, and
- * arrive as a stream.
+ * A reply without Content-Length is JSON or small, and its caller needs all of it. Values that are stored in parts have
+ * the header, and arrive as a stream.
  */
 async function dataOf(response: Response): Promise<HaloResponse> {
   if (response instanceof PlainReply) return response.data;

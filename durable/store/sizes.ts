@@ -121,6 +121,14 @@ export function markBytes(mark: Mark): number {
   return RECORD_OVERHEAD_BYTES + BYTES_PER_UNIT * (mark.name.length + owner);
 }
 
+/** Bytes that an entry counts in the reply to a batch or scan: its value, if it is sent, its metadata and its tags. */
+export function shownBytes(entry: {
+  readonly value?: Uint8Array | undefined;
+  readonly extras?: EntryExtras | undefined;
+}): number {
+  return (entry.value?.byteLength ?? 0) + (entry.extras === undefined ? 0 : extrasLength(entry.extras));
+}
+
 /** Bytes of the values that an outcome returns. */
 export function bytesReturned(outcome: Outcome): number {
   switch (outcome.kind) {

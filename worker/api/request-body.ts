@@ -2,8 +2,10 @@
 
 import type { z } from "zod";
 import { GrowingBytes } from "../http/growing-bytes.ts";
-import { excessOfJson } from "../http/json-shape.ts";
-import { type Parsed, type ProblemSlug, parsed, refused } from "../http/problem.ts";
+import { membersOfJson } from "../http/json-shape.ts";
+import { type Parsed, type ProblemSlug, parsed, problem, refused } from "../http/problem.ts";
+import { NO_MEMORY, type RequestMemory } from "../memory/request-memory.ts";
+import { receiveBody } from "../memory/streams.ts";
 
 /**
  * The largest JSON body with values. Its bytes, text, parsed form and decoded values are in memory at the same time.
@@ -12,55 +14,31 @@ export const JSON_BODY_BYTES_MAX = 8 * 1024 * 1024;
 /** The largest JSON body without values. */
 export const SMALL_BODY_BYTES_MAX = 64 * 1024;
 
-const CONTENT_LENGTH = /^[0-9]{1,15}$/;
-const NOTHING = new Uint8Array(0);
+/** The memory of a JSON body for each of its bytes: its parsed strings, and the values decoded from them. */
+const JSON_MEMORY_FACTOR = 2;
+/** The estimated memory of a parsed array, object or member. */
+const JSON_MEMBER_BYTES = 48;
 
-/** Returns the Content-Length, or undefined if the request has none. */
-export function announcedBytes(headers: Headers): Parsed<number | undefined> {
-  const header = headers.get("Content-Length");
-  if (header === null) return parsed(undefined);
-  if (CONTENT_LENGTH.test(header)) return parsed(Number(header));
-  return refused("incomplete-body", "Content-Length is not a number");
+export interface BodyDeps {
+  readonly memory: RequestMemory;
 }
 
-/**
- * Reads a whole body of at most `bytesMax`. A larger body is left unread and unlocked, so that
- * ../middleware/unread-body.ts can read the rest. Only after that can the client receive the reply.
- */
+/** Reads a whole body of at most `bytesMax`. `factor`: the memory to reserve for each of its bytes. */
 export async function readBytes(
+  { memory }: BodyDeps,
   request: Request,
   bytesMax: number,
   tooLarge: ProblemSlug,
+  factor = 1,
 ): Promise<Parsed<Uint8Array>> {
-  const announced = announcedBytes(request.headers);
-  if (!announced.ok) return announced;
-  const over = (found: string): Parsed<never> =>
-    refused(tooLarge, `the body has ${found} bytes; expected at most ${bytesMax}`);
-  if (announced.value !== undefined && announced.value > bytesMax) return over(String(announced.value));
-  if (request.body === null) return parsed(NOTHING);
   const bytes = new GrowingBytes(bytesMax);
-  try {
-    // HTTP ends the body at its Content-Length (RFC 9112, section 6.2), so the body cannot exceed the limit. It is read
-    // in one call, which is faster than reading piece by piece.
-    if (announced.value !== undefined) {
-      const whole = new Uint8Array(await request.arrayBuffer());
-      return whole.byteLength === announced.value ? parsed(whole) : cutShort(whole.byteLength, announced.value);
-    }
-    const reader = request.body.getReader();
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      if (bytes.add(read.value).byteLength === 0) continue;
-      reader.releaseLock();
-      return over(`more than ${bytesMax}`);
-    }
-  } catch {
-    // Reading a body fails only if the client disconnects or breaks the framing.
-    return refused("incomplete-body", "the body ended before its end; nothing was done");
-  }
-  return parsed(bytes.take());
-}
-
-function cutShort(bytes: number, announced: number): Parsed<never> {
-  return refused("incomplete-body", `${bytes} of ${announced} bytes arrived; nothing was done`);
+  const failure = await receiveBody(memory, request, {
+    bytesMax,
+    tooLarge: (found) => problem(tooLarge, `the body has ${found} bytes; expected at most ${bytesMax}`),
+    memoryOf: (length) => factor * length,
+    take: (chunk) => void bytes.add(chunk),
+  });
+  return failure === undefined ? parsed(bytes.take()) : { ok: false, problem: failure };
 }
 
 /** The result of `readJson`. `given`: the parsed JSON, if the schema refuses it. */
@@ -68,16 +46,18 @@ export type ReadJson<T> = Parsed<T> & { readonly given?: unknown };
 
 /** Reads a JSON body. `whenEmpty`: the result for an empty body. Absent: an empty body is refused. */
 export async function readJson<T>(
+  deps: BodyDeps,
   request: Request,
   schema: z.ZodType<T>,
   bytesMax: number,
   whenEmpty?: unknown,
 ): Promise<ReadJson<T>> {
-  const body = await readBytes(request, bytesMax, "body-too-large");
+  const body = await readBytes(deps, request, bytesMax, "body-too-large", JSON_MEMORY_FACTOR);
   if (!body.ok) return body;
   if (body.value.byteLength === 0 && whenEmpty !== undefined) return checked(schema, whenEmpty, "malformed-body");
-  const excess = excessOfJson(body.value);
-  if (excess !== undefined) return refused("malformed-body", `the body ${excess}`);
+  const members = membersOfJson(body.value);
+  if (typeof members === "string") return refused("malformed-body", `the body ${members}`);
+  if (!(await deps.memory.reserve("body", members * JSON_MEMBER_BYTES))) return { ok: false, problem: NO_MEMORY };
   let found: unknown;
   try {
     found = JSON.parse(new TextDecoder("utf-8", { fatal: true, ignoreBOM: false }).decode(body.value));
@@ -85,8 +65,8 @@ export async function readJson<T>(
     const kind = error instanceof SyntaxError ? "JSON" : "UTF-8";
     return refused("malformed-body", `the body is not ${kind}; expected a JSON object in UTF-8`);
   }
-  const problem = problemOfJson(found);
-  const read = problem === undefined ? checked(schema, found, "malformed-body") : refused<T>("malformed-body", problem);
+  const detail = problemOfJson(found);
+  const read = detail === undefined ? checked(schema, found, "malformed-body") : refused<T>("malformed-body", detail);
   return read.ok ? read : { ...read, given: found };
 }
 
@@ -101,8 +81,8 @@ function problemOfJson(value: unknown): string | undefined {
   const isList = Array.isArray(value);
   if (!isList && !Object.keys(value).every((name) => name.isWellFormed())) return NOT_UNICODE;
   for (const inner of isList ? value : Object.values(value)) {
-    const problem = problemOfJson(inner);
-    if (problem !== undefined) return problem;
+    const detail = problemOfJson(inner);
+    if (detail !== undefined) return detail;
   }
   return undefined;
 }

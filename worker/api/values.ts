@@ -16,7 +16,7 @@ export const valueSchema = z
 
 export const readValueSchema = z
   .strictObject({ text: z.string().optional(), base64: z.base64().optional() })
-  .meta({ description: "`text` where the bytes are UTF-8, otherwise `base64`" });
+  .meta({ description: "`text` if the bytes are UTF-8, unless escaping makes it much longer than `base64`" });
 
 export type WireValue = z.infer<typeof valueSchema>;
 export type ReadValue = z.infer<typeof readValueSchema>;
@@ -37,7 +37,19 @@ export function contentTypeOf({ text, base64 }: WireValue): string {
   return base64 === undefined ? "application/json" : "application/octet-stream";
 }
 
+/** The most bytes by which the JSON of a text may exceed its base64. */
+const TEXT_EXCESS_BYTES_MAX = 1_024;
+/** By byte: how many bytes JSON adds to it in a string (RFC 8259, section 7). */
+const ESCAPE_BYTES = Uint8Array.from(
+  { length: 0x100 },
+  (_, byte) => JSON.stringify(String.fromCharCode(byte)).length - 3,
+);
+
+/** Returns a value for a reply. Its JSON has at most 4/3 of the bytes and 1 KiB; as text, it could have six times as many. */
 export function valueOfBytes(bytes: Uint8Array): ReadValue {
+  let added = 0;
+  for (let at = 0; at < bytes.length; at++) added += ESCAPE_BYTES[bytes[at] ?? 0] ?? 0;
+  if (added > bytes.length / 3 + TEXT_EXCESS_BYTES_MAX) return { base64: toBase64(bytes) };
   try {
     return { text: decoder.decode(bytes) };
   } catch {

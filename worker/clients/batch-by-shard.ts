@@ -30,10 +30,12 @@ export async function batchByShard(
   const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(OVERTAKEN);
   const from: Provenance[] = [];
   const levels: ConsistencyLevel[] = [];
+  const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = wanted;
+  const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValue).length);
   let clockMs = 0;
   let open: readonly Placed[] = operations.map((operation, at) => ({ operation, at }));
   for (let round = 1; round <= VIEWS_MAX && open.length > 0; round++) {
-    const answers = await askOwners(requests, topology, open, wanted);
+    const answers = await askOwners(requests, topology, open, wanted, bytesPerValue);
     const moved: Placed[] = [];
     for (const { group, reply, isOutdated } of answers) {
       if (reply.status === "ok") {
@@ -53,21 +55,28 @@ export async function batchByShard(
   return { items, from, level: weakest(levels), clockMs };
 }
 
+/** Whether the result of the operation may contain a stored value. */
+export function returnsValue(operation: { readonly kind: string; readonly returnPrevious?: boolean | undefined }) {
+  return operation.kind === "get" || operation.returnPrevious === true;
+}
+
 /**
- * Sends each shard the operations on its keys. `isOutdated`: the edge has learned of newer slot owners in the meantime.
+ * Sends each shard the operations on its keys, and its part of the reply's bytes. `isOutdated`: the edge has learned of
+ * newer slot owners in the meantime.
  */
 async function askOwners(
   requests: ShardRequests,
   topology: TopologyHolder,
   open: readonly Placed[],
   wanted: Wanted,
+  bytesPerValue: number,
 ): Promise<readonly { group: readonly Placed[]; reply: ShardBatchResult; isOutdated: boolean }[]> {
   const { view } = topology;
   const groups = Map.groupBy(open, ({ operation }) => view.ownerOf(operation.slot).shard);
-  const replyBytesMax = Math.floor(REPLY_VALUE_BYTES_MAX / groups.size);
   const replies = await Promise.all(
     [...groups].map(async ([shard, group]) => {
       const operations = group.map(({ operation }) => operation);
+      const replyBytesMax = Math.floor(operations.filter(returnsValue).length * bytesPerValue);
       return { group, reply: await requests.batch(shard, view, operations, wanted, replyBytesMax) };
     }),
   );

@@ -23,11 +23,11 @@ export function scanShards(
   topology: TopologyHolder,
   query: ScanQuery,
 ): Promise<ScanPage | FinalRefusal> {
-  const { limit, withValues, sharedBytesMax } = query;
+  const { limit, withValues, sharedBytesMax, replyBytesMax = REPLY_VALUE_BYTES_MAX } = query;
   const scan = async (view: TopologyView): Promise<ScanPage | FinalRefusal> => {
     const shards = ownersIn(view);
     const what = withValues ? "values" : "keys";
-    const valueBytesMax = Math.floor((sharedBytesMax ?? REPLY_VALUE_BYTES_MAX) / shards.length);
+    const valueBytesMax = Math.floor((sharedBytesMax ?? replyBytesMax) / shards.length);
     const limitOfShard = sharedBytesMax === undefined ? limit : Math.ceil(limit / shards.length);
     const pages = await Promise.all(
       shards.map((shard) => requests.scan(shard, view, { ...query, limit: limitOfShard, what, valueBytesMax })),

@@ -49,6 +49,8 @@ export interface Wanted extends Omit<Freshness, "after"> {
   readonly trace?: string | undefined;
   /** If set, `get` operations return everything about an entry except its value. */
   readonly omitValues?: true | undefined;
+  /** The most bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
+  readonly replyBytesMax?: number | undefined;
 }
 
 export interface BatchAnswer {

@@ -22,6 +22,12 @@ const [OPEN_OBJECT, CLOSE_OBJECT] = [0x7b, 0x7d];
  * valid JSON.
  */
 export function excessOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): string | undefined {
+  const members = membersOfJson(text, membersMax);
+  return typeof members === "string" ? members : undefined;
+}
+
+/** Returns the number of arrays, objects and members in the text, or why it is too expensive to parse. */
+export function membersOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): number | string {
   let depth = 0;
   let members = 0;
   let isInString = false;
@@ -39,5 +45,5 @@ export function excessOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): s
       if (depth > JSON_DEPTH_MAX) return `is nested more than ${JSON_DEPTH_MAX} levels deep`;
     }
   }
-  return undefined;
+  return members;
 }

@@ -29,6 +29,7 @@ export const PROBLEMS = {
   "malformed-idempotency-key": { status: 400, title: "The idempotency key is not acceptable" },
   "malformed-content-type": { status: 400, title: "The content type is not acceptable" },
   "incomplete-body": { status: 400, title: "The body was cut short" },
+  "request-timeout": { status: 408, title: "The body arrived too slowly" },
   "value-too-large": { status: 413, title: "The value is too large" },
   "unsupported-encoding": { status: 415, title: "The content coding is not supported" },
   "partial-put": { status: 400, title: "A PUT must replace the whole value" },
@@ -69,7 +70,7 @@ export const PROBLEMS = {
   "unknown-outcome": { status: 503, title: "The write may have been applied" },
   unavailable: { status: 503, title: "The shard cannot serve this request now" },
   "too-many-streams": { status: 503, title: "Too many streams are open here" },
-  overloaded: { status: 503, title: "The shard is shedding load" },
+  overloaded: { status: 503, title: "The edge or the shard is shedding load" },
   internal: { status: 500, title: "The edge failed" },
 } as const satisfies Record<string, { readonly status: number; readonly title: string }>;
 

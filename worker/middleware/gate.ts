@@ -1,7 +1,8 @@
 // Checks every request before its handler: who sends it, whether that token may use this operation at all, and whether
-// it has sent too many requests. guarded-client.ts checks the rights to single keys.
+// it has sent too many requests. guarded-client.ts checks the rights to single keys. Each admitted request gets its
+// part of the memory budget here (../memory/).
 //
-// For a root token, the gate awaits nothing and allocates next to nothing, because most requests have one.
+// For a root token, the gate awaits nothing, because most requests have one.
 
 import { FORBIDDEN } from "../access/audit.ts";
 import { guardedClient } from "../access/guarded-client.ts";
@@ -12,7 +13,10 @@ import type { TokenLimits, Verdict } from "../access/token-limits.ts";
 import { tracedClient } from "../clients/shard-client.ts";
 import { KEY_PATH } from "../http/key.ts";
 import { type Parsed, type Problem, problem } from "../http/problem.ts";
-import type { WaitUntil } from "../routes/kv-context.ts";
+import { budgetedClient } from "../memory/budgeted-client.ts";
+import { RequestMemory } from "../memory/request-memory.ts";
+import { releasing } from "../memory/streams.ts";
+import type { Shared, WaitUntil } from "../routes/kv-context.ts";
 import { endingRefusedFill } from "../routes/refused-fill.ts";
 import { bearerChallenge, methodNotAllowed, problemReply } from "../routes/replies.ts";
 import type { EdgeDeps, Method, Route, RouteOperation } from "../routes/route.ts";
@@ -25,7 +29,7 @@ export interface GateDeps {
   readonly signedUrls?: VerifySignedUrl | undefined;
   readonly limits: TokenLimits;
   /** What handlers get for a request with a root token. */
-  readonly edge: EdgeDeps;
+  readonly edge: Shared<EdgeDeps>;
 }
 
 /** Counts a refused request, and returns its reply. */
@@ -37,10 +41,12 @@ export function createGate({ authenticate, signedUrls, limits, edge }: GateDeps)
   const edges = new EdgesOfPrincipals(edge);
   const { telemetry } = edge;
 
-  const serveObserved = (operation: RouteOperation, deps: EdgeDeps, request: Request, waitUntil: WaitUntil) =>
+  const serveObserved = (operation: RouteOperation, deps: Shared<EdgeDeps>, request: Request, waitUntil: WaitUntil) =>
     telemetry.observe(operation.id, request, (note, trace) => {
-      const traced = trace === undefined ? deps : { ...deps, client: tracedClient(deps.client, trace.traceparent) };
-      return operation.handle(traced, request, waitUntil, note);
+      const memory = new RequestMemory(deps, deps.principal.id);
+      const traced = trace === undefined ? deps.client : tracedClient(deps.client, trace.traceparent);
+      const own = { ...deps, memory, client: budgetedClient(traced, memory) };
+      return releasing(memory, () => operation.handle(own, request, waitUntil, note));
     });
 
   const admit = (route: Route, known: Parsed<Visitor>, request: Request, waitUntil: WaitUntil, deny: Deny) => {
@@ -98,14 +104,14 @@ export function createGate({ authenticate, signedUrls, limits, edge }: GateDeps)
  * long as this isolate knows the token.
  */
 class EdgesOfPrincipals {
-  readonly #root: EdgeDeps;
-  readonly #others = new WeakMap<Principal, Record<"data" | "purge" | "admin", EdgeDeps>>();
+  readonly #root: Shared<EdgeDeps>;
+  readonly #others = new WeakMap<Principal, Record<"data" | "purge" | "admin", Shared<EdgeDeps>>>();
 
-  constructor(root: EdgeDeps) {
+  constructor(root: Shared<EdgeDeps>) {
     this.#root = root;
   }
 
-  of(principal: Principal, { scope }: RouteOperation): EdgeDeps {
+  of(principal: Principal, { scope }: RouteOperation): Shared<EdgeDeps> {
     if (principal === ROOT) return this.#root;
     let edges = this.#others.get(principal);
     if (edges === undefined) {
@@ -133,7 +139,7 @@ function unauthorizedReply(found: Problem, request: Request): Response {
 
 /** Records a purge or an administrative call whose token lacks the scope. The body is not read. */
 async function auditRefusal(
-  { audit }: EdgeDeps,
+  { audit }: Pick<EdgeDeps, "audit">,
   principal: Principal,
   { path }: Route,
   { id, scope, auditAction }: RouteOperation,

@@ -13,53 +13,64 @@ import { SCOPED_TOKEN } from "../access/scoped-tokens.ts";
 import { clusterTag } from "../http/bookmark.ts";
 import { problem } from "../http/problem.ts";
 import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../http/response-keys.ts";
+import { RESPONSES_CALLER } from "../memory/budget.ts";
+import { budgetedClient } from "../memory/budgeted-client.ts";
+import { RequestMemory } from "../memory/request-memory.ts";
+import { releasing } from "../memory/streams.ts";
 import type { Authenticator } from "../middleware/authenticator.ts";
 import { replyAfterBody } from "../middleware/unread-body.ts";
-import type { KvDeps, WaitUntil } from "../routes/kv-context.ts";
+import type { KvDeps, Shared, WaitUntil } from "../routes/kv-context.ts";
 import { problemReply } from "../routes/replies.ts";
 import { type Peer, setForwarded } from "./forwarded.ts";
 import { MissCounter } from "./miss-report.ts";
 import { askOrigin, OriginTimeout } from "./origin.ts";
 import { type Addresses, REWRITES } from "./rewrite.ts";
 import { ownerOf, ruleFor } from "./routing.ts";
-import { ShardStore } from "./shard-store.ts";
+import { SeenKeys, ShardStore } from "./shard-store.ts";
 
 /** The most words of Authorization that are compared with Halo's tokens. */
 const CREDENTIAL_WORDS_MAX = 8;
+/**
+ * A hit waits only briefly for memory, because the origin's response can stream through instead. For the same reason,
+ * slow visitors get more time than clients of the API.
+ */
+const MEMORY_TIMEOUTS = { waitMs: 1_000, contendedStallMs: 10_000 };
 
 const MISDIRECTED = problem("unknown-path", "this path is the origin's, which must not get a token of Halo");
 const NO_CONSOLE = problem("unknown-path", "the console needs a host that is not the proxy's: set HALO_ORIGIN_HOSTS");
 
 export class CachingProxy {
-  readonly #deps: KvDeps;
+  readonly #deps: Shared<KvDeps>;
   readonly #origin: URL;
   readonly #authenticate: Authenticator;
-  readonly #store: ShardStore;
+  readonly #seen = new SeenKeys();
   readonly #misses = new MissCounter();
   /** This proxy's member of Via (RFC 9110 section 7.6.3), by which it recognises its own requests. */
   readonly #via: string;
 
-  constructor(deps: KvDeps, origin: string, authenticate: Authenticator) {
+  constructor(deps: Shared<KvDeps>, origin: string, authenticate: Authenticator) {
     this.#deps = deps;
     this.#origin = new URL(origin);
     this.#authenticate = authenticate;
-    this.#store = new ShardStore(deps);
     this.#via = `1.1 halo-${clusterTag(origin)}`;
   }
 
   /** Answers a request. Undefined: it is for Halo itself. */
   serve(request: Request, waitUntil: WaitUntil): Response | Promise<Response> | undefined {
-    const { settings, timers } = this.#deps;
+    const { client, settings, timers } = this.#deps;
     // The bare runtime joins Host and target without checking them.
     const url = URL.parse(request.url);
     if (url === null) return replyAfterBody(timers, request, ownReply(400, "detail=malformed"));
     const owner = ownerOf(url.hostname, url.pathname, settings.HALO_ORIGIN_HOSTS);
     if (owner === "halo") return undefined;
-    const reply = owner === "closed" ? problemReply(NO_CONSOLE) : this.#answer(request, url, waitUntil);
+    if (owner === "closed") return replyAfterBody(timers, request, problemReply(NO_CONSOLE));
+    const memory = new RequestMemory(this.#deps, RESPONSES_CALLER, MEMORY_TIMEOUTS);
+    const store = new ShardStore({ ...this.#deps, memory, client: budgetedClient(client, memory) }, this.#seen);
+    const reply = releasing(memory, () => this.#answer(request, url, store, waitUntil));
     return replyAfterBody(timers, request, reply);
   }
 
-  async #answer(request: Request, asked: URL, waitUntil: WaitUntil): Promise<Response> {
+  async #answer(request: Request, asked: URL, store: ShardStore, waitUntil: WaitUntil): Promise<Response> {
     const { pathname, search } = asked;
     const fields = fieldsOf(request);
     const site = setForwarded(
@@ -82,7 +93,7 @@ export class CachingProxy {
       codings: acceptedCodings(fields),
       wishes: wishesOf(fields),
       policy: { ...rule, waitUntil },
-      store: this.#store,
+      store,
       takesRedirects: true,
       send: (sent) => {
         const via = [sent.fields.get("via"), this.#via].filter(Boolean).join(", ");
@@ -113,7 +124,7 @@ export class CachingProxy {
     const names = this.#misses.count(headers.get("cache-status") ?? "", Date.now());
     if (names.length === 0) return;
     const report = new Uint8Array(new TextEncoder().encode(names.join(", ")));
-    void inBackground(exchange, this.#store.put(MISS_REPORT_KEY, report, { ttlSeconds: MISS_REPORT_SECONDS }));
+    void inBackground(exchange, exchange.store.put(MISS_REPORT_KEY, report, { ttlSeconds: MISS_REPORT_SECONDS }));
   }
 }
 

@@ -8,7 +8,7 @@ import type { Bytes } from "../../client/transport.ts";
 import type { KeyMutation, Outcome } from "../../durable/store/command.ts";
 import { type CacheRecord, decodeRecord } from "../../responses/record.ts";
 import { wholeSeconds } from "../../responses/rules/storing.ts";
-import { type Guard, LEASE_MS, type Look, type Retention, type Store } from "../../responses/store.ts";
+import { type BodyMemory, type Guard, LEASE_MS, type Look, type Retention, type Store } from "../../responses/store.ts";
 import type { ClientRead, ReadResult } from "../clients/operations.ts";
 import { writePatiently } from "../clients/patient-write.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
@@ -37,12 +37,33 @@ interface Seen {
   readonly untilMs: number;
 }
 
+/** The keys that an isolate has seen fresh. */
+export class SeenKeys extends LRUCache<string, Seen> {
+  constructor() {
+    super({ maxSize: SEEN_BYTES_MAX });
+  }
+}
+
+/** The store for one request. */
 export class ShardStore implements Store {
   readonly #deps: KvDeps;
-  readonly #seen = new LRUCache<string, Seen>({ maxSize: SEEN_BYTES_MAX });
+  readonly #seen: SeenKeys;
 
-  constructor(deps: KvDeps) {
+  constructor(deps: KvDeps, seen: SeenKeys) {
     this.#deps = deps;
+    this.#seen = seen;
+  }
+
+  bodyMemory(): BodyMemory {
+    const { memory } = this.#deps;
+    return {
+      tryResize: (bytes) => memory.tryReserve("recording", bytes - memory.held("recording")),
+      release() {
+        // A reply that waits for the whole recording, such as a range, is cut from its bytes and keeps them.
+        if (!memory.hasReply) memory.settle("reply", memory.held("reply") + memory.held("recording"));
+        memory.settle("recording", 0);
+      },
+    };
   }
 
   async read(key: string): Promise<Look> {

@@ -3,7 +3,7 @@
 import type { Hono } from "hono";
 import { isFromInside } from "../access/insiders.ts";
 import type { Authenticator } from "../middleware/authenticator.ts";
-import type { KvDeps } from "../routes/kv-context.ts";
+import type { KvDeps, Shared } from "../routes/kv-context.ts";
 import type { CachingProxy } from "./proxy.ts";
 
 export interface ProxyLoader {
@@ -11,7 +11,7 @@ export interface ProxyLoader {
   readonly loadProxy?: (() => Promise<{ readonly CachingProxy: typeof CachingProxy }>) | undefined;
 }
 
-export function withProxy(app: Hono, loader: ProxyLoader, deps: KvDeps, authenticate: Authenticator): Hono {
+export function withProxy(app: Hono, loader: ProxyLoader, deps: Shared<KvDeps>, authenticate: Authenticator): Hono {
   const { HALO_ORIGIN: origin } = deps.settings;
   if (origin === undefined) return app;
   const serveOwn = app.fetch;

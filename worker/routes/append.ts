@@ -20,7 +20,7 @@ export async function handleAppend(deps: KvDeps, request: Request, waitUntil: Wa
   if (!lifetime.ok) return problemReply(lifetime.problem);
   const contentType = parseContentType(request.headers);
   if (!contentType.ok) return problemReply(contentType.problem);
-  const value = await readBytes(request, VALUE_BYTES_MAX, "value-too-large");
+  const value = await readBytes(deps, request, VALUE_BYTES_MAX, "value-too-large");
   if (!value.ok) return problemReply(value.problem);
   const mutation = {
     kind: "append",

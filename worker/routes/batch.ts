@@ -8,17 +8,18 @@ import { resultOfItem, resultOfProblem } from "../api/results.ts";
 import { noQuerySchema } from "../api/schema-parts.ts";
 import { type ApiResult, batchSchema } from "../api/schemas.ts";
 import type { BatchOperation, FinalRefusal } from "../clients/operations.ts";
+import type { Problem } from "../http/problem.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { endingFillsIn, endingRefusedFills } from "./refused-fill.ts";
-import { jsonReply, problemReply, refusalReply } from "./replies.ts";
+import { jsonListReply, problemReply, refusalReply } from "./replies.ts";
 
 export async function handleBatch(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const many = readMany(deps, request.headers);
   if (!many.ok) return problemReply(many.problem);
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, batchSchema, JSON_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, batchSchema, JSON_BODY_BYTES_MAX);
   const { namespace, wanted } = many.value;
   if (!body.ok) {
     await endingFillsIn(deps.client, namespace, body.given, waitUntil);
@@ -36,15 +37,23 @@ export async function handleBatch(deps: KvDeps, request: Request, waitUntil: Wai
   }
   extendAccessed(deps, operations, items, waitUntil);
   let at = 0;
-  const results = read.map((one): ApiResult => {
-    const item = one.ok ? items[at++] : undefined;
-    if (!one.ok) return resultOfProblem(one.problem);
+  const list = read.map((one) => {
+    const item = one.ok ? items[at++] : one.problem;
     if (item === undefined) throw new Error("halo: one item for each operation");
-    return resultOfItem(item);
+    return item;
   });
-  await endingRefusedFills(deps.client, namespace, body.value.operations, results, waitUntil);
+  // Only writes have leases, and the results of reads are encoded later.
+  const statuses = list.map((item) => ({
+    status: "kind" in item && item.kind === "entry" ? 200 : resultOf(item).status,
+  }));
+  await endingRefusedFills(deps.client, namespace, body.value.operations, statuses, waitUntil);
   const hasWritten = operations.some(({ kind }) => kind !== "get");
-  return jsonReply({ results }, manyHeaders(deps, many.value, from, level, hasWritten));
+  const headers = manyHeaders(deps, many.value, from, level, hasWritten);
+  return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);
+}
+
+function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
+  return "slug" in item ? resultOfProblem(item) : resultOfItem(item);
 }
 
 function isForeign(item: BatchItem | FinalRefusal): item is FinalRefusal {

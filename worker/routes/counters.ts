@@ -19,7 +19,7 @@ export async function handleCounter(deps: KvDeps, request: Request, waitUntil: W
   if (!conditions.ok) return problemReply(conditions.problem);
   const lifetime = readLifetime(request.headers);
   if (!lifetime.ok) return problemReply(lifetime.problem);
-  const counter = await readJson(request, counterSchema, SMALL_BODY_BYTES_MAX, {});
+  const counter = await readJson(deps, request, counterSchema, SMALL_BODY_BYTES_MAX, {});
   if (!counter.ok) return problemReply(counter.problem);
   const mutation = trimmed({
     kind: "increment" as const,

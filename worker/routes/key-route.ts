@@ -5,7 +5,7 @@ import { handleRead } from "./kv.ts";
 import { handleWrite } from "./kv-write.ts";
 import type { Route } from "./route.ts";
 import { CONDITIONS, FILL, FILL_STATE, LIFETIME, NAMESPACE, PROVENANCE, READ, VALUE, WRITE } from "./route-headers.ts";
-import { READ_PROBLEMS, WRITE_PROBLEMS } from "./route-problems.ts";
+import { READ_PROBLEMS, UPLOAD_PROBLEMS, WRITE_PROBLEMS } from "./route-problems.ts";
 
 const READ_OPERATION = {
   handle: handleRead,
@@ -78,7 +78,7 @@ export const KEY_ROUTE = {
         "malformed-balance",
         "unsupported-encoding",
         "partial-put",
-        "incomplete-body",
+        ...UPLOAD_PROBLEMS,
         "value-too-large",
         "fill-refused",
       ],

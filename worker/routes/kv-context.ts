@@ -15,9 +15,13 @@ import {
   withEpoch,
 } from "../http/bookmark.ts";
 import { type Parsed, parsed } from "../http/problem.ts";
+import type { MemoryBudget } from "../memory/budget.ts";
+import type { RequestMemory } from "../memory/request-memory.ts";
 
 export interface KvDeps {
+  /** Reserves memory for the values that it returns. */
   readonly client: ShardClient;
+  readonly memory: RequestMemory;
   readonly settings: Settings;
   readonly topology: Pick<TopologyHolder, "view">;
   /** The tag of this cluster, from `clusterTag()`. */
@@ -26,6 +30,9 @@ export interface KvDeps {
   /** Returns a random number in [0, 1). */
   random(): number;
 }
+
+/** The dependencies that all requests of an isolate share. Each request adds its part of the budget. */
+export type Shared<Deps extends KvDeps> = Omit<Deps, "memory"> & { readonly budget: MemoryBudget };
 
 /**
  * What a handler reports about its request to the telemetry. Reading a header costs the edge more than counting a

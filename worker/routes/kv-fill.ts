@@ -76,7 +76,8 @@ export async function handleFill(
     return new Response(null, { status: 304, headers });
   }
   const body = await bodyOf(deps, target.value, entry);
-  if (body instanceof ReadableStream || body instanceof Uint8Array) return new Response(body, { headers });
+  if (body instanceof ReadableStream || body instanceof Uint8Array)
+    return new Response(body, { headers: { ...headers, "Content-Length": String(entry.size) } });
   return body === undefined
     ? problemReply(problem("unavailable", "the value was replaced while it was being read; read it again"))
     : refusalReply(body);

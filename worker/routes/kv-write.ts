@@ -159,6 +159,7 @@ function outcomeReply({ outcome }: WriteOk, headers: ReplyHeaders): Response | u
 /** Replies with the old value. ETag is the new version, Halo-Previous-Version the old one. */
 function previousReply({ value, contentType, version }: ReturnedValue, headers: ReplyHeaders): Response {
   headers["Content-Type"] = contentType;
+  headers["Content-Length"] = String(value.byteLength);
   headers["Cache-Control"] = "no-store";
   headers["X-Content-Type-Options"] = "nosniff";
   headers["Halo-Previous-Version"] = entityTag(version);

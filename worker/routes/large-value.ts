@@ -3,19 +3,20 @@
 // The shard removes the parts of uploads that were never finished.
 
 import type { Parts } from "../../durable/store/command.ts";
-import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
-import { announcedBytes } from "../api/request-body.ts";
+import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../durable/store/limits.ts";
 import type { FinalRefusal, Operations, WriteResult } from "../clients/operations.ts";
 import { type PatientWriter, writePatiently } from "../clients/patient-write.ts";
 import { GrowingBytes } from "../http/growing-bytes.ts";
 import type { KeyTarget } from "../http/key-target.ts";
-import { type Parsed, type Problem, parsed, problem, refused } from "../http/problem.ts";
+import { type Parsed, type Problem, parsed, problem } from "../http/problem.ts";
 import type { ByteRange } from "../http/range.ts";
+import type { RequestMemory } from "../memory/request-memory.ts";
+import { receiveBody } from "../memory/streams.ts";
 import { digestOf } from "./idempotency.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 import { problemOfRefusal } from "./replies.ts";
 
-/** The most parts in flight at once, for each upload and each download. */
+/** The most parts in flight at once, for each upload. */
 const PARTS_IN_FLIGHT_MAX = 2;
 
 export interface ReceivedValue {
@@ -35,34 +36,18 @@ const NOTHING = new Uint8Array(0);
  * body is refused.
  */
 export async function receiveValue(
-  deps: PatientWriter,
+  deps: PatientWriter & { readonly memory: RequestMemory },
   target: KeyTarget,
   request: Request,
 ): Promise<Parsed<ReceivedValue>> {
-  const length = announcedBytes(request.headers);
-  if (!length.ok) return length;
-  const announced = length.value;
-  if (announced !== undefined && announced > LARGE_VALUE_BYTES_MAX) return tooLarge(`${announced} bytes`);
-  try {
-    if (announced !== undefined && announced <= VALUE_BYTES_MAX) {
-      const value = new Uint8Array(await request.arrayBuffer());
-      return value.byteLength === announced ? parsed({ value }) : cutShort(value.byteLength, announced);
-    }
-    if (request.body === null) return parsed({ value: NOTHING });
-    const upload = new Upload(deps, target, request.headers.has("Idempotency-Key"));
-    const reader = request.body.getReader();
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      const failure = await upload.add(read.value);
-      if (failure === undefined) continue;
-      reader.releaseLock();
-      return { ok: false, problem: failure };
-    }
-    if (announced !== undefined && upload.bytes !== announced) return cutShort(upload.bytes, announced);
-    return await upload.finish();
-  } catch {
-    // Reading a body fails only if the client disconnects or breaks the framing.
-    return refused("incomplete-body", "the body ended before its end; nothing was stored");
-  }
+  const upload = new Upload(deps, target, request.headers.has("Idempotency-Key"));
+  const failure = await receiveBody(deps.memory, request, {
+    bytesMax: LARGE_VALUE_BYTES_MAX,
+    tooLarge: (found) => tooLargeProblem(`${found} bytes`),
+    memoryOf: (length) => Math.min(length, PARTS_IN_FLIGHT_MAX * PART_BYTES_MAX),
+    take: (chunk) => upload.add(chunk),
+  });
+  return failure === undefined ? upload.finish() : { ok: false, problem: failure };
 }
 
 /**
@@ -147,40 +132,29 @@ export async function streamParts(
 ): Promise<ReadableStream<Uint8Array> | undefined | FinalRefusal> {
   const end = Math.floor(last / PART_BYTES_MAX);
   let next = Math.floor(first / PART_BYTES_MAX);
-  const fetchPart = (part: number) => client.part(slot, key, upload, part);
   // The first part is fetched before the reply begins. So a missing value or an unreachable shard still gets its own
-  // status.
-  const opening = await fetchPart(next);
-  if (!(opening instanceof Uint8Array)) return opening;
-  let ahead: Promise<Uint8Array | undefined | FinalRefusal> | undefined = Promise.resolve(opening);
+  // status. The others are fetched when the client has taken the last, so that a slow client holds only one.
+  const fetched = [await client.part(slot, key, upload, next)];
+  if (!(fetched[0] instanceof Uint8Array)) return fetched[0];
   const source = {
     // `expectedLength` is a field of workerd. It gives the reply a Content-Length, by which clients recognise an
     // incomplete body.
     expectedLength: last - first + 1,
     async pull(controller: ReadableStreamDefaultController<Uint8Array>) {
       const part = next++;
-      const bytes = await (ahead ?? fetchPart(part));
+      const bytes = fetched.pop() ?? (await client.part(slot, key, upload, part));
       if (!(bytes instanceof Uint8Array)) {
         controller.error(new Error("the value was replaced while it was being read"));
         return;
       }
-      ahead = part < end ? fetchPart(part + 1) : undefined;
       const start = part * PART_BYTES_MAX;
       controller.enqueue(bytes.subarray(Math.max(0, first - start), Math.min(bytes.byteLength, last - start + 1)));
       if (part >= end) controller.close();
     },
   };
-  return new ReadableStream<Uint8Array>(source);
-}
-
-function cutShort(arrived: number, announced: number): Parsed<never> {
-  return refused("incomplete-body", `${arrived} of ${announced} bytes arrived; nothing was stored`);
+  return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
 }
 
 function tooLargeProblem(found: string): Problem {
   return problem("value-too-large", `the value has ${found}; expected at most ${LARGE_VALUE_BYTES_MAX} bytes`);
-}
-
-function tooLarge(found: string): Parsed<never> {
-  return { ok: false, problem: tooLargeProblem(found) };
 }

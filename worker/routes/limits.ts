@@ -13,7 +13,7 @@ export const LIMITS_PATH = "/v1/limits/";
 export async function handleLimit(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const target = readSystemTarget(request, LIMITS_PATH, "limit");
   if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(request, limitSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, limitSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { limit, windowMs, cost = 1, algorithm = "sliding_window" } = body.value;
   const mutation = { kind: "limit", ...target.value, limit, windowMs, cost, algorithm } as const;

@@ -24,7 +24,7 @@ const NOTHING = new Uint8Array(0);
 export async function handleLockAcquire(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const target = lockTarget(request);
   if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(request, lockSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, lockSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const mutation = {
     kind: "put",
@@ -47,7 +47,7 @@ export async function handleLockAcquire(deps: KvDeps, request: Request, waitUnti
 export async function handleLockRenew(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const target = lockTarget(request);
   if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(request, lockRenewalSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, lockRenewalSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { token, ttlMs } = body.value;
   const mutation = { kind: "touch", ...target.value, ...holding(token), ttlMs } as const;

@@ -49,7 +49,7 @@ export async function handlePurge(
   if (!namespace.ok) return problemReply(namespace.problem);
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, purgeSchema, JSON_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, purgeSchema, JSON_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body.value;
   const long = prefixes.find((prefix) => byteLength(prefix) > KEY_BYTES_MAX);

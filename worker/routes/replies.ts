@@ -12,6 +12,7 @@ import {
   problemBody,
 } from "../http/problem.ts";
 import { SERVED_BY, servedBy } from "../http/served-by.ts";
+import { CHUNK_BYTES, type RequestMemory } from "../memory/request-memory.ts";
 
 export type ReplyHeaders = Record<string, string>;
 
@@ -36,6 +37,7 @@ export function problemReply(found: Problem, extra?: ReplyHeaders, members?: obj
     "X-Content-Type-Options": "nosniff",
   };
   if (found.slug === "unauthorized") headers["WWW-Authenticate"] ??= bearerChallenge();
+  if (found.slug === "overloaded") headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
   return new Response(problemBody(found, members), { status: PROBLEMS[found.slug].status, headers });
 }
 
@@ -113,7 +115,43 @@ export function unknownReply(reason: string): Response {
 
 /** A reply whose body is JSON. */
 export function jsonReply(body: object, headers: ReplyHeaders, status = 200): Response {
-  return new Response(`${JSON.stringify(body)}\n`, {
+  return encodedReply(`${JSON.stringify(body)}\n`, headers, status);
+}
+
+/** The estimated memory of one element of a list, apart from its value. */
+const ELEMENT_BYTES = 256;
+const encoder = new TextEncoder();
+
+/**
+ * A reply whose JSON has a list under `name`, after the members of `rest`. A long list is encoded while the client
+ * reads it: the whole text would take several times the memory of its values. This empties `list`.
+ */
+export function jsonListReply<Element>(
+  memory: RequestMemory,
+  { name, list, jsonOf }: { name: string; list: Element[]; jsonOf: (element: Element) => unknown },
+  rest: object,
+  headers: ReplyHeaders,
+): Response {
+  const nextText = () => {
+    let text = "";
+    while (list.length > 0 && text.length < CHUNK_BYTES) {
+      text += JSON.stringify(jsonOf(list.shift() as Element)) + (list.length > 0 ? "," : "");
+    }
+    return list.length > 0 ? text : `${text}]}\n`;
+  };
+  const first = JSON.stringify({ ...rest, [name]: [] }).slice(0, -"]}".length) + nextText();
+  if (first.length < CHUNK_BYTES && list.length === 0) return encodedReply(first, headers);
+  memory.settle("reply", memory.held("reply") + 2 * CHUNK_BYTES + list.length * ELEMENT_BYTES);
+  const unsent = [first];
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
+    controller.enqueue(encoder.encode(unsent.pop() ?? nextText()));
+    if (list.length === 0) controller.close();
+  };
+  return encodedReply(new ReadableStream({ pull }, { highWaterMark: 0 }), headers);
+}
+
+function encodedReply(json: string | ReadableStream<Uint8Array>, headers: ReplyHeaders, status = 200): Response {
+  return new Response(json, {
     status,
     headers: {
       ...headers,

@@ -34,7 +34,8 @@ export const WRITE_PROBLEMS = [
   "malformed-condition",
   "precondition-failed",
 ] as const;
-export const BODY_PROBLEMS = ["malformed-body", "body-too-large", "incomplete-body"] as const;
+export const UPLOAD_PROBLEMS = ["incomplete-body", "request-timeout", "overloaded"] as const;
+export const BODY_PROBLEMS = ["malformed-body", "body-too-large", ...UPLOAD_PROBLEMS] as const;
 export const CHANGED_SHAPE_PROBLEMS = [
   "malformed-query",
   "unavailable",

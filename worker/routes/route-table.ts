@@ -42,6 +42,7 @@ import {
   LOCK_PROBLEMS,
   MANY_PROBLEMS,
   SHARD_PROBLEMS,
+  UPLOAD_PROBLEMS,
   WRITE_PROBLEMS,
 } from "./route-problems.ts";
 import { handleCount, handleScan } from "./scan.ts";
@@ -125,7 +126,7 @@ export const CLIENT_ROUTES: readonly Route[] = [
           "malformed-content-type",
           "unsupported-encoding",
           "partial-put",
-          "incomplete-body",
+          ...UPLOAD_PROBLEMS,
           "value-too-large",
         ],
       },

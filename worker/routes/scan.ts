@@ -9,7 +9,7 @@ import { valueOfBytes } from "../api/values.ts";
 import { parsed } from "../http/problem.ts";
 import type { KvDeps } from "./kv-context.ts";
 import { manyHeaders, readMany } from "./many.ts";
-import { jsonReply, problemReply, refusalReply } from "./replies.ts";
+import { jsonListReply, jsonReply, problemReply, refusalReply } from "./replies.ts";
 
 export async function handleScan(deps: KvDeps, request: Request): Promise<Response> {
   const many = readMany(deps, request.headers);
@@ -31,8 +31,10 @@ export async function handleScan(deps: KvDeps, request: Request): Promise<Respon
   });
   if (page.status !== "ok") return refusalReply(page);
   const { items, next, from, level } = page;
-  return jsonReply(
-    { items: items.map(itemOf), cursor: next === undefined ? undefined : encodeCursor(scope, next) },
+  return jsonListReply(
+    deps.memory,
+    { name: "items", list: [...items], jsonOf: itemOf },
+    { cursor: next === undefined ? undefined : encodeCursor(scope, next) },
     manyHeaders(deps, many.value, from, level),
   );
 }

@@ -19,7 +19,7 @@ import { parseNamespace } from "../http/namespace.ts";
 import { type Parsed, type Problem, parsed, problem, refused } from "../http/problem.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
 import { problemOfOutcome } from "./outcomes.ts";
-import { jsonReply, problemReply } from "./replies.ts";
+import { jsonListReply, problemReply } from "./replies.ts";
 import { change } from "./write-reply.ts";
 
 export async function handleTransaction(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
@@ -28,7 +28,7 @@ export async function handleTransaction(deps: KvDeps, request: Request, waitUnti
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
   // JSON may need six characters for each byte of a value.
-  const body = await readJson(request, transactionSchema, JSON_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, transactionSchema, JSON_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { compare = [], then: onSuccess = [], else: onFailure = [] } = body.value;
   const mutation = transactionOf(
@@ -40,7 +40,12 @@ export async function handleTransaction(deps: KvDeps, request: Request, waitUnti
   return change(deps, request, waitUntil, mutation.value, ({ outcome }, headers) => {
     if (outcome.kind === "transaction") {
       const { succeeded, results } = outcome;
-      return jsonReply({ succeeded, results: results.map(resultOfOutcome) }, headers);
+      return jsonListReply(
+        deps.memory,
+        { name: "results", list: [...results], jsonOf: resultOfOutcome },
+        { succeeded },
+        headers,
+      );
     }
     const found = outcome.kind === "transaction_failed" ? problemOfOutcome(outcome) : undefined;
     if (outcome.kind !== "transaction_failed" || found === undefined) return undefined;

@@ -4,6 +4,7 @@ import { LRUCache } from "lru-cache";
 import type { ReadEntry } from "../../durable/wire/protocol.ts";
 import { replyCacheControl } from "../http/age.ts";
 import { commonHeaders, type FoundAnswer, ownHeaders } from "../http/entry-headers.ts";
+import { CHUNK_BYTES } from "../memory/request-memory.ts";
 import { plainReply } from "../plain-request.ts";
 
 /** The most templates. There is one for each combination of level, content type and lifetime. */
@@ -18,6 +19,8 @@ const templates = new LRUCache<string, Response>({ max: TEMPLATES_MAX });
 export function wholeValueReply(answer: FoundAnswer, entry: ReadEntry, isPlain: boolean): Response {
   const { level } = answer;
   const own = ownHeaders(answer);
+  // A large reply is sent as a stream, whose length the runtime does not know.
+  if (entry.size > CHUNK_BYTES) own["Content-Length"] = String(entry.size);
   if (isPlain) return plainReply(entry.value, { ...commonHeaders(level, entry), ...own });
   const name = `${level} ${replyCacheControl(entry)}\n${entry.contentType}`;
   let template = templates.get(name);

@@ -37,8 +37,6 @@ const PASSING: ReadonlySet<string> = new Set(["unavailable", "overloaded", "unkn
 export interface ImporterDeps extends PatientWriter {
   readonly client: Pick<Operations, "batch"> & PatientWriter["client"];
   now(): number;
-  /** Called after each stored block. */
-  readonly onBlock?: (() => void) | undefined;
 }
 
 export interface ImportWish {
@@ -90,7 +88,6 @@ export class Importer {
     for await (const block of reader.blocks(body)) {
       const failure = await this.#take(block);
       if (failure !== undefined) return failure;
-      this.#deps.onBlock?.();
     }
     if (reader.fault !== undefined) return problem(reader.fault.slug, reader.fault.detail);
     if (this.#isApplying) return undefined;

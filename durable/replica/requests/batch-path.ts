@@ -3,7 +3,7 @@
 
 import type { GetOperation, KeyMutation } from "../../store/command.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
-import { bytesReturned } from "../../store/sizes.ts";
+import { bytesReturned, shownBytes } from "../../store/sizes.ts";
 import {
   BATCH_OPERATIONS_MAX,
   type BatchItem,
@@ -169,7 +169,7 @@ export class BatchPath {
     const lead = this.#writes.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
-    const admitted = this.#admitted(mutations, items);
+    const admitted = this.#admitted(mutations, items, replyLimit(request.replyBytesMax));
     const results = await Promise.all(
       this.#writes.submit(
         admitted.map(({ mutation }) => mutation),
@@ -220,6 +220,7 @@ export class BatchPath {
   #admitted(
     mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
     items: (BatchItem | undefined)[],
+    replyBytesMax: number,
   ): { mutation: KeyMutation; at: number }[] {
     const admitted: { mutation: KeyMutation; at: number }[] = [];
     const nowMs = this.#context.ports.timers.now();
@@ -227,9 +228,10 @@ export class BatchPath {
     const releases: (() => void)[] = [];
     let returnedBytes = 0;
     for (const { mutation, at } of mutations) {
-      // The leader holds all outcomes of the batch until it replies.
+      // The leader holds all outcomes of the batch until it replies. The first value always fits, so that a retry of
+      // the refused operations makes progress.
       const bytes = mayReturnValues(mutation) ? this.#writes.estimates.of(mutation) : 0;
-      if (returnedBytes + bytes > BATCH_REPLY_BYTES_MAX) {
+      if (bytes > 0 && returnedBytes > 0 && returnedBytes + bytes > replyBytesMax) {
         items[at] = NO_ROOM_IN_REPLY;
         continue;
       }
@@ -261,7 +263,7 @@ export class BatchPath {
   ): BatchOk {
     const { eviction, hits, hotKeys, locks, store } = this.#context;
     const clockMs = this.#context.clockAt(nowMs);
-    const bytesMax = Math.min(replyBytesMax ?? BATCH_REPLY_BYTES_MAX, BATCH_REPLY_BYTES_MAX);
+    const bytesMax = replyLimit(replyBytesMax);
     let bytes = returnedBytesOf(done);
     const items = operations.map((operation, at): BatchItem => {
       const item = done[at];
@@ -273,7 +275,7 @@ export class BatchPath {
       const entry = stored === undefined ? undefined : shown(stored, omitValues === true, undefined, clockMs);
       hits.note(operation.key, entry !== undefined, nowMs);
       if (entry === undefined) return { kind: "entry" };
-      const size = entry.value?.byteLength ?? 0;
+      const size = shownBytes(entry);
       // A smaller value after this one may still fit.
       if (bytes + size > bytesMax) return { kind: "left_out", size: entry.size };
       bytes += size;
@@ -285,6 +287,10 @@ export class BatchPath {
 
 function returnedBytesOf(items: readonly (BatchItem | undefined)[]): number {
   return items.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
+}
+
+function replyLimit(replyBytesMax = BATCH_REPLY_BYTES_MAX): number {
+  return Math.min(replyBytesMax, BATCH_REPLY_BYTES_MAX);
 }
 
 function isMoved({ status }: WriteResult): boolean {

@@ -8,6 +8,7 @@ import { ALL_NAMESPACES } from "../../store/keyspace.ts";
 import { mayConcern } from "../../store/marks.ts";
 import { scopeProblem } from "../../store/mutations.ts";
 import { scanRows } from "../../store/rows.ts";
+import { shownBytes } from "../../store/sizes.ts";
 import type { ConsistencyLevel } from "../../wire/consistency-level.ts";
 import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -89,7 +90,7 @@ export class ScanPath {
       if (alive !== undefined && what !== "count") {
         const value =
           what === "values" && head.extras?.parts === undefined ? store.find(head.slot, head.key)?.value : undefined;
-        valueBytes += value?.byteLength ?? 0;
+        valueBytes += head.key.length + shownBytes({ value, extras: alive.extras });
         if (valueBytes > valueBytesMax && items.length > 0) return finish(seen);
         items.push(itemOf(alive, value));
       }

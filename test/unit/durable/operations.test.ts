@@ -120,6 +120,20 @@ describe("a batch", () => {
     expect(reply).toMatchObject({ items: [{ kind: "entry" }, { kind: "left_out", size: 60 }, { kind: "entry" }] });
   });
 
+  test("counts metadata and previous values towards its reply, and refuses a write whose value would not fit", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const limited = (operations: Parameters<typeof batch>[1]) =>
+      group.clock.until(batch(leader, operations, { replyBytesMax: 100 }));
+    await limited([set("a", "x".repeat(60)), set("b", "y".repeat(60)), set("c", "", { metadata: "m".repeat(60) })]);
+    expect(await limited([get("c"), get("c")])).toMatchObject({ items: [{ kind: "entry" }, { kind: "left_out" }] });
+    const take = (key: string) => ({ slot: slotOf(key), key, kind: "delete", returnPrevious: true }) as const;
+    expect(await limited([take("a"), take("b")])).toMatchObject({
+      items: [{ outcome: { kind: "deleted" } }, { kind: "not_done" }],
+    });
+    expect(await limited([take("b")])).toMatchObject({ items: [{ outcome: { existed: true } }] });
+  });
+
   test("returns a stale value only within its window", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);

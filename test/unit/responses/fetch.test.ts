@@ -5,8 +5,9 @@ import { describe, expect, test, vi } from "vitest";
 import { text as textCodec } from "../../../client/index.ts";
 import { PASS_SECONDS } from "../../../responses/entry.ts";
 import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
-import { RECORDED_BYTES_MAX, RESERVATION_MS, Recording } from "../../../responses/recording.ts";
+import { RESERVATION_MS, Recording } from "../../../responses/recording.ts";
 import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../responses/rules/storing.ts";
+import { SHARE_BYTES_MAX } from "../../../worker/memory/budget.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -304,7 +305,7 @@ describe("bodies", () => {
       return recording;
     };
     await record(new ReadableStream(), 0);
-    const large = new Uint8Array(RECORDED_BYTES_MAX / 2);
+    const large = new Uint8Array(SHARE_BYTES_MAX / 2);
     for (const held of [await record(large), await record(large), await record(new Uint8Array(1))]) held.skip();
     const slow = await record(large);
     vi.setSystemTime(Date.now() + RESERVATION_MS);

@@ -7,6 +7,7 @@ import type { AuditLog } from "../../../worker/access/audit-log.ts";
 import { type AppDeps, createApp } from "../../../worker/app.ts";
 import { edgeConfigOf } from "../../../worker/config.ts";
 import { clusterTag } from "../../../worker/http/bookmark.ts";
+import { MemoryBudget } from "../../../worker/memory/budget.ts";
 // Loaded before the tests. Otherwise the first request would wait for it, and a test with a frozen clock would hang.
 import "../../../worker/other-routes.ts";
 import { operatorRoutes } from "../../../worker/operator-routes.ts";
@@ -43,8 +44,10 @@ export function setUp(
     },
     read: async () => ({ status: "ok", entries: [], missing: [], next: undefined }),
   };
+  const budget = new MemoryBudget(world.now);
   const app = createApp({
     ...world,
+    budget,
     ...deps,
     port: world.port,
     config: edgeConfigOf(read.settings),
@@ -58,7 +61,7 @@ export function setUp(
       headers: { Authorization: `Bearer ${TOKEN}`, ...headers },
       ...(body === undefined ? {} : { body, duplex: "half" }),
     } as RequestInit);
-  return { ...world, app, call, internalErrors, audited };
+  return { ...world, app, budget, call, internalErrors, audited };
 }
 
 /** A body without a length that never ends, and a count of the bytes that were read. */

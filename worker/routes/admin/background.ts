@@ -5,7 +5,7 @@
 import { inTime } from "../../../durable/replica/in-time.ts";
 import type { AccessDeps } from "../../access/audit.ts";
 import { type BackgroundReply, backgroundSchema, PAUSE_MS_DEFAULT } from "../../api/admin-schemas.ts";
-import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
+import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import type { AdminPort } from "../../clients/ports.ts";
 import { problem } from "../../http/problem.ts";
@@ -17,7 +17,7 @@ import type { TopologyAdmin } from "./topology.ts";
 
 export const BACKGROUND_PATH = "/admin/v1/background";
 
-export interface BackgroundDeps extends ClusterViewDeps, AccessDeps {
+export interface BackgroundDeps extends BodyDeps, ClusterViewDeps, AccessDeps {
   readonly admin: Pick<TopologyAdmin, "read" | "pauseBackground">;
   readonly replicas: Pick<AdminPort, "pauseBackground">;
 }
@@ -25,7 +25,7 @@ export interface BackgroundDeps extends ClusterViewDeps, AccessDeps {
 export async function handleBackground(deps: BackgroundDeps, request: Request, waitUntil: WaitUntil) {
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, backgroundSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, backgroundSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { paused, forMs = PAUSE_MS_DEFAULT } = body.value;
   // All replicas must be told even if the client disconnects.

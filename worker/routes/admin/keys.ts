@@ -10,10 +10,12 @@ import { type HotKeysReply, inspectQuerySchema, type KeyView } from "../../api/a
 import { readQuery } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import { valueOfBytes } from "../../api/values.ts";
-import type { Operations } from "../../clients/operations.ts";
+import type { ShardClient } from "../../clients/operations.ts";
 import type { ReplicaPort } from "../../clients/ports.ts";
 import { classifyTransportError } from "../../clients/transport-errors.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
+import { budgetedClient } from "../../memory/budgeted-client.ts";
+import type { RequestMemory } from "../../memory/request-memory.ts";
 import { readTarget } from "../key-request.ts";
 import { jsonReply, problemOfRefusal, problemReply, refusalReply } from "../replies.ts";
 import { replicaReport, STATUS_DEADLINE_MS } from "../status.ts";
@@ -23,7 +25,8 @@ export const INSPECT_PATH = "/admin/v1/keys/";
 export const HOT_KEYS_PATH = "/admin/v1/hot-keys";
 
 export interface KeyAdminDeps extends ClusterViewDeps, Pick<AccessDeps, "principal"> {
-  readonly whole: Pick<Operations, "batch">;
+  readonly whole: ShardClient;
+  readonly memory: RequestMemory;
   readonly port: ClusterViewDeps["port"] & Pick<ReplicaPort, "read">;
 }
 
@@ -43,7 +46,7 @@ export async function handleInspect(deps: KeyAdminDeps, request: Request): Promi
   const shard = deps.topology.view.ownerOf(slot);
   const { epoch } = deps.topology.view;
   const [answer, replicas] = await Promise.all([
-    deps.whole.batch([{ kind: "get", slot, key: stored }], { level: "strong" }),
+    budgetedClient(deps.whole, deps.memory).batch([{ kind: "get", slot, key: stored }], { level: "strong" }),
     Promise.all(shard.replicas.map((replica) => askReplica(deps, shard, replica, target.value, epoch))),
   ]);
   const [item] = answer.items;

@@ -10,8 +10,6 @@ export interface StreamLimits {
 }
 
 export const EVENT_STREAMS: StreamLimits = { max: 16, ofOneMax: 6 };
-/** The limits for exports and imports together. Each of them needs a few of the isolate's 128 MB. */
-export const TRANSFERS: StreamLimits = { max: 3, ofOneMax: 2 };
 /** How long a stream may remain unread. After that, it counts as closed. */
 const STREAM_LOST_MS = 3 * EVENTS_INTERVAL_MS_MAX;
 

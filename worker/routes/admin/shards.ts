@@ -3,7 +3,7 @@
 import type { Provenance } from "../../../durable/wire/protocol.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology-view.ts";
 import { replaceSchema, type TransferReply, transferSchema } from "../../api/admin-schemas.ts";
-import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
+import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import type { Operations } from "../../clients/operations.ts";
 import type { AdminPort } from "../../clients/ports.ts";
@@ -22,7 +22,7 @@ export const REPLACE_PATH = "/admin/v1/shards/:shard/replicas/:replica/replace";
 export const TRANSFER_MS_MAX = 5_000;
 const POLL_MS = 50;
 
-export interface ShardAdminDeps extends ClusterViewDeps, TopologyDeps {
+export interface ShardAdminDeps extends BodyDeps, ClusterViewDeps, TopologyDeps {
   readonly whole: Pick<Operations, "leader">;
   readonly replicas: Pick<AdminPort, "transferLeadership">;
   readonly topology: ClusterViewDeps["topology"];
@@ -32,7 +32,7 @@ export interface ShardAdminDeps extends ClusterViewDeps, TopologyDeps {
 export async function handleTransfer(deps: ShardAdminDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const found = await readShard(deps, request);
   if (!found.ok) return problemReply(found.problem);
-  const body = await readJson(request, transferSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, transferSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { to } = body.value;
   const shard = found.value;
@@ -84,7 +84,7 @@ function isTransferBegun({ replicas }: ShardAdminDeps, ...call: Parameters<Admin
 export async function handleReplace(deps: ShardAdminDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
   const found = await readShard(deps, request);
   if (!found.ok) return problemReply(found.problem);
-  const body = await readJson(request, replaceSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, replaceSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const shard = found.value;
   const number = Number(/\/replicas\/([^/?]*)/.exec(request.url)?.[1]);

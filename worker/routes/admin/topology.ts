@@ -10,7 +10,7 @@ import type { SlotMove, Topology } from "../../../routing/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
 import type { AccessDeps } from "../../access/audit.ts";
 import type { ClusterView, MovePair } from "../../api/admin-schemas.ts";
-import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
+import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import { changeQuerySchema, epochQuerySchema, topologyChangeSchema } from "../../api/schemas.ts";
 import type { Timers } from "../../clients/ports.ts";
@@ -41,7 +41,7 @@ export const DIRECTORY_MS_MAX = 5_000;
  */
 export const CHANGE_MS_MAX = 30_000;
 
-export interface TopologyDeps extends AccessDeps {
+export interface TopologyDeps extends BodyDeps, AccessDeps {
   readonly timers: Timers;
   readonly admin: TopologyAdmin;
   readonly topology: Pick<TopologyHolder, "maybeInstall">;
@@ -73,7 +73,7 @@ export async function handleTopologyChange(
 ): Promise<Response> {
   const query = readQuery(request.url, changeQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, topologyChangeSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, topologyChangeSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { epoch, ...asked } = body.value;
   const change = changeOf(asked, request.headers);

@@ -10,22 +10,28 @@ import { readQuery } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 import { type Parsed, type Problem, type ProblemSlug, parsed, problem } from "../../http/problem.ts";
+import { NO_MEMORY, type RequestMemory } from "../../memory/request-memory.ts";
+import { BodyReader } from "../../memory/streams.ts";
 import { decodeExportCursor, type ExportScope } from "../../transfer/export-cursor.ts";
 import { type ExporterDeps, exportSegment, readExportPage } from "../../transfer/exporter.ts";
 import { Importer, type ImporterDeps } from "../../transfer/importer.ts";
 import { requestIdOf } from "../idempotency.ts";
 import type { WaitUntil } from "../kv-context.ts";
 import { jsonReply, problemReply, refusalReply } from "../replies.ts";
-import type { OpenStreams } from "./open-streams.ts";
 
 export const EXPORT_PATH = "/admin/v1/export";
 export const IMPORT_PATH = "/admin/v1/import";
 export const SETTINGS_PATH = "/admin/v1/settings";
 
+/** The memory of an export: a page of 4 MiB, the lines of a block for its digest, and a part. */
+const EXPORT_MEMORY_BYTES = 8 * 1024 * 1024;
+/** The memory of an import: a block as bytes, as text and as values, and the parts of an upload. */
+const IMPORT_MEMORY_BYTES = 10 * 1024 * 1024;
+
 export interface TransferDeps extends Omit<ImporterDeps, "client">, AccessDeps {
   /** The unguarded client: administrators may access all namespaces and keys. */
   readonly whole: ImporterDeps["client"] & ExporterDeps["client"];
-  readonly transfers: OpenStreams;
+  readonly memory: RequestMemory;
   /** Name of this cluster. */
   readonly cluster: string;
   readonly bookmarkTag: string;
@@ -50,11 +56,10 @@ export async function handleExport(deps: TransferDeps, request: Request): Promis
   const scope: ExportScope = { cluster: deps.bookmarkTag, namespace: namespace.value };
   const start = cursor === undefined ? parsed(undefined) : decodeExportCursor(scope, cursor);
   if (!start.ok) return problemReply(start.problem);
-  const transfer = deps.transfers.open(deps.principal.id, deps.now());
-  if (transfer === undefined) return tooMany(deps);
+  if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
   const first = await readExportPage(deps.whole, scope, start.value);
   if (first.status !== "ok") {
-    deps.transfers.close(transfer);
+    deps.memory.settle("reply", 0);
     return refusalReply(first);
   }
   // An export changes nothing, but it is audited because it reads everything.
@@ -65,7 +70,7 @@ export async function handleExport(deps: TransferDeps, request: Request): Promis
     { scope, cluster, start: start.value, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
     first,
   );
-  return new Response(streamOf(deps, lines, transfer), {
+  return new Response(streamOf(lines), {
     headers: {
       "Content-Type": "application/x-ndjson",
       "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"`,
@@ -76,22 +81,31 @@ export async function handleExport(deps: TransferDeps, request: Request): Promis
 }
 
 /** Streams the lines. Reads the next line only when the client has taken the last one. */
-function streamOf({ transfers, now }: TransferDeps, lines: AsyncGenerator<Uint8Array>, transfer: symbol) {
+function streamOf(lines: AsyncGenerator<Uint8Array>) {
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
         const line = await lines.next();
-        if (line.done !== true) {
-          transfers.read(transfer, now());
-          controller.enqueue(line.value);
-          return;
-        }
-        transfers.close(transfer);
-        controller.close();
+        if (line.done === true) controller.close();
+        else controller.enqueue(line.value);
       },
       async cancel() {
-        transfers.close(transfer);
         await lines.return(undefined);
+      },
+    },
+    { highWaterMark: 0 },
+  );
+}
+
+/** The body of an import. The stream fails if the client stalls. */
+function fileOf(reader: BodyReader) {
+  return new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        const read = await reader.read();
+        if (!read.ok) controller.error(new Error(read.problem.detail));
+        else if (read.value === undefined) controller.close();
+        else controller.enqueue(read.value);
       },
     },
     { highWaterMark: 0 },
@@ -106,17 +120,16 @@ export async function handleImport(deps: TransferDeps, request: Request, waitUnt
   if (body === null) return problemReply(problem("malformed-import", "the body is empty; expected an export"));
   const id = await requestIdOf(request.headers, [deps.principal.id, mode]);
   if (!id.ok) return problemReply(id.problem);
-  const transfer = deps.transfers.open(deps.principal.id, deps.now());
-  if (transfer === undefined) return tooMany(deps);
-  const onBlock = () => deps.transfers.read(transfer, deps.now());
-  const importer = new Importer({ ...deps, client: deps.whole, onBlock }, { mode, resume, id: id.value });
-  const done = importer.run(body).then(async (failure) => {
+  if (!(await deps.memory.reserve("body", IMPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
+  const reader = new BodyReader(deps.memory, body);
+  const importer = new Importer({ ...deps, client: deps.whole }, { mode, resume, id: id.value });
+  const done = importer.run(fileOf(reader)).then(async (failure) => {
     const { confirmed: _, ...counts } = importer.progress;
     await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
     return failure;
   });
   waitUntil(done);
-  const failure = await done.finally(() => deps.transfers.close(transfer));
+  const failure = await done.finally(() => reader.leaveRest());
   const { confirmed, ...reply } = importer.progress;
   if (failure === undefined) return jsonReply(reply satisfies ImportReply, {});
   return incomplete(failure, reply, confirmed);
@@ -133,10 +146,4 @@ function incomplete({ slug, detail }: Problem, progress: ImportReply, resume: st
 function namespaceOf(text: string | undefined): Parsed<string> {
   if (text === undefined) return parsed(ALL_NAMESPACES);
   return text === DEFAULT_NAMESPACE ? parsed(DEFAULT_NAMESPACE) : parseNamespace(text);
-}
-
-function tooMany({ transfers: { limits } }: TransferDeps): Response {
-  const { max, ofOneMax } = limits;
-  const detail = `this isolate serves at most ${ofOneMax} exports and imports of one token, and ${max} in all; come again`;
-  return problemReply(problem("too-many-streams", detail), { "Retry-After": "10" });
 }

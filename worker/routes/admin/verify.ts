@@ -5,7 +5,7 @@ import { agreementOf, type Known } from "../../../durable/control/agreement.ts";
 import type { StateSummary, StatusRequest } from "../../../durable/wire/protocol.ts";
 import type { ShardView } from "../../../routing/topology-view.ts";
 import { type VerifyView, verifyRequestSchema } from "../../api/admin-schemas.ts";
-import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
+import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../api/request-body.ts";
 import { noQuerySchema } from "../../api/schema-parts.ts";
 import { problem } from "../../http/problem.ts";
 import { jsonReply, problemReply } from "../replies.ts";
@@ -19,10 +19,10 @@ const REPEATS_MAX = 3;
 /** Time between these questions, in which a leader tells its followers what is committed. */
 const REPEAT_AFTER_MS = 500;
 
-export async function handleVerify(deps: ClusterViewDeps, request: Request): Promise<Response> {
+export async function handleVerify(deps: ClusterViewDeps & BodyDeps, request: Request): Promise<Response> {
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(request, verifyRequestSchema, SMALL_BODY_BYTES_MAX);
+  const body = await readJson(deps, request, verifyRequestSchema, SMALL_BODY_BYTES_MAX);
   if (!body.ok) return problemReply(body.problem);
   const { shard: only } = body.value;
   const { epoch, shards } = await readTopology(deps);

@@ -10,11 +10,11 @@ import {
   slotsViewSchema,
 } from "../../../../worker/api/admin-schemas.ts";
 import { HEARTBEAT_MS, STREAM_CALLS_MAX, STREAM_MS_MAX } from "../../../../worker/routes/admin/events.ts";
-import { EVENT_STREAMS, TRANSFERS } from "../../../../worker/routes/admin/open-streams.ts";
+import { EVENT_STREAMS } from "../../../../worker/routes/admin/open-streams.ts";
 import { VERSION } from "../../../../worker/version.ts";
 import { bearer, scoped, tokensVariable } from "../access/tokens.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
-import { connectionLost, from, settle } from "../fake-world.ts";
+import { connectionLost, settle } from "../fake-world.ts";
 import { statusOf } from "./statuses.ts";
 
 const ADD = { kind: "add_shard", epoch: 0, replicas: 3, regions: ["weur", "enam", "apac"] };
@@ -254,16 +254,13 @@ describe("GET /admin/v1/events", () => {
     expect([asked, clock.pending]).toEqual([3, 0]);
   });
 
-  test.each([
-    ["events", EVENT_STREAMS],
-    ["export", TRANSFERS],
-  ])("one isolate serves a limited number of %s, and one token a part of them", async (what, { max, ofOneMax }) => {
+  test("one isolate serves a limited number of streams, and one token a part of them", async () => {
+    const { max, ofOneMax } = EVENT_STREAMS;
     const admins = ["one", "two", "three"].map((id) => scoped(id, { scopes: ["admin"] }));
-    const { call, port } = edge({}, tokensVariable(...admins));
-    port.onScan = () => ({ status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(0) });
+    const { call } = edge({}, tokensVariable(...admins));
     const served: number[] = [];
     for (const { token } of admins) {
-      const opened = Array.from({ length: max }, () => call("GET", `/admin/v1/${what}`, bearer(token)));
+      const opened = Array.from({ length: max }, () => call("GET", "/admin/v1/events", bearer(token)));
       served.push((await Promise.all(opened)).filter(({ status }) => status === 200).length);
     }
     expect(served).toEqual([ofOneMax, Math.min(ofOneMax, max - ofOneMax), Math.max(0, max - 2 * ofOneMax)]);

@@ -1,0 +1,96 @@
+// The isolate's memory budget: its sum, the shares of callers, and leases that their requests abandon.
+
+import fc from "fast-check";
+import { expect, test, vi } from "vitest";
+import {
+  type Lease,
+  MEMORY_BYTES_MAX,
+  MemoryBudget,
+  SHARE_BYTES_MAX,
+  WAITING_OF_CALLER_MAX,
+} from "../../../../worker/memory/budget.ts";
+import { HEARTBEAT_MS, LEASE_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
+import { FakeClock } from "../fake-world.ts";
+
+const MIB = 1024 * 1024;
+const leaseOf = (caller: string): Lease => ({ caller, durationMs: LEASE_MS });
+
+function world() {
+  const timers = new FakeClock();
+  return { timers, budget: new MemoryBudget(() => timers.nowMs) };
+}
+
+test("whatever callers reserve and release, the sum is exact and stays below the budget", () => {
+  const step = fc.tuple(fc.nat(11), fc.oneof(fc.constant(0), fc.nat(MEMORY_BYTES_MAX), fc.nat(MIB)), fc.boolean());
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
+      const { budget } = world();
+      const leases = Array.from({ length: 12 }, (_, at) => ({ lease: leaseOf(`${at % 4}`), bytes: 0 }));
+      for (const [at, bytes, hasPriority] of steps) {
+        const held = leases[at];
+        if (held !== undefined && budget.tryResize(held.lease, bytes, hasPriority)) held.bytes = bytes;
+        expect(budget.bytes).toBe(leases.reduce((sum, each) => sum + each.bytes, 0));
+        expect(budget.bytes).toBeLessThan(MEMORY_BYTES_MAX);
+      }
+    }),
+  );
+});
+
+test("callers that take all they can leave memory for the next one", () => {
+  const { budget } = world();
+  const taken = ["a", "b", "c"].map((caller) => {
+    let mib = 0;
+    while (budget.tryResize(leaseOf(caller), MIB)) mib++;
+    return mib;
+  });
+  expect(taken).toEqual([SHARE_BYTES_MAX / MIB, 8, 2]);
+  expect(budget.tryResize(leaseOf("d"), MIB)).toBe(true);
+});
+
+test("only callers that hold at least as much as a refused one are asked to give way", () => {
+  const { budget } = world();
+  const [large, small] = [leaseOf("large"), leaseOf("small")];
+  budget.tryResize(small, MIB);
+  budget.tryResize(large, 20 * MIB);
+  expect(budget.isContended(large)).toBe(false);
+  expect(budget.tryResize(leaseOf("large"), 20 * MIB)).toBe(false);
+  expect([budget.isContended(large), budget.isContended(small)]).toEqual([true, false]);
+});
+
+test("the queue of one caller is limited, and does not close that of others", () => {
+  const { budget } = world();
+  for (let at = 0; at < WAITING_OF_CALLER_MAX; at++) budget.tryWait(leaseOf("a"));
+  expect([budget.tryWait(leaseOf("a")), budget.tryWait(leaseOf("b"))]).toEqual([false, true]);
+});
+
+test("race: the bytes of a request that the runtime has dropped go to a request that waits for them", async () => {
+  const { budget, timers } = world();
+  // No timer of a dropped request fires, and it releases nothing.
+  const dropped = new RequestMemory({ budget, timers: { after: () => () => undefined } }, "a");
+  expect(dropped.tryReserve("reply", SHARE_BYTES_MAX)).toBe(true);
+  const granted = vi.fn();
+  void new RequestMemory({ budget, timers }, "a").reserve("body", MIB).then(granted);
+  await timers.advance(LEASE_MS - 1);
+  expect(granted).not.toHaveBeenCalled();
+  await timers.advance(HEARTBEAT_MS);
+  expect([granted.mock.calls, budget.bytes]).toEqual([[[true]], MIB]);
+});
+
+test("a request that lives keeps its bytes beyond its lease, and leaves no timer when it releases them", async () => {
+  const { budget, timers } = world();
+  const memory = new RequestMemory({ budget, timers }, "a");
+  memory.tryReserve("reply", SHARE_BYTES_MAX);
+  await timers.advance(10 * LEASE_MS);
+  expect(budget.tryResize(leaseOf("a"), MIB)).toBe(false);
+  memory.settle("reply", 0);
+  expect([budget.bytes, timers.pending]).toEqual([0, 0]);
+});
+
+test("race: a lease that has expired during a pause of the isolate counts again at its next heartbeat", async () => {
+  const { budget, timers } = world();
+  new RequestMemory({ budget, timers }, "a").tryReserve("reply", 20 * MIB);
+  timers.nowMs += LEASE_MS;
+  expect(budget.tryResize(leaseOf("a"), 10 * MIB)).toBe(true);
+  await timers.advance(0);
+  expect(budget.bytes).toBe(30 * MIB);
+});

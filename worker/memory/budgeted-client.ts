@@ -1,0 +1,171 @@
+// The shard client of one request. It reserves memory for every value that replicas return, until the reply is sent.
+//
+//   read, fill   The size is unknown, and mostly small. A result that does not fit is dropped at once, and read again
+//                when memory is reserved for it.
+//   batch, scan  Replicas get a limit for their values. If gets exceed it, they are read again with a larger one.
+//   write        A write cannot be repeated, so it first reserves the most that it can return.
+//   part         A reply holds one part at a time.
+
+import type { KeyMutation } from "../../durable/store/command.ts";
+import { isReadOnly, operationsOf } from "../../durable/store/commands/transaction.ts";
+import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
+import { bytesReturned, shownBytes } from "../../durable/store/sizes.ts";
+import type { BatchItem, ReadEntry } from "../../durable/wire/protocol.ts";
+import { returnsValue } from "../clients/batch-by-shard.ts";
+import {
+  type BatchAnswer,
+  type BatchOperation,
+  type FinalRefusal,
+  REPLY_VALUE_BYTES_MAX,
+  type ScanPage,
+  type ScanQuery,
+  type ShardClient,
+  type Wanted,
+  type WriteResult,
+} from "../clients/operations.ts";
+import { weakest } from "../clients/shard-answers.ts";
+import { SHARE_BYTES_MAX } from "./budget.ts";
+import { CHUNK_BYTES, type RequestMemory } from "./request-memory.ts";
+
+const SHED: FinalRefusal = { status: "overloaded", retryAfterMs: 1_000 };
+const ENTRY_BYTES_MAX = VALUE_BYTES_MAX + HEAD_BYTES_MAX;
+
+export function budgetedClient(client: ShardClient, memory: RequestMemory): ShardClient {
+  let holdsPart = false;
+  return {
+    ...client,
+    read: (read) => keeping(memory, () => client.read(read), bytesOfRead),
+    fill: async (wish) => keeping(memory, () => client.fill(wish), bytesOfRead),
+    write(mutation, options) {
+      const write = () => client.write(mutation, options);
+      if (!returnsValues(mutation)) return write();
+      if (isReadOnly(mutation)) return Promise.resolve(keeping(memory, write, bytesOfWrite));
+      return reserving(memory, VALUE_BYTES_MAX, write, bytesOfWrite);
+    },
+    batch: (operations, wanted) => batchWithin(client, memory, operations, wanted),
+    scan: (query) => scanWithin(client, memory, query),
+    async part(slot, key, upload, part) {
+      holdsPart ||= await memory.reserve("reply", PART_BYTES_MAX);
+      return holdsPart ? client.part(slot, key, upload, part) : SHED;
+    },
+  };
+}
+
+/** Reads, and keeps the result if it fits. Otherwise reads again, when the largest result fits. */
+function keeping<Result>(
+  memory: RequestMemory,
+  read: () => Result | Promise<Result>,
+  bytesOf: (result: Result) => number,
+): Result | Promise<Result | FinalRefusal> {
+  const keep = (result: Result) => {
+    const bytes = bytesOf(result);
+    const fits = bytes <= CHUNK_BYTES || memory.tryReserve("reply", bytes);
+    return fits ? result : reserving(memory, ENTRY_BYTES_MAX, read, bytesOf);
+  };
+  const result = read();
+  return result instanceof Promise ? result.then(keep) : keep(result);
+}
+
+/** Reserves `bytesMax` for the time of the call, and then the bytes of its result. */
+async function reserving<Result>(
+  memory: RequestMemory,
+  bytesMax: number,
+  call: () => Result | Promise<Result>,
+  bytesOf: (result: Result) => number,
+): Promise<Result | FinalRefusal> {
+  if (!(await memory.reserve("reply", bytesMax))) return SHED;
+  let bytes = 0;
+  try {
+    const result = await call();
+    bytes = bytesOf(result);
+    return result;
+  } finally {
+    memory.settle("reply", Math.max(0, memory.held("reply") - bytesMax + bytes));
+  }
+}
+
+async function scanWithin(client: ShardClient, memory: RequestMemory, query: ScanQuery) {
+  const replyBytesMax = Math.max(CHUNK_BYTES, memory.spareBytes);
+  const scan = () => client.scan({ ...query, replyBytesMax });
+  // Each shard returns at least one entry, so a page may exceed its limit. It is then kept only if it fits.
+  return reserving(memory, replyBytesMax, scan, () => 0).then((page) => {
+    const bytes = bytesOfPage(page);
+    if (bytes > replyBytesMax && !memory.tryReserve("reply", bytes))
+      return reserving(memory, Math.min(bytes, REPLY_VALUE_BYTES_MAX), scan, bytesOfPage);
+    if (bytes <= replyBytesMax) memory.settle("reply", memory.held("reply") + bytes);
+    return page;
+  });
+}
+
+async function batchWithin(
+  client: ShardClient,
+  memory: RequestMemory,
+  operations: readonly BatchOperation[],
+  wanted: Wanted,
+): Promise<BatchAnswer> {
+  const returning = operations.filter(returnsValue);
+  if (returning.length === 0) return client.batch(operations, wanted);
+  const send = async (sent: readonly BatchOperation[], options: Wanted, replyBytesMax: number) => {
+    const batch = () => client.batch(sent, { ...options, replyBytesMax });
+    const answer = await reserving(memory, replyBytesMax, batch, ({ items }) => sum(items, bytesOfItem));
+    return "status" in answer ? { items: sent.map(() => answer), from: [], level: undefined, clockMs: 0 } : answer;
+  };
+  const most = Math.min(REPLY_VALUE_BYTES_MAX, returning.length * ENTRY_BYTES_MAX, SHARE_BYTES_MAX - memory.held());
+  const canRepeat = returning.every(({ kind }) => kind === "get");
+  const bytesMax = canRepeat ? Math.min(most, Math.max(CHUNK_BYTES, memory.spareBytes)) : most;
+  // The first answer must be garbage while the second is awaited, so no variable of this function may hold it.
+  const first = await send(operations, wanted, bytesMax).then((answer) => {
+    const isCut = bytesMax < most && answer.items.some((item) => "kind" in item && item.kind === "left_out");
+    if (!isCut) return { answer, againBytes: 0 };
+    memory.settle("reply", memory.held("reply") - sum(answer.items, bytesOfItem));
+    const items = answer.items.map((item, at) => (operations[at]?.kind === "get" ? SHED : item));
+    const largest = Math.max(...answer.items.map(sizeOfItem)) + HEAD_BYTES_MAX;
+    return { answer: { ...answer, items }, againBytes: Math.min(most, returning.length * largest) };
+  });
+  if (first.againBytes === 0) return first.answer;
+  // The gets of a batch see its writes, so after writes they go to the leader.
+  const options: Wanted = returning.length === operations.length ? wanted : { ...wanted, level: "strong" };
+  return withGets(first.answer, await send(returning, options, first.againBytes), operations);
+}
+
+/** Replaces the results of the gets in `first` by those of `gets`. */
+function withGets(first: BatchAnswer, gets: BatchAnswer, operations: readonly BatchOperation[]): BatchAnswer {
+  let next = 0;
+  return {
+    items: first.items.map((item, at) => (operations[at]?.kind === "get" ? (gets.items[next++] ?? item) : item)),
+    from: [...first.from, ...gets.from],
+    level: weakest([first.level, gets.level].filter((level) => level !== undefined)),
+    clockMs: Math.max(first.clockMs, gets.clockMs),
+  };
+}
+
+function returnsValues(mutation: KeyMutation): boolean {
+  return mutation.kind === "transaction" ? operationsOf(mutation).some(returnsValue) : returnsValue(mutation);
+}
+
+function bytesOfRead(result: { readonly status: string; readonly entry?: ReadEntry | undefined }): number {
+  return result.entry?.value?.byteLength ?? 0;
+}
+
+function bytesOfWrite(result: WriteResult): number {
+  return result.status === "ok" ? bytesReturned(result.outcome) : 0;
+}
+
+function bytesOfPage(page: ScanPage | FinalRefusal): number {
+  return page.status === "ok" ? sum(page.items, (item) => item.key.length + shownBytes(item)) : 0;
+}
+
+function bytesOfItem(item: BatchItem | FinalRefusal): number {
+  if ("status" in item) return 0;
+  if (item.kind === "outcome") return bytesReturned(item.outcome);
+  return item.kind === "entry" && item.entry !== undefined ? shownBytes(item.entry) : 0;
+}
+
+/** The bytes that the item has, or would have had. */
+function sizeOfItem(item: BatchItem | FinalRefusal): number {
+  return "kind" in item && item.kind === "left_out" ? item.size : bytesOfItem(item);
+}
+
+function sum<Item>(items: readonly Item[], bytesOf: (item: Item) => number): number {
+  return items.reduce((bytes, item) => bytes + bytesOf(item), 0);
+}

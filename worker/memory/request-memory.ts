@@ -1,0 +1,149 @@
+// What one request holds of the isolate's memory budget (budget.ts), and how long its peer may make it hold that.
+//
+// A request reserves bytes before it reads them. If they do not fit, it waits, and reads nothing meanwhile. While it
+// holds bytes, a timer renews its lease and checks the progress of its peer. The timer ends with the request, so the
+// lease of a request that the runtime has dropped expires.
+//
+// A waiting request polls with a timer of its own. A queue could grant bytes to a request that no longer exists.
+
+import type { Timers } from "../clients/ports.ts";
+import { type Problem, problem } from "../http/problem.ts";
+import { type Lease, type MemoryBudget, SMALL_BYTES_MAX } from "./budget.ts";
+
+/** Bytes that are read or written at once. A peer that has moved this many has made progress. */
+export const CHUNK_BYTES = 64 * 1024;
+/** How long a peer may go without progress, and the same while another request needs its memory. */
+export const STALL_MS_MAX = 30_000;
+export const CONTENDED_STALL_MS_MAX = 3_000;
+/** How long a request waits for memory. This outlasts a stalled peer and the lease of a dropped request. */
+export const WAIT_MS_MAX = 5_000;
+export const HEARTBEAT_MS = 1_000;
+export const LEASE_MS = 3 * HEARTBEAT_MS;
+/** The first and the longest pause of a waiting request. */
+const POLL_MS_MIN = 4;
+const POLL_MS_MAX = 64;
+
+export const NO_MEMORY: Problem = problem(
+  "overloaded",
+  "the edge has no memory for this request now; nothing was done",
+);
+
+/** `body`: the request's body and its parsed form. `reply`: values for the reply. `recording`: a body from the origin. */
+export type Use = "body" | "reply" | "recording";
+
+export interface MemoryDeps {
+  readonly budget: MemoryBudget;
+  readonly timers: Timers;
+}
+
+export interface MemoryTimeouts {
+  readonly waitMs: number;
+  readonly contendedStallMs: number;
+}
+
+const DEFAULT_TIMEOUTS: MemoryTimeouts = { waitMs: WAIT_MS_MAX, contendedStallMs: CONTENDED_STALL_MS_MAX };
+
+export class RequestMemory {
+  readonly #deps: MemoryDeps;
+  readonly #lease: Lease;
+  readonly #timeouts: MemoryTimeouts;
+  readonly #held: Record<Use, number> = { body: 0, reply: 0, recording: 0 };
+  /** Whether the handler has returned its reply. */
+  hasReply = false;
+  #stopHeartbeat: (() => void) | undefined;
+  /** Defined while the request waits for its peer. */
+  #onStall: (() => void) | undefined;
+  /** The time spent waiting for the peer, and the bytes that it has moved, since its last progress. */
+  #stalledMs = 0;
+  #movedBytes = 0;
+
+  constructor(deps: MemoryDeps, caller: string, timeouts = DEFAULT_TIMEOUTS) {
+    this.#deps = deps;
+    this.#lease = { caller, durationMs: LEASE_MS };
+    this.#timeouts = timeouts;
+  }
+
+  /** The bytes that are reserved for this use. Absent: for all uses. */
+  held(use?: Use): number {
+    const { body, reply, recording } = this.#held;
+    return use === undefined ? body + reply + recording : this.#held[use];
+  }
+
+  /** The bytes that the request may reserve for a reply of unknown size without delaying others. */
+  get spareBytes(): number {
+    return this.#deps.budget.spareBytes(this.#lease);
+  }
+
+  /** Reserves more bytes if they fit now. */
+  tryReserve(use: Use, bytes: number): boolean {
+    // Race: requests that hold their bodies may fill the share, and each may need more to finish. Priority lets one do so.
+    const hasPriority = this.#held.body > 0 || (use !== "body" && this.held() + bytes <= SMALL_BYTES_MAX);
+    if (!this.#deps.budget.tryResize(this.#lease, this.held() + bytes, hasPriority)) return false;
+    this.#held[use] += bytes;
+    this.#updateHeartbeat();
+    return true;
+  }
+
+  /** Reserves more bytes, and waits until they fit. False: they did not fit in time, or too many requests wait. */
+  async reserve(use: Use, bytes: number): Promise<boolean> {
+    const { budget, timers } = this.#deps;
+    let waitedMs = 0;
+    for (let pauseMs = POLL_MS_MIN; !this.tryReserve(use, bytes); pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
+      if (waitedMs >= this.#timeouts.waitMs || !budget.tryWait(this.#lease)) {
+        budget.resize(this.#lease, this.held());
+        return false;
+      }
+      await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
+      waitedMs += pauseMs;
+    }
+    return true;
+  }
+
+  /** Replaces the reservation for this use by the bytes that the request really holds. 0 releases it. */
+  settle(use: Use, bytes: number): void {
+    if (this.#held[use] === bytes) return;
+    this.#held[use] = bytes;
+    this.#deps.budget.resize(this.#lease, this.held());
+    this.#updateHeartbeat();
+  }
+
+  /** Begins to wait for the peer to send or take bytes. `onStall` is called if the peer makes no progress in time. */
+  awaitPeer(onStall: () => void): void {
+    this.#onStall = onStall;
+    this.#updateHeartbeat();
+  }
+
+  /** Ends the wait for the peer, which has sent or taken `bytes`. */
+  peerMoved(bytes: number): void {
+    this.#onStall = undefined;
+    this.#movedBytes += bytes;
+    if (this.#movedBytes >= CHUNK_BYTES) [this.#movedBytes, this.#stalledMs] = [0, 0];
+    this.#updateHeartbeat();
+  }
+
+  #updateHeartbeat(): void {
+    if (this.held() > 0 || this.#onStall !== undefined) {
+      this.#stopHeartbeat ??= this.#deps.timers.after(HEARTBEAT_MS, () => this.#beat());
+      return;
+    }
+    this.#stopHeartbeat?.();
+    this.#stopHeartbeat = undefined;
+  }
+
+  /** Counts heartbeats instead of reading the clock, so that a pause of the isolate is not blamed on the peer. */
+  #beat(): void {
+    const { budget } = this.#deps;
+    this.#stopHeartbeat = undefined;
+    // Race: the lease may have expired during a pause of the isolate. The bytes are still held, so they count again.
+    budget.resize(this.#lease, this.held());
+    const onStall = this.#onStall;
+    if (onStall !== undefined) {
+      this.#stalledMs += HEARTBEAT_MS;
+      if (this.#stalledMs >= (budget.isContended(this.#lease) ? this.#timeouts.contendedStallMs : STALL_MS_MAX)) {
+        this.#onStall = undefined;
+        onStall();
+      }
+    }
+    this.#updateHeartbeat();
+  }
+}
