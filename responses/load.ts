@@ -114,11 +114,25 @@ export class Load {
       await inBackground(exchange, entry.saveIndex(verdict));
       return this.#relay(response, head, "partial");
     }
-    if (entry.hasRight) return await this.#keep(response, verdict);
+    if (entry.hasRight) {
+      if (await this.#isAdmitted(Number(head.fields.get("content-length") ?? 0)))
+        return await this.#keep(response, verdict);
+      await inBackground(exchange, entry.release());
+      const lacksRange = this.#mayAskAgain && exchange.fields.has("range") && this.#range.size === 0;
+      const reason = "first-request";
+      return lacksRange ? await this.#replace(response, head, reason) : this.#relay(response, head, reason);
+    }
     // Without the right, this caller can only make room for the next one.
     if (stored !== undefined && Math.max(ttlSeconds(stored), ttlSeconds(verdict)) > 0)
       await inBackground(exchange, this.#remove());
     return this.#relay(response, head, "not-loader");
+  }
+
+  /** Whether to store a body of this size. If not, the right is released, and the next caller stores the body. */
+  async #isAdmitted(bytes: number): Promise<boolean> {
+    const { key, value } = this.#entry.place;
+    // Anything stored under the key shows an earlier request.
+    return value !== undefined || ((await this.#exchange.store.admits?.(key, bytes).catch(() => false)) ?? true);
   }
 
   /** Whether the caller's own request might have got another response than this one, which is not stored. */
@@ -175,7 +189,8 @@ export class Load {
           isEncoded,
         };
         resolve(whole);
-        await this.#save(whole);
+        const isAdmitted = response.headers.has("content-length") || (await this.#isAdmitted(body.byteLength));
+        await (isAdmitted ? this.#save(whole) : entry.release());
       });
       saved = inBackground(exchange, work);
     });

@@ -197,7 +197,7 @@ export const SETTINGS = {
   HALO_ORIGIN: {
     kind: optional(originUrl),
     usual: "",
-    reader: "edge",
+    reader: "both",
     help: "Makes the Worker a public caching proxy for this server; empty: it is none.",
   },
   HALO_ORIGIN_HOSTS: {

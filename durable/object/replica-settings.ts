@@ -1,9 +1,11 @@
 // The options of a replica that come from the deployment's settings.
 
 import type { ObjectSettings } from "../../settings/read.ts";
+import { PROXY_NAMESPACE } from "../../worker/http/response-keys.ts";
 import type { ShardReplicaOptions } from "../replica/replica-context.ts";
 import { timingFor } from "../replication/config.ts";
-import { NO_NAMESPACES } from "../store/namespace-settings.ts";
+import { PROXY_SHARE } from "../store/eviction/budget.ts";
+import { type Namespaces, NO_NAMESPACES } from "../store/namespace-settings.ts";
 
 export function replicaSettings(
   settings: ObjectSettings,
@@ -17,7 +19,16 @@ export function replicaSettings(
     }),
     storage: {
       storageBytesMax: settings.HALO_STORAGE_BYTES_MAX,
-      namespaces: settings.HALO_NAMESPACES ?? NO_NAMESPACES,
+      namespaces: namespacesOf(settings),
     },
   };
+}
+
+/** Anonymous visitors fill the proxy's namespace, so it has a quota by default and never displaces other entries. */
+function namespacesOf(settings: ObjectSettings): Namespaces {
+  const { HALO_NAMESPACES: namespaces = NO_NAMESPACES, HALO_STORAGE_BYTES_MAX: budget } = settings;
+  if (settings.HALO_ORIGIN === undefined) return namespaces;
+  const given = namespaces.get(PROXY_NAMESPACE);
+  const spareBytesMax = given?.quotaBytes === undefined ? budget * PROXY_SHARE : budget;
+  return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, spareBytesMax });
 }

@@ -16,6 +16,11 @@ export interface NamespaceSettings {
    * quota, by its share of the slots. Absent: no quota.
    */
   readonly quotaBytes?: number | undefined;
+  /**
+   * Makes the namespace use only space that the others leave free, and at most this many bytes in one shard. It then evicts
+   * only its own entries. Set for the proxy; HALO_NAMESPACES has no such field.
+   */
+  readonly spareBytesMax?: number | undefined;
   /** Whether entries may be evicted. If false, a write without room is refused. Default: true. */
   readonly evict?: boolean | undefined;
   /** How the edge chooses a replica if several may answer. */

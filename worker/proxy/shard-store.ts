@@ -6,6 +6,7 @@
 import { LRUCache } from "lru-cache";
 import type { Bytes } from "../../client/transport.ts";
 import type { KeyMutation, Outcome } from "../../durable/store/command.ts";
+import { VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
 import { type CacheRecord, decodeRecord } from "../../responses/record.ts";
 import { wholeSeconds } from "../../responses/rules/storing.ts";
 import { type BodyMemory, type Guard, LEASE_MS, type Look, type Retention, type Store } from "../../responses/store.ts";
@@ -25,6 +26,9 @@ const SEEN_OVERHEAD_BYTES = 2_048;
 const SEEN_RECORD_BYTES_MAX = 16 * 1024;
 /** Visitors of the proxy use one share of the shards' tables, so they cannot displace the callers with tokens. */
 const OWNER = "proxy";
+
+/** How long the first request for a large body is remembered: a day. */
+const REQUESTED_MS = 86_400_000;
 
 const NEAR = { level: "bounded", boundMs: PROXY_BOUND_MS } as const;
 const HOWEVER_STALE = { level: "strong", maxStaleMs: Number.MAX_SAFE_INTEGER } as const;
@@ -52,6 +56,20 @@ export class ShardStore implements Store {
   constructor(deps: KvDeps, seen: SeenKeys) {
     this.#deps = deps;
     this.#seen = seen;
+  }
+
+  /** Admits a body in parts only at its second request. The first leaves a marker, which all isolates see. */
+  async admits(key: string, bytes: number): Promise<boolean> {
+    if (bytes <= VALUE_BYTES_MAX) return true;
+    const markerKey = `${key} requested`;
+    const marker = { value: new Uint8Array(), contentType: DEFAULT_CONTENT_TYPE, ttlMs: REQUESTED_MS };
+    const outcome = await this.#write(markerKey, {
+      kind: "put",
+      ...targetOf(markerKey),
+      ...marker,
+      ifNoneMatch: "any",
+    });
+    return outcome === "precondition_failed";
   }
 
   bodyMemory(): BodyMemory {

@@ -25,6 +25,7 @@ import {
   OUTCOMES_SHARE,
   OUTCOMES_TRIM_SHARE,
   PINNED_SHARE,
+  SPARE_FILL_SHARE,
   STORAGE_BYTES_MAX_DEFAULT,
 } from "../../store/eviction/budget.ts";
 import type { EvictionPolicy } from "../../store/eviction/policy.ts";
@@ -221,8 +222,12 @@ export class Admission {
 
   /** This shard's part of the namespace's quota; infinite if there is no quota. */
   #quota(namespace: string): number {
-    const { options, ports } = this.#context;
-    return shardQuotaBytes(this.#namespaces.get(namespace), ports.ownership.slotsOf(options.shard) / SLOT_COUNT);
+    const { options, ports, store } = this.#context;
+    const settings = this.#namespaces.get(namespace);
+    const quota = shardQuotaBytes(settings, ports.ownership.slotsOf(options.shard) / SLOT_COUNT);
+    if (settings?.spareBytesMax === undefined) return quota;
+    const spareBytes = this.#bytesMax * SPARE_FILL_SHARE - (this.#usedBytes - store.usage.of(namespace).bytes);
+    return Math.max(0, Math.min(quota, settings.spareBytesMax, spareBytes));
   }
 
   /** The part of `#quota` that the namespace's idempotency records leave for rows. */

@@ -21,6 +21,11 @@ export const STORAGE_BYTES_LIMIT = 6 * 1024 * 1024 * 1024;
  */
 export const DATABASE_BYTES_MAX = 9_500_000_000;
 
+/** A namespace that uses spare space fills the budget up to here. The rest covers writes in flight before eviction starts. */
+export const SPARE_FILL_SHARE = 0.9;
+/** The proxy's default quota in each shard, as a share of the budget. */
+export const PROXY_SHARE = 0.5;
+
 export const EVICTION_START_SHARE = 0.98;
 export const EVICTION_STOP_SHARE = 0.96;
 

@@ -1,0 +1,49 @@
+// What anonymous visitors of the proxy can make the shards store.
+
+import { afterEach, expect, test, vi } from "vitest";
+import { replicaSettings } from "../../../durable/object/replica-settings.ts";
+import { storedKey } from "../../../durable/store/keyspace.ts";
+import { objectSettings } from "../../../settings/read.ts";
+import * as proxy from "../../../worker/proxy/proxy.ts";
+import { Housekeeping, put, range } from "../durable/housekeeping.ts";
+import { setUp } from "../worker/fake-edge.ts";
+import { from, readOk, stored } from "../worker/fake-world.ts";
+
+const MIB = 1024 * 1024;
+const HALO_ORIGIN = "https://origin.test";
+
+afterEach(() => void vi.unstubAllGlobals());
+
+test.for([10, 50])("beside %i MiB of other values, the proxy has a quota and evicts only its own entries", (mib) => {
+  const { storage } = replicaSettings(objectSettings({ HALO_ORIGIN, HALO_STORAGE_BYTES_MAX: `${64 * MIB}` }));
+  const keeping = new Housekeeping(storage);
+  const value = new Uint8Array(MIB / 4);
+  for (const number of range(4 * mib)) keeping.write(put(`session-${number}`, { value }));
+  for (const number of range(300)) {
+    keeping.write(put(storedKey("proxy", `page-${number}`), { value }));
+    keeping.settle();
+  }
+  expect(keeping.store.usage.of("").keys).toBe(4 * mib);
+  expect(keeping.store.usage.of("proxy").bytes).toBeLessThanOrEqual(32 * MIB);
+  expect(keeping.has(storedKey("proxy", "page-299"))).toBe(true);
+});
+
+test.for([true, false])("a large body is stored only at its second request; length announced: %s", async (isKnown) => {
+  const headers = { "Cache-Control": "max-age=60", ...(isKnown && { "Content-Length": `${2 * MIB}` }) };
+  vi.stubGlobal("fetch", async () => new Response(new Uint8Array(2 * MIB), { headers }));
+  const { app, port } = setUp({ HALO_ORIGIN }, { loadProxy: async () => proxy });
+  const written: string[] = [];
+  port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } }) as never;
+  port.onWrite = (_, { mutation: { kind, key } }) => {
+    const isRepeated = key.endsWith(" requested") && written.includes("put");
+    written.push(kind);
+    if (!isRepeated) return stored(from(0));
+    return { status: "ok", outcome: { kind: "precondition_failed", version: 1 }, from: from(0), clockMs: 5_000 };
+  };
+  const visit = async () => (await (await app.request("/film")).arrayBuffer()).byteLength;
+  expect(await visit()).toBe(2 * MIB);
+  await vi.waitUntil(() => written.includes("release_fill"), { timeout: 10_000 });
+  expect(written).not.toContain("stage");
+  expect(await visit()).toBe(2 * MIB);
+  await vi.waitUntil(() => written.includes("stage"), { timeout: 10_000 });
+});
