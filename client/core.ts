@@ -95,6 +95,8 @@ export interface BytesReply extends Reply {
 
 /** The largest value that the API accepts. */
 const VALUE_BYTES_MAX = 16 * 1_048_576;
+/** The slowest upload that one attempt allows for: 100 kB a second. */
+const UPLOAD_BYTES_PER_MS = 100;
 
 export class Core {
   readonly options: CoreOptions;
@@ -195,7 +197,10 @@ export class Core {
   ): Promise<Reply | HaloError> {
     const { method, path, isStreamed, bytesMax = VALUE_BYTES_MAX } = call;
     if (leftMs <= 0) return new HaloUnavailableError({ slug: "deadline", detail: "not sent in time" });
-    const ms = Math.min(this.options.attemptMs + (call.waitMs ?? 0), leftMs);
+    const { size, byteLength = size } = Object(call.body) as Partial<Blob & Bytes>;
+    // An upload that is started again is no faster. So a large body adds time, and a stream has until the deadline.
+    const uploadMs = call.body ? Math.floor((byteLength ?? Number.POSITIVE_INFINITY) / UPLOAD_BYTES_PER_MS) : 0;
+    const ms = Math.min(this.options.attemptMs + (call.waitMs ?? 0) + uploadMs, leftMs);
     let tooLarge: HaloError | undefined;
     const refuse = () => {
       tooLarge = invalid("value-too-large", `expected a body of at most ${bytesMax} bytes`);
@@ -209,7 +214,6 @@ export class Core {
         async (attemptSignal) => {
           const source = typeof call.body === "function" ? call.body() : call.body;
           const isStream = source instanceof ReadableStream;
-          const { size, byteLength = size } = Object(source) as Partial<Blob & Bytes>;
           // Refuses a body that is too large, or that has no size: `fetch` would send "[object Object]" in its place.
           if (!isStream && (source !== undefined || method === "PUT") && !((byteLength as number) <= bytesMax))
             throw refuse();

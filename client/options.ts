@@ -19,7 +19,7 @@ export interface ClientOptions extends Defaults {
   readonly namespace?: string | undefined;
   /**
    * Milliseconds for each attempt. Default: 6,000. It should exceed the edge's own deadline of 5,000, because the
-   * edge's answer says what went wrong.
+   * edge's answer says what went wrong. Each 100 kB of a body add a second, and a stream has until the deadline.
    */
   readonly attemptMs?: number | undefined;
   readonly retry?: Partial<RetryOptions> | undefined;
