@@ -46,6 +46,17 @@ export default defineConfig({
       },
       {
         test: {
+          name: "deployment",
+          include: ["test/deployment/*.test.ts"],
+          environment: "node",
+          // The files share the bundle of the Worker, and its isolates.
+          isolate: false,
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
+      {
+        test: {
           name: "simulation",
           include: ["test/simulation/**/*.test.ts"],
           environment: "node",

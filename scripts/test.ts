@@ -42,7 +42,11 @@ function lanesOf(isSlow: boolean): readonly (readonly Step[])[] {
     ];
   }
   const browser = mayTestBrowser() ? ["browser"] : [];
-  return [[vitest(["cluster"])], [vitest(["package", ...browser])], [vitest(["simulation"], background)]];
+  return [
+    [vitest(["cluster"])],
+    [vitest(["package", ...browser])],
+    [vitest(["deployment"], background), vitest(["simulation"], background)],
+  ];
 }
 
 /** `npm ci` installs a Chromium for Linux only. On other systems the browser tests are optional, but not in CI. */

@@ -28,19 +28,23 @@ async function keysOf(halo: Halo, prefix = ""): Promise<string[]> {
   return keys.sort();
 }
 
-/** The namespaces that the tests of this process have used. */
-let opened = 0;
+/** The namespaces of the contract's tests. They must be empty when the suite begins. */
+export const CONTRACT_NAMESPACES = Array.from({ length: 40 }, (_, at) => `contract-${at}`);
 
-/** `open`: called by each test. The tests run at the same time, so that they wait for time to pass together. */
-export function contractSuite(open: () => ContractWorld): void {
+/**
+ * `open`: called by each test. By default the tests run concurrently, so that they wait for real time to pass together.
+ */
+export function contractSuite(open: () => ContractWorld, { concurrent = true } = {}): void {
+  const unused = [...CONTRACT_NAMESPACES];
   /** A client with a namespace of its own. */
   const connect = (): ContractWorld => {
     const { halo, pass } = open();
-    opened += 1;
-    return { halo: halo.namespace(`contract-${opened}`), pass };
+    const namespace = unused.shift();
+    if (namespace === undefined) throw new Error("the contract needs more CONTRACT_NAMESPACES");
+    return { halo: halo.namespace(namespace), pass };
   };
 
-  describe.concurrent("the contract of the client", () => {
+  describe("the contract of the client", { concurrent }, () => {
     describeValues(connect);
     describeLifetimes(connect);
     describeChanges(connect);

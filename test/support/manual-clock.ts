@@ -65,6 +65,13 @@ export class ManualClock {
     }
   }
 
+  /** Runs the next timer. Returns false if there is none. */
+  async step(): Promise<boolean> {
+    const next = this.#next();
+    if (next !== undefined) await this.#run(next);
+    return next !== undefined;
+  }
+
   async #run(timer: Timer): Promise<void> {
     this.#timers.delete(timer);
     this.nowMs = Math.max(this.nowMs, timer.atMs);

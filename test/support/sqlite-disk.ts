@@ -13,11 +13,17 @@ const VALUE_BYTES_MAX = 2_000_000;
 
 const REFUSED = /^\s*(pragma|begin|commit|end|rollback|savepoint|release|attach|detach|vacuum)\b/i;
 
+/** As in workerd, free pages do not count. */
+const SIZE_QUERY =
+  "SELECT (page_count - freelist_count) * page_size AS size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+
 type Row = Record<string, SqlValue>;
 
 export class SqliteDisk {
   /** Called before each statement of an instance; what it throws is the statement's failure. */
   onStatement: (query: string) => void = () => {};
+  /** Called before the first write of each turn. */
+  onTurn: () => void = () => {};
   readonly #db: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
   /** The instance that may use the disk, counted from 1. */
@@ -36,9 +42,17 @@ export class SqliteDisk {
   open(): SqlPort {
     this.#instance += 1;
     const instance = this.#instance;
-    const check = () => {
+    return this.#port(() => {
       if (instance !== this.#instance) throw new StorageGoneError("this instance has been superseded");
-    };
+    });
+  }
+
+  /** Storage through which a test reads, without superseding the instance. */
+  observe(): SqlPort {
+    return this.#port(() => {});
+  }
+
+  #port(check: () => void): SqlPort {
     const disk = this;
     return {
       sql: {
@@ -48,10 +62,7 @@ export class SqliteDisk {
         },
         get databaseSize() {
           check();
-          return Number(
-            disk.#db.prepare("SELECT page_count * page_size AS size FROM pragma_page_count, pragma_page_size").get()
-              ?.size,
-          );
+          return Number(disk.#db.prepare(SIZE_QUERY).get()?.size);
         },
       },
       transactionSync: (run) => {
@@ -82,9 +93,8 @@ export class SqliteDisk {
   /** The instance ends, and with it whatever was written after this turn. */
   crash(turn: number): void {
     this.supersede();
-    if (turn < this.#lastTurn) {
-      this.#db.exec(`ROLLBACK TO turn_${Math.max(turn + 1, this.#firstTurn)}`);
-    }
+    const firstLost = Math.max(turn + 1, this.#firstTurn);
+    if (firstLost <= this.#lastTurn) this.#db.exec(`ROLLBACK TO turn_${firstLost}`);
     this.#isInTurn = false;
     this.flushed(this.#lastTurn);
   }
@@ -137,6 +147,7 @@ export class SqliteDisk {
     if (this.#isInTurn) return;
     this.#isInTurn = true;
     this.#lastTurn += 1;
+    this.onTurn();
     this.#db.exec(`SAVEPOINT turn_${this.#lastTurn}`);
   }
 

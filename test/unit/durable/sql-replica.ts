@@ -47,9 +47,9 @@ export class SqlReplica {
   store: Store;
   writer: CheckpointWriter | undefined;
 
-  constructor(disk = new SqliteDisk()) {
+  constructor(disk = new SqliteDisk(), limits = SMALL_STORAGE) {
     this.disk = disk;
-    this.storage = new SqlReplicaStorage(disk.open(), MEMBERS, undefined, SMALL_STORAGE);
+    this.storage = new SqlReplicaStorage(disk.open(), MEMBERS, undefined, limits);
     this.store = this.#replayed();
   }
 

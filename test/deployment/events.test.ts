@@ -1,0 +1,211 @@
+// Every feature after every event. Each suite writes the state of all features, causes one kind of event and proves that
+// it has happened. Then it checks that state, and runs the client's whole contract.
+
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { type Halo, text } from "../../client/index.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
+import { readReplicaIn } from "../../routing/read-replicas.ts";
+import type { Region } from "../../routing/region.ts";
+import { CONTRACT_NAMESPACES, contractSuite } from "../support/client-contract.ts";
+import type { Variables } from "../support/platform/deployment.ts";
+import { type Cluster, Platform } from "../support/platform/fixture.ts";
+import { FEATURES, type Feature, lifetimes } from "./features.ts";
+
+const STATES = Object.entries({ ...FEATURES, lifetimes }).map(([name, write]) => {
+  return { name, write, namespace: name.replaceAll(" ", "-") };
+});
+
+interface ClusterEvent {
+  readonly variables?: Variables;
+  /** Where the client is after the event. Default: in the home region. */
+  readonly region?: Region;
+  readonly hasLeaderChanged?: true;
+  /** Runs before the state is written. */
+  prepare?(cluster: Cluster): Promise<void>;
+  /** Causes the event once. May return another cluster, which has imported the data. */
+  once?(cluster: Cluster, platform: Platform): Promise<Cluster | undefined>;
+  /** Causes the event before each test, so that the test's first request is the first one after it. */
+  each?(cluster: Cluster): Promise<void>;
+  /** Runs after all tests. */
+  verify?(cluster: Cluster): Promise<void>;
+}
+
+function describeEvent(title: string, event: ClusterEvent): void {
+  describe(title, () => {
+    let platform: Platform;
+    let cluster: Cluster;
+    let halo: Halo;
+    let isImported = false;
+    const checks = new Map<string, Awaited<ReturnType<Feature>>>();
+    /** The event also happens whenever a test lets time pass. */
+    const pass = async (ms: number) => {
+      await cluster.time.pass(ms);
+      await event.each?.(cluster);
+    };
+
+    beforeAll(async () => {
+      platform = new Platform();
+      cluster = platform.deploy(event.variables);
+      await event.prepare?.(cluster);
+      for (const { name, write, namespace } of STATES) checks.set(name, await write(cluster.halo.namespace(namespace)));
+      const importer = await event.once?.(cluster, platform);
+      isImported = importer !== undefined;
+      cluster = importer ?? cluster;
+      // After a read replica has restarted, each write waits for the end of its old lease: a transaction needs longer.
+      halo = cluster.deployment.client(event.region === undefined ? {} : { deadlineMs: 60_000 }, event.region);
+    });
+    beforeEach(() => event.each?.(cluster));
+    afterAll(async () => {
+      try {
+        await event.verify?.(cluster);
+      } finally {
+        platform.close();
+      }
+    });
+
+    test.each(STATES)("$name are as before", async ({ name, namespace }) => {
+      const survival = { isImported, hasLeaderChanged: event.hasLeaderChanged === true, pass };
+      await checks.get(name)?.(halo.namespace(namespace), survival);
+      expect.hasAssertions();
+    });
+    contractSuite(() => ({ halo, pass }), { concurrent: false });
+  });
+}
+
+describeEvent("after hibernation", {
+  async each({ deployment, operator }) {
+    await operator.untilHibernated();
+    for (const { name, hibernations } of deployment.objects.values()) expect(hibernations, name).toBeGreaterThan(0);
+  },
+});
+
+describeEvent("after a failover", {
+  hasLeaderChanged: true,
+  async each({ deployment, operator }) {
+    for (const object of deployment.objects.values()) object.isDown = false;
+    const before = await operator.shards();
+    for (const { leader } of before) operator.object(leader).stop();
+    for (const [at, { leader, term }] of (await operator.shards()).entries()) {
+      expect(leader).not.toBe(before[at]?.leader);
+      expect(term).toBeGreaterThan(before[at]?.term ?? Number.POSITIVE_INFINITY);
+    }
+  },
+});
+
+describeEvent("after every slot has moved", {
+  hasLeaderChanged: true,
+  async once({ operator }) {
+    const before = await operator.slots();
+    for (const to of [0, 1]) {
+      await operator.change({
+        kind: "move_slots",
+        to,
+        slots: [...before.keys()].filter((slot) => before[slot] !== to),
+      });
+    }
+    expect(await operator.slots()).toEqual(before.map((shard) => 1 - shard));
+  },
+});
+
+describeEvent("on leaders that have installed a snapshot", {
+  hasLeaderChanged: true,
+  // A leader keeps its log for the standby.
+  variables: { HALO_STANDBY: "off" },
+  async prepare({ operator }) {
+    for (const { replicas } of await operator.shards()) operator.object(replicas[2]?.name).stop();
+  },
+  async once({ halo, operator, time }) {
+    const filler = halo.namespace("filler");
+    // A log keeps its last entries, and is compacted only when a checkpoint is due.
+    const store = (value: string) =>
+      filler.setMany(
+        [..."abcdefgh"].map((key) => [key, value]),
+        text,
+      );
+    for (let entries = 0; entries < DEFAULT_CHECKPOINT_LIMITS.entriesKept; entries++) await store("v");
+    for (let round = 0; round < 4; round++)
+      await filler.setMany(
+        [..."abcdefgh"].map((key) => [key + round, "v".repeat(500_000)]),
+        text,
+      );
+    await time.pass(1_000);
+    for (const { shard, replicas } of await operator.shards()) {
+      const { name } = operator.object(replicas[2]?.name);
+      operator.object(name).isDown = false;
+      await operator.transferLeadership(shard, 2);
+      expect(await operator.status(name)).toMatchObject({ role: "leader", counters: { snapshots_installed: 1 } });
+    }
+  },
+});
+
+describeEvent("after a recovery", {
+  hasLeaderChanged: true,
+  variables: { HALO_STANDBY: "enam" },
+  async once({ deployment, operator, time }) {
+    await time.pass(60_000);
+    await operator.loseHomeAndRecover("enam");
+    const replicas = (await operator.shards()).flatMap(({ replicas }) => replicas);
+    expect(replicas.map(({ region }) => region)).toEqual(Array(6).fill("enam"));
+    expect(deployment.log.filter((line) => line.includes("copy_taken_over"))).toHaveLength(2);
+  },
+});
+
+describeEvent("after an export and an import into a cluster of another shape", {
+  async once({ operator }, platform) {
+    const target = platform.deploy({ HALO_CLUSTER: "target", HALO_SHARDS: "3" });
+    expect((await target.operator.import(await operator.export())).stored).toBeGreaterThan(40);
+    return target;
+  },
+});
+
+const READ_REPLICAS = [0, 1].map((shard) => readReplicaIn("apac", { cluster: "halo", shard }).name);
+const EVERYWHERE = [...CONTRACT_NAMESPACES, ...STATES.map(({ namespace }) => namespace)];
+
+/** `restart`: ends the read replica's object. */
+function onReadReplica(restart: (cluster: Cluster, name: string) => void): ClusterEvent {
+  let [starts, answered] = [0, 0];
+  return {
+    region: "apac",
+    variables: {
+      HALO_READ_REPLICAS: "apac",
+      HALO_NAMESPACES: JSON.stringify(Object.fromEntries(EVERYWHERE.map((name) => [name, { reads: "everywhere" }]))),
+    },
+    async once({ deployment, operator }) {
+      // The edge learns from replies that its region has read replicas.
+      const reader = deployment.client({}, "apac").namespace("sessions");
+      await operator.until("the edge reads from both read replicas", async () => {
+        for (const key of "abcdefgh") await reader.get(key, text);
+        return READ_REPLICAS.every((name) => deployment.objects.has(name));
+      });
+      deployment.onResponse = ({ headers }) => {
+        const isStrong = headers.get("Halo-Consistency") === "strong";
+        if (isStrong && /replica=1\d\d/.test(headers.get("Halo-Served-By") ?? "")) answered++;
+      };
+    },
+    async each(cluster) {
+      // The edge avoids a read replica for a while after a failed call.
+      await cluster.time.pass(2_000);
+      for (const name of READ_REPLICAS) {
+        starts += Number(cluster.deployment.objects.get(name)?.isInMemory === true);
+        restart(cluster, name);
+      }
+    },
+    async verify() {
+      expect(starts, "starts of read replicas").toBeGreaterThan(30);
+      expect(answered, "strong reads that read replicas have answered").toBeGreaterThan(30);
+    },
+  };
+}
+
+describeEvent(
+  "on a read replica that starts empty",
+  onReadReplica(({ deployment }, name) => {
+    deployment.objects.get(name)?.close();
+    deployment.objects.delete(name);
+  }),
+);
+
+describeEvent(
+  "on a read replica that starts with old data",
+  onReadReplica(({ deployment }, name) => deployment.objects.get(name)?.crash()),
+);

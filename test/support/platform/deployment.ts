@@ -1,0 +1,156 @@
+// The unchanged Worker, with its Durable Object classes, on a simulated platform: one process, simulated time, real
+// SQLite. An hour of a cluster's life takes milliseconds, and a test can crash an object at any commit.
+
+import type { UnderlyingSource } from "node:stream/web";
+import { Halo } from "../../../client/index.ts";
+import type { ClientOptions } from "../../../client/options.ts";
+import type { Region } from "../../../routing/region.ts";
+import { placeIn, regionRoundTripMs } from "../../../routing/region-distance.ts";
+import { type ClassName, Scope, type ScopePorts } from "./isolate.ts";
+import { type Caller, type Commit, type CrashPoint, ObjectHost } from "./object-host.ts";
+import type { VirtualTime } from "./virtual-time.ts";
+
+export type Variables = Readonly<Record<string, string>>;
+
+export const TOKEN = "token-of-the-simulated-platform-0123456789";
+export const ORIGIN = "https://halo.test";
+
+/** The shortest round trip to an object. */
+const CALL_MS = 12;
+
+export interface ObjectCall {
+  readonly from: string;
+  readonly to: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+}
+
+export class Deployment {
+  readonly time: VirtualTime;
+  /** Every object that was ever called, by name. */
+  readonly objects = new Map<string, ObjectHost>();
+  /** What the Worker and its objects have logged. */
+  readonly log: string[] = [];
+  /** Called for each commit of an object. Says whether the object crashes there. */
+  onCommit: (commit: Commit) => CrashPoint | undefined = () => undefined;
+  /** Called when a call arrives at its object. The call waits for the result, and fails if that rejects. */
+  onCall: (call: ObjectCall) => unknown = () => undefined;
+  /** Called with each response of an edge. */
+  onResponse: (response: Response) => void = () => undefined;
+  #variables: Variables = {};
+  readonly #edges = new Map<Region, Scope>();
+
+  constructor(time: VirtualTime, variables: Variables = {}) {
+    this.time = time;
+    this.deploy({ HALO_TOKEN: TOKEN, HALO_SHARDS: "2", HALO_REPLICAS: "3", HALO_HOME: "weur", ...variables });
+  }
+
+  get home(): Region {
+    return this.#variables.HALO_HOME as Region;
+  }
+
+  /** Changes variables. As on the platform, all isolates and objects restart. */
+  deploy(changed: Variables = {}): void {
+    this.#variables = { ...this.#variables, ...changed };
+    for (const object of this.objects.values()) object.crash();
+    for (const edge of this.#edges.values()) edge.end();
+    this.#edges.clear();
+  }
+
+  /** Ends all isolates, and frees the databases. */
+  close(): void {
+    this.deploy();
+    for (const object of this.objects.values()) object.close();
+  }
+
+  /** A client that calls the edge in `region`. Default: the home at the time of each request. */
+  client(options: ClientOptions = {}, region?: Region): Halo {
+    return new Halo({ ...options, url: ORIGIN, token: TOKEN, fetch: (url, init) => this.fetch(url, init, region) });
+  }
+
+  fetch(url: string, init: RequestInit, region = this.home): Promise<Response> {
+    const request = Object.assign(new Request(url, init), { cf: placeIn(region) });
+    const { body } = init;
+    const size = body instanceof Blob ? body.size : body instanceof Uint8Array ? body.length : undefined;
+    if (size !== undefined) request.headers.set("Content-Length", String(size));
+    const { worker, waitUntil } = this.#edge(region);
+    return this.time.until(
+      worker.default.fetch(request, this.#variables, { waitUntil }).then((response) => this.#streamed(response)),
+    );
+  }
+
+  /** Runs the Worker's cron trigger. */
+  cron(): Promise<void> {
+    return this.time.until(this.#edge(this.home).worker.default.scheduled({}, this.#variables));
+  }
+
+  /** Lets time advance while the client waits for the body. */
+  #streamed(response: Response): Response {
+    this.onResponse(response);
+    const reader = response.body?.getReader();
+    if (reader === undefined) return response;
+    const source: UnderlyingSource = {
+      pull: async (controller) => {
+        const { done, value } = await this.time.until(reader.read());
+        if (done) controller.close();
+        else controller.enqueue(value);
+      },
+      cancel: (reason) => reader.cancel(reason),
+    };
+    return new Response(new ReadableStream(source, { highWaterMark: 0 }), response);
+  }
+
+  #edge(region: Region): Scope {
+    const known = this.#edges.get(region);
+    if (known !== undefined) return known;
+    const caller: Caller = { name: "edge", region, whenGateOpens: (send) => send(), waitFor: (reply) => reply };
+    const edge = new Scope("edge", {
+      time: this.time,
+      exports: this.#exportsFor(caller),
+      log: (line) => this.log.push(line),
+    });
+    this.#edges.set(region, edge);
+    return edge;
+  }
+
+  #exportsFor(caller: Caller): ScopePorts["exports"] {
+    const namespace = (className: ClassName) => {
+      const get = (name: string, options?: { locationHint?: Region }) => {
+        const object = () => this.#object(className, name, options?.locationHint ?? caller.region);
+        const method =
+          (name: string) =>
+          (...args: unknown[]) =>
+            this.#call(caller, object(), name, args);
+        return new Proxy({}, { get: (_, name: string) => (name === "then" ? undefined : method(name)) });
+      };
+      return { idFromName: (name: string) => name, get, getByName: get };
+    };
+    return { HaloReplica: namespace("HaloReplica"), HaloDirectory: namespace("HaloDirectory") };
+  }
+
+  #object(className: ClassName, name: string, region: Region): ObjectHost {
+    const object =
+      this.objects.get(name) ??
+      new ObjectHost(className, name, region, {
+        time: this.time,
+        log: (line) => this.log.push(line),
+        env: () => this.#variables,
+        exportsFor: (caller) => this.#exportsFor(caller),
+        onCommit: (commit) => this.onCommit(commit),
+      });
+    this.objects.set(name, object);
+    return object;
+  }
+
+  #call(caller: Caller, object: ObjectHost, method: string, sent: readonly unknown[]): Promise<unknown> {
+    const args = structuredClone(sent);
+    const oneWayMs = Math.max(CALL_MS, regionRoundTripMs(caller.region, object.region)) / 2;
+    const travel = () => new Promise<void>((resolve) => this.time.after(oneWayMs, resolve));
+    const reply = new Promise<void>((resolve) => caller.whenGateOpens(resolve))
+      .then(travel)
+      .then(() => this.onCall({ from: caller.name, to: object.name, method, args }))
+      .then(() => object.call(method, args))
+      .finally(travel);
+    return caller.waitFor(reply);
+  }
+}

@@ -1,0 +1,168 @@
+// Evaluates the Worker's bundle once for each isolate, so that each has its own module state, timers and log.
+
+import { createHash } from "node:crypto";
+import { compileFunction } from "node:vm";
+import { build } from "esbuild";
+import { projectRoot } from "../../../cluster/project.ts";
+import type { VirtualTime } from "./virtual-time.ts";
+
+export type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
+export type ClassName = "HaloReplica" | "HaloDirectory";
+
+/** The exports of worker/index.ts. Its own types need those of workerd. */
+export type WorkerModule = Record<ClassName, new (context: object, env: object) => Methods> & {
+  readonly default: {
+    fetch(request: Request, env: object, context: object): Promise<Response>;
+    scheduled(controller: object, env: object): Promise<void>;
+  };
+};
+
+const { outputFiles } = await build({
+  entryPoints: ["worker/index.ts"],
+  absWorkingDir: projectRoot,
+  bundle: true,
+  write: false,
+  format: "cjs",
+  target: "es2024",
+  platform: "browser",
+  conditions: ["workerd", "worker", "browser"],
+  external: ["cloudflare:*", "node:*", "http", "url", "*.txt"],
+  define: { "process.env.NODE_ENV": '"production"' },
+  logLevel: "silent",
+});
+
+const GLOBALS = [
+  "module",
+  "require",
+  "setTimeout",
+  "clearTimeout",
+  "console",
+  "crypto",
+  "caches",
+  "Cloudflare",
+] as const;
+const evaluate = compileFunction(`"use strict";${outputFiles[0]?.text}`, [...GLOBALS], { filename: "worker.js" });
+
+/** Node computes digests on another thread, and simulated time would run on meanwhile. */
+const CRYPTO = {
+  randomUUID: () => crypto.randomUUID(),
+  getRandomValues: (bytes: Uint8Array<ArrayBuffer>) => crypto.getRandomValues(bytes),
+  subtle: {
+    digest: async (_: "SHA-256", bytes: Uint8Array) =>
+      new Uint8Array(createHash("sha256").update(new Uint8Array(bytes)).digest()).buffer,
+  },
+};
+
+/** The Cache API as on workers.dev, where it stores nothing. */
+const CACHES = { open: async () => ({ match: async () => undefined, put: async () => {}, delete: async () => false }) };
+
+class PlatformClass {
+  readonly ctx: object;
+  readonly env: object;
+
+  constructor(ctx: object, env: object) {
+    this.ctx = ctx;
+    this.env = env;
+  }
+}
+
+export interface ScopePorts {
+  readonly time: VirtualTime;
+  /** The namespaces of the Worker's classes. */
+  readonly exports: Readonly<Record<ClassName, object>>;
+  readonly log: (line: string) => void;
+  /** Called when a timer has fired or was cleared. */
+  readonly onTimerEnded?: () => void;
+}
+
+/** One evaluation of the bundle. Its globals belong to the scope that currently runs in it. */
+class Isolate {
+  readonly worker: WorkerModule;
+  scope: Scope;
+
+  constructor(scope: Scope) {
+    this.scope = scope;
+    const exports = {};
+    for (const name of ["HaloReplica", "HaloDirectory"] as const) {
+      Object.defineProperty(exports, name, { get: () => this.scope.ports.exports[name] });
+    }
+    const waitUntil = (work: Promise<unknown>) => this.scope.waitUntil(work);
+    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil };
+    const log = (line: string) => this.scope.log(line);
+    const module = { exports: {} };
+    const globals: Record<(typeof GLOBALS)[number], unknown> = {
+      module,
+      // The other imports are the console's files, and an HTTP server that is never started.
+      require: (name: string) => (name === "cloudflare:workers" ? workers : {}),
+      setTimeout: (run: () => void, ms = 0) => this.scope.setTimer(ms, run),
+      clearTimeout: (timer: number) => this.scope.endTimer(timer),
+      console: { log, warn: log, error: log },
+      crypto: CRYPTO,
+      caches: CACHES,
+      Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
+    };
+    evaluate(...GLOBALS.map((name) => globals[name]));
+    this.worker = module.exports as WorkerModule;
+  }
+}
+
+/** Isolates of objects that have ended. As on the platform, later objects start in them, which saves the evaluation. */
+const idleIsolates: Isolate[] = [];
+
+/** The life of an edge, or of one instance of an object, in an isolate of its own. */
+export class Scope {
+  readonly ports: ScopePorts;
+  readonly #isObject: boolean;
+  readonly #timers = new Map<number, () => void>();
+  #isolate: Isolate | undefined;
+  #lastTimer = 0;
+  #isEnded = false;
+
+  constructor(kind: "edge" | "object", ports: ScopePorts) {
+    this.ports = ports;
+    this.#isObject = kind === "object";
+  }
+
+  /** The Worker's exports. For an object, first read this in an event of its own: the last owner's code must be over. */
+  get worker(): WorkerModule {
+    this.#isolate ??= (this.#isObject ? idleIsolates.pop() : undefined) ?? new Isolate(this);
+    this.#isolate.scope = this;
+    return this.#isolate.worker;
+  }
+
+  get hasTimers(): boolean {
+    return this.#timers.size > 0;
+  }
+
+  readonly waitUntil = (work: Promise<unknown>): void => {
+    work.catch((error) => this.log(`uncaught in waitUntil: ${error}`));
+  };
+
+  /** The platform stops the code of a scope that has ended. Here it runs to its next await, and must have no effect. */
+  log(line: string): void {
+    if (!this.#isEnded) this.ports.log(line);
+  }
+
+  /** No timer of this scope fires any more. Call this once. */
+  end(): void {
+    this.#isEnded = true;
+    for (const cancel of this.#timers.values()) cancel();
+    this.#timers.clear();
+    if (this.#isObject && this.#isolate !== undefined) idleIsolates.push(this.#isolate);
+  }
+
+  setTimer(ms: number, run: () => void): number {
+    const timer = ++this.#lastTimer;
+    const fire = () => {
+      this.endTimer(timer);
+      run();
+    };
+    if (!this.#isEnded) this.#timers.set(timer, this.ports.time.after(ms, fire));
+    return timer;
+  }
+
+  endTimer(timer: number): void {
+    this.#timers.get(timer)?.();
+    if (this.#timers.delete(timer)) this.ports.onTimerEnded?.();
+  }
+}

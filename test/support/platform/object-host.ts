@@ -1,0 +1,247 @@
+// One Durable Object with the platform's rules: a cold start, the output gate, hibernation, the alarm, and crashes.
+
+import type { Region } from "../../../routing/region.ts";
+import { SqliteDisk } from "../sqlite-disk.ts";
+import { type ClassName, type Methods, Scope, type ScopePorts } from "./isolate.ts";
+import { ALARM_KEY, createPlatformTables, objectStorage, readKey, tablesOf } from "./object-storage.ts";
+
+const COLD_START_MS = 240;
+const WRITE_MS = 12;
+/** An instance without calls and timers leaves memory after this long. */
+export const HIBERNATE_AFTER_MS = 10_000;
+/** A failed alarm is repeated this often, with a pause that doubles. */
+const ALARM_RETRIES = 6;
+const ALARM_RETRY_MS = 2_000;
+
+/** The sender of a call: an edge, or an instance of an object. */
+export interface Caller {
+  readonly name: string;
+  readonly region: Region;
+  /** Runs `send` once the caller's earlier writes are durable, unless the caller has ended by then. */
+  whenGateOpens(send: () => void): void;
+  /** Keeps the caller in memory until the reply is there. The result never settles if the caller ends first. */
+  waitFor<T>(reply: Promise<T>): Promise<T>;
+}
+
+/** `before`: the commit is lost. `after`: it is durable, but nothing that waited for it leaves the object. */
+export type CrashPoint = "before" | "after";
+
+/** The writes of an object between two awaits. */
+export interface Commit {
+  readonly object: ObjectHost;
+  /** What it changes beside SQL tables: keys of the key-value storage, `alarm`, or `deleteAll`. */
+  readonly changes: readonly string[];
+}
+
+export interface HostPorts extends Pick<ScopePorts, "time" | "log"> {
+  readonly env: () => object;
+  readonly exportsFor: (caller: Caller) => ScopePorts["exports"];
+  /** Called for each commit. Says whether the object crashes there. */
+  readonly onCommit: (commit: Commit) => CrashPoint | undefined;
+}
+
+export class ObjectHost {
+  readonly name: string;
+  readonly className: ClassName;
+  readonly region: Region;
+  readonly disk = new SqliteDisk();
+  /** Whether calls fail, as if the object's machine were gone. */
+  isDown = false;
+  hibernations = 0;
+  readonly #ports: HostPorts;
+  #instance: Instance | undefined;
+  #cancelAlarm = () => {};
+  #isAlarmRunning = false;
+
+  constructor(className: ClassName, name: string, region: Region, ports: HostPorts) {
+    this.className = className;
+    this.name = name;
+    this.region = region;
+    this.#ports = ports;
+    createPlatformTables(this.disk.open());
+    this.disk.flushed(this.disk.endTurn());
+  }
+
+  get isInMemory(): boolean {
+    return this.#instance?.isAlive === true;
+  }
+
+  /** The object's own tables, and the size of its database. */
+  get stored(): { readonly tables: readonly string[]; readonly bytes: number } {
+    return { tables: tablesOf(this.disk.observe()), bytes: this.disk.observe().sql.databaseSize };
+  }
+
+  call(method: string, args: readonly unknown[]): Promise<unknown> {
+    if (this.isDown) return Promise.reject(new Error("Network connection lost."));
+    if (this.#instance?.isAlive !== true) this.#instance = new Instance(this, this.#ports);
+    return this.#instance.call(method, args);
+  }
+
+  /** Ends the running instance. Its open calls reject. */
+  crash(): void {
+    this.#instance?.end();
+  }
+
+  /** Crashes the object, and keeps it down. */
+  stop(): void {
+    this.isDown = true;
+    this.crash();
+  }
+
+  close(): void {
+    this.stop();
+    this.#cancelAlarm();
+    this.disk.close();
+  }
+
+  /** Arms the alarm that is stored. The platform runs one alarm handler at a time, and repeats one that fails. */
+  watchAlarm(): void {
+    if (this.#isAlarmRunning) return;
+    const atMs = readKey(this.disk.observe(), ALARM_KEY) as number | undefined;
+    this.#cancelAlarm();
+    if (atMs !== undefined) this.#armAlarm(atMs - this.#ports.time.nowMs, 0);
+  }
+
+  #armAlarm(ms: number, retries: number): void {
+    this.#cancelAlarm = this.#ports.time.after(ms, async () => {
+      this.#isAlarmRunning = true;
+      const hasFailed = await this.call("alarm", []).then(
+        () => false,
+        () => true,
+      );
+      this.#isAlarmRunning = false;
+      if (!hasFailed) this.watchAlarm();
+      else if (retries < ALARM_RETRIES) this.#armAlarm(ALARM_RETRY_MS * 2 ** retries, retries + 1);
+    });
+  }
+}
+
+class Instance implements Caller {
+  readonly name: string;
+  readonly region: Region;
+  isAlive = true;
+  readonly #host: ObjectHost;
+  readonly #ports: HostPorts;
+  readonly #scope: Scope;
+  readonly #storage: ReturnType<typeof objectStorage>;
+  readonly #started: Promise<Methods>;
+  /** Rejects each incoming call that has no reply yet. */
+  readonly #incoming = new Set<(error: unknown) => void>();
+  readonly #changes: string[] = [];
+  #outgoing = 0;
+  #durableAtMs = 0;
+  #cancelHibernation = () => {};
+
+  constructor(host: ObjectHost, ports: HostPorts) {
+    const { time, log } = ports;
+    ({ name: this.name, region: this.region } = host);
+    this.#host = host;
+    this.#ports = ports;
+    this.#scope = new Scope("object", {
+      time,
+      log,
+      exports: ports.exportsFor(this),
+      onTimerEnded: () => this.#noteActivity(),
+    });
+    this.#storage = objectStorage(host.disk.open(), {
+      sync: () => new Promise((resolve) => this.whenGateOpens(resolve)),
+      onChange: (name) => this.#changes.push(name),
+    });
+    host.disk.onTurn = () => {
+      this.#durableAtMs = time.nowMs + WRITE_MS;
+      queueMicrotask(() => this.#commit());
+    };
+    const context = {
+      id: { name: host.name },
+      storage: this.#storage,
+      waitUntil: this.#scope.waitUntil,
+      abort: () => this.end(),
+    };
+    this.#started = new Promise<void>((resolve) => time.after(COLD_START_MS, () => this.isAlive && resolve())).then(
+      () => new this.#scope.worker[host.className](context, ports.env()),
+    );
+  }
+
+  call(method: string, args: readonly unknown[]): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      this.#incoming.add(reject);
+      const reply = (settle: () => void) =>
+        this.whenGateOpens(() => {
+          this.#incoming.delete(reject);
+          this.#noteActivity();
+          settle();
+        });
+      this.#started
+        .then((object) => this.isAlive && (method === "alarm" ? this.#alarm(object) : object[method]?.(...args)))
+        .then((result) => structuredClone(result))
+        .then(
+          (result) => reply(() => resolve(result)),
+          (error) => reply(() => reject(Object.assign(new Error(error?.message), { remote: true }))),
+        );
+    });
+  }
+
+  whenGateOpens(send: () => void): void {
+    const waitMs = this.#durableAtMs - this.#ports.time.nowMs;
+    if (waitMs > 0) this.#ports.time.after(waitMs, () => this.isAlive && send());
+    else if (this.isAlive) send();
+  }
+
+  waitFor<T>(reply: Promise<T>): Promise<T> {
+    this.#outgoing++;
+    return new Promise((resolve) => {
+      const arrived = () => {
+        this.#outgoing--;
+        this.#noteActivity();
+        if (this.isAlive) resolve(reply);
+      };
+      reply.then(arrived, arrived);
+    });
+  }
+
+  /** Writes that are not committed yet are lost. */
+  end(): void {
+    if (!this.isAlive) return;
+    this.isAlive = false;
+    this.#scope.end();
+    this.#cancelHibernation();
+    this.#host.disk.crash(0);
+    for (const reject of this.#incoming) {
+      reject(Object.assign(new Error("Durable Object reset."), { durableObjectReset: true }));
+    }
+  }
+
+  async #alarm(object: Methods): Promise<void> {
+    const storage = this.#storage;
+    const { getAlarm } = storage;
+    const atMs = await getAlarm();
+    // While its handler runs, an alarm is invisible.
+    storage.getAlarm = async () => ((await getAlarm()) === atMs ? null : getAlarm());
+    try {
+      await object.alarm?.();
+    } finally {
+      storage.getAlarm = getAlarm;
+    }
+    if ((await getAlarm()) === atMs) await storage.deleteAlarm();
+  }
+
+  #commit(): void {
+    if (!this.isAlive) return;
+    const { disk } = this.#host;
+    const changes = this.#changes.splice(0);
+    const crashPoint = this.#ports.onCommit({ object: this.#host, changes });
+    if (crashPoint !== "before") disk.flushed(disk.endTurn());
+    if (crashPoint !== undefined) this.end();
+    if (changes.includes(ALARM_KEY)) this.#host.watchAlarm();
+  }
+
+  #noteActivity(): void {
+    this.#cancelHibernation();
+    if (!this.isAlive) return;
+    this.#cancelHibernation = this.#ports.time.after(HIBERNATE_AFTER_MS, () => {
+      if (this.#incoming.size > 0 || this.#outgoing > 0 || this.#scope.hasTimers) return;
+      this.#host.hibernations++;
+      this.end();
+    });
+  }
+}

@@ -1,0 +1,119 @@
+// What an operator does to a simulated deployment, through the administrative API as the command line does.
+
+import { Admin, type ChangeRequest } from "../../../cli/admin.ts";
+import { variablesFor } from "../../../cli/recover.ts";
+import { createCore } from "../../../client/options.ts";
+import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import type { Region } from "../../../routing/region.ts";
+import { copiesSchema, type ShardView } from "../../../worker/api/admin-schemas.ts";
+import { type Deployment, ORIGIN, TOKEN } from "./deployment.ts";
+import type { ObjectHost } from "./object-host.ts";
+
+const POLL_MS = 500;
+const WAIT_MS_MAX = 20 * 60_000;
+
+export class Operator {
+  readonly admin: Admin;
+  readonly #deployment: Deployment;
+
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment;
+    this.admin = new Admin(
+      createCore({ url: ORIGIN, token: TOKEN, fetch: (url, init) => deployment.fetch(url, init) }),
+    );
+  }
+
+  /** Lets simulated time pass until the condition holds. Throws if it does not within WAIT_MS_MAX. */
+  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    const { time } = this.#deployment;
+    for (const endMs = time.nowMs + WAIT_MS_MAX; !(await condition()); await time.pass(POLL_MS)) {
+      if (time.nowMs > endMs) throw new Error(`timed out waiting until ${what}`);
+    }
+  }
+
+  untilHibernated(): Promise<void> {
+    return this.until("all objects hibernate", () =>
+      [...this.#deployment.objects.values()].every((o) => !o.isInMemory),
+    );
+  }
+
+  object(name: string | null | undefined): ObjectHost {
+    const object = this.#deployment.objects.get(name ?? "");
+    if (object === undefined) throw new Error(`there is no object ${name}`);
+    return object;
+  }
+
+  status(name: string): Promise<ReplicaStatus> {
+    const status = this.object(name).call("status", [{ v: PROTOCOL_VERSION, to: name }]);
+    return this.#deployment.time.until(status as Promise<ReplicaStatus>);
+  }
+
+  /** The shards, once each has a leader. */
+  async shards(): Promise<readonly ShardView[]> {
+    let shards: readonly ShardView[] = [];
+    await this.until("each shard has a leader", async () => {
+      await this.#deployment.client({ namespace: "unused" }).count();
+      ({ shards } = await this.admin.cluster());
+      return shards.every(({ leader, slots }) => leader !== null || slots === 0);
+    });
+    return shards;
+  }
+
+  /** The owner of each slot. */
+  async slots(): Promise<readonly number[]> {
+    return (await this.admin.topology()).topology.slots as readonly number[];
+  }
+
+  /** Publishes a change of the topology, without waiting for its effects. */
+  async publish(change: ChangeRequest): Promise<void> {
+    await this.admin.change(change, { isDryRun: false, signal: new AbortController().signal });
+  }
+
+  async change(change: ChangeRequest): Promise<void> {
+    await this.publish(change);
+    await this.untilSettled();
+  }
+
+  untilSettled(): Promise<void> {
+    return this.until("no slot moves and all replicas vote", async () => {
+      const { topology } = await this.admin.topology();
+      if ((topology.moves ?? topology.cancelled) !== undefined) return false;
+      return (await this.admin.cluster()).underReplicated.length === 0;
+    });
+  }
+
+  async transferLeadership(shard: number, to: number): Promise<void> {
+    await this.send("POST", `/admin/v1/shards/${shard}/transfer`, JSON.stringify({ to }));
+  }
+
+  /** Returns the export file: all segments, one after another. */
+  async export(): Promise<string> {
+    let file = "";
+    for (let query = ""; ; ) {
+      file += await this.send("GET", `/admin/v1/export${query}`);
+      const { complete, cursor } = JSON.parse(file.slice(file.trimEnd().lastIndexOf("\n")));
+      if (complete) return file;
+      query = `?cursor=${cursor}`;
+    }
+  }
+
+  async import(file: string): Promise<{ readonly entries: number; readonly stored: number }> {
+    return JSON.parse(await this.send("POST", "/admin/v1/import", file));
+  }
+
+  /** Makes every object outside `region` unreachable, and deploys the variables that `halo recover` would set. */
+  async loseHomeAndRecover(region: Region): Promise<void> {
+    for (const object of this.#deployment.objects.values()) if (object.region !== region) object.stop();
+    const { era } = await this.admin.read(`/admin/v1/copies?region=${region}`, copiesSchema);
+    this.#deployment.deploy(variablesFor(era + 1, region));
+  }
+
+  /** Returns the body of the reply. Throws unless its status is 200. */
+  async send(method: string, path: string, body?: string): Promise<string> {
+    const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json" };
+    const response = await this.#deployment.fetch(`${ORIGIN}${path}`, { method, headers, body });
+    const text = await response.text();
+    if (response.status !== 200) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    return text;
+  }
+}

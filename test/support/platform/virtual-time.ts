@@ -1,0 +1,86 @@
+// One simulated clock for the platform, the client and the test. It only advances while the test waits for something.
+
+import { SeededRandom } from "../../simulation/random.ts";
+import { ManualClock, settle } from "../manual-clock.ts";
+
+/** A wait that has lasted this many timers never ends. */
+const STEPS_MAX = 2_000_000;
+
+export class VirtualTime {
+  readonly #clock = new ManualClock();
+  /** Rejects each promise that the test or its client waits for. */
+  readonly #waits = new Set<(error: unknown) => void>();
+  #isRunning = false;
+
+  get nowMs(): number {
+    return this.#clock.nowMs;
+  }
+
+  /** Sets a timer of the platform, which does not make time advance. Returns a function that cancels it. */
+  after(ms: number, run: () => void): () => void {
+    return this.#clock.after(ms, run);
+  }
+
+  /** Advances time until the promise settles. Rejects if no timer is left that could settle it. */
+  until<T>(promise: Promise<T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      this.#waits.add(reject);
+      promise.finally(() => this.#waits.delete(reject)).then(resolve, reject);
+      if (!this.#isRunning) void this.#run();
+    });
+  }
+
+  pass(ms: number): Promise<void> {
+    return this.until(new Promise((resolve) => this.after(ms, resolve)));
+  }
+
+  /** Puts the process's clocks, timers and `Math.random` under this object's control. Returns the undo function. */
+  install(seed: number): () => void {
+    const real = { setTimeout, clearTimeout, now: Date.now, random: Math.random };
+    const random = new SeededRandom(seed, "platform");
+    Object.assign(globalThis, {
+      setTimeout: (run: () => void, ms = 0) => this.#clientTimer(ms, run),
+      clearTimeout: (timer?: { cancel?: () => void }) =>
+        timer?.cancel === undefined ? real.clearTimeout(timer as never) : timer.cancel(),
+    });
+    Date.now = () => Math.floor(this.nowMs);
+    performance.now = () => this.nowMs;
+    Math.random = () => random.next();
+    return () => {
+      this.#waits.clear();
+      Object.assign(globalThis, { setTimeout: real.setTimeout, clearTimeout: real.clearTimeout });
+      Date.now = real.now;
+      Reflect.deleteProperty(performance, "now");
+      Math.random = real.random;
+    };
+  }
+
+  #clientTimer(ms: number, run: () => void) {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancel = this.after(ms, () => {
+      resolve();
+      run();
+    });
+    this.until(promise).catch(() => undefined);
+    return {
+      cancel() {
+        resolve();
+        cancel();
+      },
+    };
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    try {
+      await settle();
+      for (let steps = 0; this.#waits.size > 0; steps++) {
+        if (steps === STEPS_MAX || !(await this.#clock.step())) throw new Error("the test waits for ever");
+      }
+    } catch (error) {
+      for (const reject of this.#waits) reject(error);
+      this.#waits.clear();
+    }
+    this.#isRunning = false;
+  }
+}
