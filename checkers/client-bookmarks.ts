@@ -3,6 +3,7 @@
 // is at least as new as the bookmark that the client sent, and bookmarks only grow. Also checks that no read is
 // answered at a weaker level than requested.
 
+import { isReadReplica } from "../routing/read-replicas.ts";
 import type { ClientOperation, ConsistencyName } from "./client-operation.ts";
 import { type Violation, violation } from "./violation.ts";
 
@@ -57,6 +58,9 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
       if (highest === undefined || (next.index ?? 0) > (highest.index ?? 0)) highest = next;
     }
     if (highest === undefined || (operation.index ?? 0) >= (highest.index ?? 0)) continue;
+    // A read replica with a lease is current for the key that it reads, but may lack entries about other keys. The
+    // linearizability checker judges its value.
+    if (isReadReplica(operation.replica ?? 0)) continue;
     found.push(
       violation(NAME, `index ${operation.index} after ${highest.index} had been answered`, [highest, operation]),
     );
@@ -64,7 +68,7 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
   return found;
 }
 
-/** Whether the leader answered with a position that was current at some moment between call and return. */
+/** Whether the operation took effect at some moment between call and return, and its reply names a position. */
 function isLinear({ op, level, index, outcome, return_ns }: ClientOperation): boolean {
   if (index === undefined || return_ns === undefined) return false;
   return op === "read" ? outcome === "ok" && level === "strong" : outcome !== "unknown";

@@ -41,6 +41,7 @@ const operationSchema = z
      */
     met: consistency.optional(),
     shard: position.optional(),
+    replica: position.optional(),
     term: position.optional(),
     index: position.optional(),
     version: position.optional(),

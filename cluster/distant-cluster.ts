@@ -25,11 +25,17 @@ export function parsePlacement(text: string): Placement {
   throw new UsageError(`--placement is "${text}": expected home or spread`);
 }
 
-/** `namespaces`: whether each region gets a network namespace (chaos/wires.ts). */
+interface DistantOptions {
+  /** Whether each region gets a network namespace (chaos/wires.ts). Default: false. */
+  readonly namespaces?: boolean;
+  /** Variables by name. They override those of wrangler.toml. */
+  readonly vars?: Readonly<Record<string, string>>;
+}
+
 export async function startDistantCluster(
   placement: Placement,
   shards: number,
-  { namespaces = false } = {},
+  { namespaces = false, vars }: DistantOptions = {},
 ): Promise<{ readonly cluster: RegionCluster; readonly network: FaultNetwork }> {
   const wires = namespaces
     ? await NamespaceWires.open([...REGIONS_OF[placement], ...EDGES], measuredRoundTripMs)
@@ -40,6 +46,7 @@ export async function startDistantCluster(
     edges: EDGES,
     shards,
     token: newToken(),
+    vars,
     openNetwork: FaultNetwork.opener((opened) => {
       network = opened;
     }, wires),

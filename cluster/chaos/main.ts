@@ -15,7 +15,7 @@ import { runBank } from "./bank/run.ts";
 import type { FaultNetwork } from "./fault-network.ts";
 import { Recorder } from "./recorder.ts";
 import { figuresOf, outcomeTable, tellViolations } from "./report.ts";
-import { type ChaosOptions, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "./run.ts";
+import { CHAOS_VARS, type ChaosOptions, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "./run.ts";
 import { describeFault } from "./schedule.ts";
 
 const MINUTES_DEFAULT = "1";
@@ -88,7 +88,8 @@ async function main(): Promise<number> {
   const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement} --workload ${values.workload}`;
   console.log(`seed ${seed}; again with the same faults: ${again}`);
   const recorder = await Recorder.open(historyFile);
-  const { cluster, network } = await startDistantCluster(placement, shards, values);
+  const vars = workload === registers ? CHAOS_VARS : {};
+  const { cluster, network } = await startDistantCluster(placement, shards, { namespaces: values.namespaces, vars });
   try {
     console.log(
       `${describeMachines(cluster)}, ${shards} shards, ${clients} clients, edge at ${cluster.url}, logs in ${cluster.runDir}`,

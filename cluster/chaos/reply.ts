@@ -9,7 +9,7 @@ import { parseServedBy } from "../../worker/http/served-by.ts";
 
 export type Answer = Pick<
   ClientOperation,
-  "outcome" | "result" | "met" | "shard" | "term" | "index" | "version" | "after_index" | "bookmark_index"
+  "outcome" | "result" | "met" | "shard" | "replica" | "term" | "index" | "version" | "after_index" | "bookmark_index"
 >;
 
 export interface ReadAnswer {
@@ -75,6 +75,7 @@ function provenanceOf(reply: HttpReply, bookmark: string | undefined): Partial<A
   return {
     ...(isLevel(met) ? { met } : {}),
     ...withNumber("shard", from?.shard),
+    ...withNumber("replica", from?.replica),
     ...withNumber("term", from?.term),
     ...withNumber("index", from?.index),
     ...withNumber("version", numberOf(reply.header("etag")?.replaceAll('"', ""))),

@@ -2,6 +2,7 @@
 
 import type { ClientOperation } from "../../checkers/client-operation.ts";
 import type { Judgement } from "../../checkers/judge.ts";
+import { isReadReplica } from "../../routing/read-replicas.ts";
 import { type ChaosRun, RESUME_LIMIT_MS } from "./run.ts";
 import { FAULT_KINDS, type Fault } from "./schedule.ts";
 
@@ -87,10 +88,10 @@ export function tellViolations({ violations }: Pick<Judgement, "violations">): s
 /** Counts operations by kind and outcome, such as `strong read ok`. */
 export function outcomesOf(operations: readonly ClientOperation[]): Readonly<Record<string, number>> {
   const counts: Record<string, number> = {};
-  for (const { op, level, outcome, result } of operations) {
+  for (const { op, level, outcome, result, replica = 0 } of operations) {
     const what = op === "read" ? `${level} read` : op;
     const how = outcome === "ok" ? "ok" : `${outcome} (${result ?? "no reason"})`;
-    const name = `${what} ${how}`;
+    const name = `${what} ${how}${isReadReplica(replica) ? " at a read replica" : ""}`;
     counts[name] = (counts[name] ?? 0) + 1;
   }
   return Object.fromEntries(Object.entries(counts).sort(([one], [other]) => (one < other ? -1 : 1)));

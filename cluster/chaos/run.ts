@@ -8,7 +8,7 @@ import { commitIndexes, untilCaughtUp } from "../failover/rounds.ts";
 import { type Endpoint, readStatus, untilAllAnswer } from "../status.ts";
 import type { RegionCluster } from "../supervisor.ts";
 import { until } from "../until.ts";
-import { ChaosClient, ROLES } from "./client.ts";
+import { ChaosClient, EVERYWHERE, ROLES } from "./client.ts";
 import { Dice } from "./dice.ts";
 import type { FaultNetwork } from "./fault-network.ts";
 import type { Recorder } from "./recorder.ts";
@@ -20,6 +20,9 @@ import { Striker } from "./strike.ts";
  * processes is not included.
  */
 export const RESUME_LIMIT_MS = 10_000;
+
+/** Variables of the cluster for `runChaos`. With them, read replicas answer the strong reads of every other key. */
+export const CHAOS_VARS = { HALO_NAMESPACES: JSON.stringify({ [EVERYWHERE]: { reads: "everywhere" } }) };
 
 export const CLIENTS_DEFAULT = 12;
 export const KEYS_DEFAULT = 60;
@@ -71,7 +74,10 @@ export async function runChaos(
 ): Promise<ChaosRun> {
   const { seed, recorder, signal } = options;
   const startMs = performance.now();
-  const keys = Array.from({ length: options.keys }, (_, number) => `chaos/${number}`);
+  const keys = Array.from(
+    { length: options.keys },
+    (_, number) => `${number % 2 === 0 ? "chaos" : EVERYWHERE}/${number}`,
+  );
   const episodes = planEpisodes(seed, options.durationMs, cluster.machines);
   const clients = Array.from(
     { length: options.clients },

@@ -10,7 +10,7 @@ import { type ClientOperation, parseHistory } from "../../checkers/client-operat
 import { judge } from "../../checkers/judge.ts";
 import { Recorder } from "../../cluster/chaos/recorder.ts";
 import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../../cluster/chaos/report.ts";
-import { type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../../cluster/chaos/run.ts";
+import { CHAOS_VARS, type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../../cluster/chaos/run.ts";
 import type { FaultKind } from "../../cluster/chaos/schedule.ts";
 import { startDistantCluster } from "../../cluster/distant-cluster.ts";
 import { describeCluster } from "../../cluster/status.ts";
@@ -61,7 +61,7 @@ describe("a chaos run", () => {
 
   beforeAll(async () => {
     recorder = await Recorder.open(historyFile());
-    const started = await startDistantCluster("home", 3);
+    const started = await startDistantCluster("home", 3, { vars: CHAOS_VARS });
     ({ cluster } = started);
     try {
       run = await runChaos(cluster, started.network, {
@@ -103,6 +103,7 @@ describe("a chaos run", () => {
     for (const level of ["strong", "session", "bounded", "eventual"]) {
       expect(figures.outcomes[`${level} read ok`]).toBeGreaterThan(0);
     }
+    expect(figures.outcomes["strong read ok at a read replica"]).toBeGreaterThan(0);
     for (const change of ["write", "cas", "delete"]) expect(figures.outcomes[`${change} ok`]).toBeGreaterThan(0);
   });
 

@@ -170,6 +170,14 @@ describe("a bad history", () => {
     expect(judge(history).isGood).toBe(false);
   });
 
+  test("includes a read replica's stale value, but not its lag in other keys", () => {
+    const atReadReplica = { shard: 0, replica: 100, index: 6 };
+    const lagging = [write(0, 1, "a", { shard: 0, index: 6 }), write(2, 3, "b", { key: "other", shard: 0, index: 7 })];
+    expect(checkersThatObject([...lagging, read(4, 5, "a", atReadReplica)])).toEqual([]);
+    const stale = [write(0, 1, "a", { shard: 0, index: 6 }), write(2, 3, "b", { shard: 0, index: 7 })];
+    expect(checkersThatObject([...stale, read(4, 5, "a", atReadReplica)])).toContain("linearizability");
+  });
+
   test("is reported with the operations that prove it", () => {
     const [found] = judge([write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a")]).violations;
     expect(found?.evidence.join("\n")).toContain("write k b");

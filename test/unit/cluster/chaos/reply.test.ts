@@ -28,6 +28,7 @@ describe("an answer", () => {
         result: "v1",
         met: "strong",
         shard: 2,
+        replica: 0,
         term: 3,
         index: 40,
         version: 17,
