@@ -7,6 +7,7 @@ import type { Provenance } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { ReadResult, WriteResult } from "../../worker/clients/operations.ts";
 import { advanceFrom, type Bookmark, withEpoch } from "../../worker/http/bookmark.ts";
+import { BOUND_MS_MAX } from "../../worker/http/consistency.ts";
 import type { Edge } from "./edge.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type Seen, type WriteOperation } from "./history.ts";
 import { type Answer, isSafeToRepeat, orGone } from "./patience.ts";
@@ -96,7 +97,8 @@ export class Client {
 
   async read(key: string, level: ConsistencyLevel): Promise<ReadOperation> {
     const shard = this.#shardOf(key);
-    const boundMs = level === "bounded" ? this.#random.pick(BOUNDS_MS) : undefined;
+    const boundMs =
+      level === "bounded" ? this.#random.orBoundary(this.#random.pick(BOUNDS_MS), [0, 1, BOUND_MS_MAX]) : undefined;
     const afterIndex = this.#bookmark.get(shard)?.index ?? 0;
     const operation: ReadOperation = {
       ...this.#begun(key),

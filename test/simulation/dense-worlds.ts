@@ -321,6 +321,17 @@ export function limiting(world: SwarmConfig, random: SeededRandom): SwarmConfig 
   };
 }
 
+/** Options have their boundary values, and must survive logs, checkpoints, snapshots and restarts. */
+export function atBoundaries(world: SwarmConfig, random: SeededRandom): SwarmConfig {
+  return {
+    ...limiting(world, random),
+    usesLimits: false,
+    usesBoundaries: true,
+    storesInSqlite: random.chance(0.3),
+    checkpoints: { ...world.checkpoints, dirtyKeys: 2 },
+  };
+}
+
 /** Slots move from time to time, and purges outlast their moves: what they ask of the shards comes late, and is asked again. */
 export function outlasting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const small = smallWorld(world, 3);

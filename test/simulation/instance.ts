@@ -325,6 +325,7 @@ export class Instance implements Caller {
   closeUnit(): void {
     if (this.#openWrites.length === 0 || !this.isAlive) return;
     const { world } = this.host;
+    world.checks.idle.billed(this.label, "writes a row");
     const turn = this.host.sqlite?.endTurn() ?? 0;
     const unit: Unit = { number: ++this.#closedUnits, writes: this.#openWrites, turn };
     this.#openWrites = [];
@@ -484,13 +485,19 @@ export class Instance implements Caller {
    * instance's events, for a status or an answer of the Directory. Those timers get an event of their own.
    */
   #timerPort(): ReplicaTimers {
+    const { world } = this.host;
     const timers = new ObjectTimers(this.#platformClock);
     return {
       now: () => timers.now(),
       after: (ms, run) => {
         let cancel = timers.after(ms, () => {
-          if (this.host.world.isRunning(this)) run();
-          else cancel = this.#after(0, run);
+          if (!world.isRunning(this)) {
+            cancel = this.#after(0, run);
+            return;
+          }
+          // An overdue checkpoint may remove entries from the log in the event in which they were applied.
+          world.checks.told(this);
+          run();
         });
         return () => cancel();
       },

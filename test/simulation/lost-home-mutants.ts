@@ -8,6 +8,14 @@ const TAKEOVER = "durable/replica/takeover.ts";
 
 export const LOST_HOME_MUTANTS: readonly Mutant[] = [
   {
+    name: "standby-visited-for-ever",
+    mistake: "a visit that has delivered everything sets the alarm for another one",
+    file: "durable/replica/standby-keeper.ts",
+    find: "return core.standbyIndex >= upTo;",
+    replace: "return core.standbyIndex > upTo;",
+    workload: "standby",
+  },
+  {
     name: "recovery-without-a-fence",
     mistake: "an object of a lost home that returns goes on with the topology that it has stored",
     file: "routing/era.ts",

@@ -2,13 +2,13 @@
 // npm run sim -- --runs N [--jobs J] [--seed S] [--json FILE]   searches N seeds from S, or from a random one
 // --workload reshard                        makes each of them a world in which slots move from shard to shard; others: swarm.ts
 // Both print what they did; a search also prints how often every fault and every rare path has occurred (coverage.ts).
-// Exit status 0 only if no seed broke a promise.
+// Exit status 0 only if no seed broke a promise, and if a full search has left no row of that table at zero.
 
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { coverageTable } from "./coverage.ts";
+import { coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import { type SimulationResult, simulate } from "./simulation.ts";
@@ -23,6 +23,8 @@ const LAST_LINES = 40;
 interface Figures {
   readonly runs: number;
   readonly failures: number;
+  /** Rows of the coverage table that a full search has left at zero. */
+  readonly uncovered: readonly string[];
   /** Of replica groups: a simulation with two shards counts twice. */
   readonly simulated_seconds: number;
   readonly wall_seconds: number;
@@ -85,8 +87,11 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       `${speed.toFixed(0)} group-seconds per second and thread, ${cpuSpeed.toFixed(0)} per second of processor time, ` +
       `${speedOfThree.toFixed(0)} in worlds of one group of three`,
   );
+  const uncovered = workload === undefined ? coverageGaps(reports.map(({ counts }) => counts)) : [];
+  if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
     runs,
+    uncovered,
     failures: failed.length,
     simulated_seconds: simulatedSeconds,
     wall_seconds: wallSeconds,
@@ -119,6 +124,7 @@ async function replay(seed: number): Promise<Figures> {
   console.log(`seed ${seed}: ${result.operations} operations, ${result.faults} faults, trace ${result.traceHash}`);
   return {
     runs: 1,
+    uncovered: [],
     failures: result.violations.length > 0 ? 1 : 0,
     simulated_seconds: result.groupMs / 1_000,
     wall_seconds: (performance.now() - startMs) / 1_000,
@@ -145,6 +151,10 @@ const firstSeed = wholeNumber("seed", values.seed, randomInt(SEED_MAX / 2));
 const figures =
   values.runs === undefined && values.seed !== undefined
     ? await replay(firstSeed)
-    : await searchSeeds(wholeNumber("runs", values.runs, 100), wholeNumber("jobs", values.jobs, 1), firstSeed);
+    : await searchSeeds(
+        wholeNumber("runs", values.runs, FULL_SEARCH_RUNS),
+        wholeNumber("jobs", values.jobs, 1),
+        firstSeed,
+      );
 if (values.json !== undefined) writeFileSync(values.json, `${JSON.stringify(figures, null, 2)}\n`);
-process.exitCode = figures.failures === 0 ? 0 : 1;
+process.exitCode = figures.failures === 0 && figures.uncovered.length === 0 ? 0 : 1;

@@ -61,9 +61,13 @@ export class SeededRandom {
   }
 
   pick<T>(items: readonly T[]): T {
-    const item = items[this.below(items.length)];
-    if (item === undefined) throw new RangeError("nothing to pick from");
-    return item;
+    if (items.length === 0) throw new RangeError("nothing to pick from");
+    return items[this.below(items.length)] as T;
+  }
+
+  /** Mostly `usual`. In one of ten draws, one of the option's `boundaries`. */
+  orBoundary<T>(usual: T, boundaries: readonly T[]): T {
+    return this.chance(0.1) ? this.pick(boundaries) : usual;
   }
 
   shuffled<T>(items: readonly T[]): T[] {

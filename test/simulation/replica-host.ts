@@ -90,6 +90,7 @@ export class ReplicaHost {
     if (this.#isReminded) return;
     this.#isReminded = true;
     this.alarms += 1;
+    this.world.checks.idle.billed(this.name, "sets an alarm");
     const ring = (): void => {
       if (this.isDestroyed) return;
       if (this.isDown) return void this.world.loop.after(ALARM_RETRY_MS, ring);

@@ -101,7 +101,7 @@ export class Resharding {
     if (empty !== undefined && random.chance(0.7)) return { kind: "remove_shard", shard: empty };
     const draw = random.next();
     const { shard } = random.pick(shards);
-    if (draw < 0.35 && shards.length < SHARDS_MAX) {
+    if (draw < 0.3 && shards.length < SHARDS_MAX) {
       const { cluster, disk } = this.#world.config;
       const { regions } = cluster;
       // What the only disk of a shard loses is lost.
@@ -109,9 +109,9 @@ export class Resharding {
       const weight = random.pick([1, 1, 2]);
       return { kind: "add_shard", replicas, regions: [random.pick(regions)], weight };
     }
-    if (draw < 0.7 && shards.length > 2) return { kind: "drain_shard", shard };
-    if (draw < 0.85) return { kind: "set_weight", shard, weight: random.pick(WEIGHTS) };
-    if (draw < 0.93) return this.#drawChosen();
+    if (draw < 0.55 && shards.length > 2) return { kind: "drain_shard", shard };
+    if (draw < 0.65) return { kind: "set_weight", shard, weight: random.pick(WEIGHTS) };
+    if (draw < 0.8) return this.#drawChosen();
     return { kind: "rebalance" };
   }
 

@@ -43,6 +43,8 @@ export class Rpc {
   readonly note: (who: string, what: "<-" | "->", whom: string, label: string) => void;
   /** Called when a call or its reply leaves or arrives. */
   onStep: ((caller: Caller, to: ReplicaHost, label: string) => void) | undefined;
+  /** Called when a call is made. */
+  onCall: ((caller: Caller, label: string) => void) | undefined;
   readonly #random: SeededRandom;
   readonly #hung = new Set<() => void>();
 
@@ -54,6 +56,7 @@ export class Rpc {
   }
 
   call<T>(caller: Caller, to: ReplicaHost, options: CallOptions<T>): Promise<T> {
+    this.onCall?.(caller, options.label);
     return new Promise((resolve, reject) => {
       const call = new Call(this, caller, to, options, resolve, reject);
       caller.whenGateOpens(() => call.depart());

@@ -3,19 +3,17 @@
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
-import { COUNTED, coverageTable } from "./coverage.ts";
-import { search } from "./search.ts";
+import { COUNTED, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import seeds from "./seeds.json" with { type: "json" };
 import { simulate } from "./simulation.ts";
-import { drawSwarm, THEMES, WORKLOADS, type WorkloadName } from "./swarm.ts";
+import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./swarm.ts";
 
 /** The same ones in every test run: about half a minute of two cores. */
 const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
 /** What is so rare that the batch may lack it is looked for in worlds of slots that move, a few at a time. */
 const FURTHER = { atOnce: 8, most: 160 };
-/** Of leases: some in which new leaders are cut off. Of ages: some in which time leaps by hours. */
-const ASKED = [1, 2, 3, 4];
 const KEPT = seeds.flatMap(({ seed, workload }) => (workload === undefined ? [seed] : []));
 
 async function reportsOf(
@@ -72,6 +70,23 @@ describe("simulation", () => {
     expect(worlds.some(({ faults }) => faults.zombie !== undefined && faults.freeze === undefined)).toBe(true);
   });
 
+  it.each([0, 1, 123_456_789])("draws every workload in the 100 seeds from %i, without being asked", (first) => {
+    const chosen = seedsFrom(first, 100);
+    expect(new Set(chosen.map(workloadOf))).toEqual(new Set([undefined, ...WORKLOADS]));
+    const worlds = chosen.map((seed) => drawSwarm(seed));
+    expect(worlds.some(({ transactionStrikeProbability }) => transactionStrikeProbability !== undefined)).toBe(true);
+    expect(worlds.some(({ standby, losesHome }) => standby !== undefined && losesHome !== true)).toBe(true);
+    expect(worlds.some(({ losesHome }) => losesHome === true)).toBe(true);
+  });
+
+  it("fails a full search in which a row of the coverage table stays at zero", () => {
+    const counts = Object.fromEntries(COUNTED.map((what) => [what, what === "home lost" ? 0 : 1]));
+    const runs = Array.from({ length: FULL_SEARCH_RUNS }, () => counts);
+    expect(coverageGaps(runs)).toEqual(["home lost"]);
+    expect(coverageGaps([...runs, { "home lost": 1 }])).toEqual([]);
+    expect(coverageGaps(runs.slice(1))).toEqual([]);
+  });
+
   it.each(WORKLOADS)(
     "keeps every promise in worlds of the workload %s that once broke one, or else in its first",
     async (name) => {
@@ -90,13 +105,7 @@ describe("simulation", () => {
     expect(broken.map(({ seed, violations }) => ({ seed, violations }))).toEqual([]);
     expect(reports.length).toBe(BATCH.length + KEPT.length);
     expect(reports.filter(({ operations }) => operations === 0)).toEqual([]);
-    // What only worlds have that are asked for by name.
-    const leases = await reportsOf(ASKED, availableParallelism(), "leases");
-    const ages = await reportsOf(ASKED, availableParallelism(), "ages");
-    const lost = await reportsOf(ASKED, availableParallelism(), "lost_home");
-    const transactions = await reportsOf(BATCH.slice(0, 20), availableParallelism(), "transactions");
-    expect(transactions.flatMap(({ violations }) => violations)).toEqual([]);
-    const seen = [...reports, ...leases, ...ages, ...lost, ...transactions].map(({ counts }) => counts);
+    const seen = reports.map(({ counts }) => counts);
     const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
     for (let seed = 1; missing().length > 0 && seed < FURTHER.most; seed += FURTHER.atOnce) {
       const further = Array.from({ length: FURTHER.atOnce }, (_, at) => seed + at);

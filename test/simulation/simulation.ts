@@ -12,6 +12,7 @@ import type { Counts } from "./coverage.ts";
 import { Edge } from "./edge.ts";
 import { Storm } from "./faults.ts";
 import { isExpiringKey, type Operation } from "./history.ts";
+import { demandIdleness } from "./idle.ts";
 import { loseHome } from "./lost-home.ts";
 import { demandTidiness, leapAgain } from "./old-worlds.ts";
 import type { SeededRandom } from "./random.ts";
@@ -88,6 +89,8 @@ class SimulationRun {
   readonly #sweeping: Sweeping | undefined;
   readonly #history: Operation[] = [];
   readonly #workload: Workload;
+  /** Length of the last phase, in which next to nothing runs. It does not count as simulated time. */
+  #idleMs = 0;
 
   constructor(config: SwarmConfig, { keepsText = false, onLine }: SimulationOptions) {
     this.#config = config;
@@ -120,12 +123,13 @@ class SimulationRun {
       this.#world.dispose();
     }
     const { loop, checks, view } = this.#world;
+    const simulatedMs = loop.nowMs - loop.skippedMs - this.#idleMs;
     return {
       seed: this.#config.seed,
       config: this.#config,
       violations: checks.violations,
-      simulatedMs: loop.nowMs - loop.skippedMs,
-      groupMs: (loop.nowMs - loop.skippedMs) * view.shards.length,
+      simulatedMs,
+      groupMs: simulatedMs * view.shards.length,
       operations: this.#history.length + this.#workload.operations,
       faults: this.#storm.count,
       events: loop.count,
@@ -174,6 +178,18 @@ class SimulationRun {
     checks.finished(this.#history);
     this.#workload.finished((checker) => checks.reportOf(checker));
     if (!this.#hasFailed) await this.#demandRest();
+    if (!this.#hasFailed) await this.#demandIdleness();
+  }
+
+  async #demandIdleness(): Promise<void> {
+    const { loop, random } = this.#world;
+    const startMs = loop.nowMs;
+    const last = random.fork("last request");
+    await demandIdleness(this.#world, () => {
+      const [prober, key] = [last.pick(this.#probers), last.pick([...this.#firstKeys().values()])];
+      void (last.chance(0.7) ? prober.probe(key) : prober.read(key, "strong"));
+    });
+    this.#idleMs = loop.nowMs - startMs;
   }
 
   /** A group that nobody asks goes to sleep; the worst moments to come back are around that. */
@@ -342,7 +358,8 @@ class SimulationRun {
   async #demandRest(): Promise<void> {
     const { loop, checks, hosts, health } = this.#world;
     if (this.#sweeping !== undefined) this.#sweeping.isStopped = true;
-    await loop.run(loop.nowMs + REST_MS_MAX);
+    // The standby's alarm may start new work up to `seconds` after the last request.
+    await loop.run(loop.nowMs + REST_MS_MAX + 1_000 * (this.#config.standby?.seconds ?? 0));
     if (this.#hasFailed) return;
     // The Directory drops a doubt that is not reported again within REPORT_VALID_MS.
     loop.skip(120_000);

@@ -12,6 +12,7 @@ import type { Region } from "../../routing/region.ts";
 import type { StandbyRegion } from "../../routing/standby.ts";
 import type { ReadReplicaRegions } from "../../settings/cluster.ts";
 import {
+  atBoundaries,
   crowding,
   electing,
   lagging,
@@ -30,6 +31,7 @@ import { quieting } from "./quiet-worlds.ts";
 import { SeededRandom } from "./random.ts";
 import { observed } from "./reader-worlds.ts";
 import { maybeStoring, storing } from "./sqlite-worlds.ts";
+import { maybeWithStandby, withDistantStandby } from "./standby-worlds.ts";
 import { tightening } from "./tight-worlds.ts";
 import { transacting } from "./transactions/worlds.ts";
 
@@ -144,6 +146,8 @@ export interface SwarmConfig {
   readonly usesCells?: boolean | undefined;
   /** The same with rate limits. */
   readonly usesLimits?: boolean | undefined;
+  /** The same with commands whose options have boundary values. */
+  readonly usesBoundaries?: boolean | undefined;
   /** Probability of a fault at each step of a transaction. Absent: the clients send no transactions over shards. */
   readonly transactionStrikeProbability?: number | undefined;
   /** Rows in a part of a snapshot; absent: a few. */
@@ -237,9 +241,11 @@ export const WORKLOADS = [
   "lost_home",
   "transactions",
   "limits",
+  "standby",
+  "boundaries",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
-/** Those that are made from a world without a theme; most are never drawn otherwise. */
+/** Those that are made from a world without a theme. */
 const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRandom) => SwarmConfig>> = {
   elections: electing,
   rivals: rivalling,
@@ -258,7 +264,19 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
   lost_home: losingHome,
   transactions: transacting,
   limits: limiting,
+  standby: withDistantStandby,
+  boundaries: atBoundaries,
 };
+/**
+ * Without `--workload`, every third seed stands for the next of these, in turn. So any 100 consecutive seeds include every
+ * workload. Transactions and changes of the shards have the most rare paths, and come most often.
+ */
+const ROTATION: readonly WorkloadName[] = [
+  ...WORKLOADS,
+  ...Array<WorkloadName>(5).fill("transactions"),
+  ...Array<WorkloadName>(4).fill("reshard"),
+];
+const ROTATION_STEP = 3;
 /** Of the worlds without a theme. */
 const FAR_SHARE = 0.1;
 /** Of the others without a theme. */
@@ -274,7 +292,19 @@ const HOME_SHARE = 0.3;
 /** Of the worlds in which no replica is destroyed for good. */
 const ROT_SHARE = 0.15;
 
-export function drawSwarm(seed: number | string, workload?: WorkloadName): SwarmConfig {
+/** The workload that a seed stands for if none is asked for. Undefined: the seed draws a world of its own. */
+export function workloadOf(seed: number | string): WorkloadName | undefined {
+  if (typeof seed === "string" || seed % ROTATION_STEP !== 0) return undefined;
+  return ROTATION[(seed / ROTATION_STEP) % ROTATION.length];
+}
+
+export function drawSwarm(seed: number | string, workload = workloadOf(seed)): SwarmConfig {
+  const world = drawKind(seed, workload);
+  // Benchmarks name their seeds, and decide on the standby themselves.
+  return typeof seed === "string" ? world : maybeWithStandby(world, new SeededRandom(seed, "has standby"));
+}
+
+function drawKind(seed: number | string, workload: WorkloadName | undefined): SwarmConfig {
   const random = new SeededRandom(seed, "swarm");
   const world = drawWorld(seed, random);
   const theme = random.chance(0.5) ? random.pick(THEMES) : undefined;

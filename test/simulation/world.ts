@@ -37,6 +37,7 @@ import type { Trace, TracePart } from "./trace.ts";
 import { drawTransactions } from "./transactions/workload.ts";
 import { STORAGE } from "./workload/evictable.ts";
 import {
+  drawBoundariesWorkload,
   drawBulkyWorkload,
   drawCellsWorkload,
   drawLaggingWorkload,
@@ -148,6 +149,7 @@ export class World {
     else if (config.purgesSlowly === true) this.workload = drawSlowPurges(config.seed);
     else if (config.usesLaggards === true) this.workload = drawLaggingWorkload(config.seed);
     else if (config.usesCells === true) this.workload = drawCellsWorkload(config.seed);
+    else if (config.usesBoundaries === true) this.workload = drawBoundariesWorkload(config.seed);
     else if (config.usesLimits === true) this.workload = drawLimitsWorkload(config.seed);
     else if (config.ages !== undefined) this.workload = drawOldWorkload(config.seed);
     else if (config.queue !== undefined) this.workload = drawBulkyWorkload(config.seed);
@@ -156,6 +158,7 @@ export class World {
     const used = [...this.keys, ...this.workload.objects.flatMap(({ keys }) => keys)];
     this.movingSlots = config.reshards ? [...new Set(used.map(slotOf))] : [];
     this.checks = new Checks(this);
+    this.rpc.onCall = ({ name }, label) => this.checks.idle.billed(name, "makes a call", label);
     this.#clockRandom = this.random.fork("clocks");
     this.directory = this.topology;
     this.#placeReplicas();
@@ -237,6 +240,7 @@ export class World {
 
   askDirectory<T>(caller: Caller, answerOf: () => T): Promise<T> {
     const { loop, network } = this;
+    this.checks.idle.billed(caller.name, "makes a call", "to the Directory");
     return new Promise((resolve, reject) => {
       const send = (from: string, to: string, arrive: () => void): void => {
         const fate = network.fate(from, to, "other");
@@ -293,6 +297,11 @@ export class World {
     for (const { current } of this.hosts) {
       if (current !== undefined) Object.assign(current.core.config, { quietRequestsMax: 0 });
     }
+  }
+
+  /** Undoes `endQuiet` for the instances that start from now on. */
+  resumeQuiet(): void {
+    this.#isQuiet = true;
   }
 
   /** A target has answered the source of a move. */

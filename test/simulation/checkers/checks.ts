@@ -20,6 +20,7 @@ import { DistanceChecker } from "./distance.ts";
 import { ElectionSafetyChecker } from "./election-safety.ts";
 import { ExpiryChecker } from "./expiry.ts";
 import { GroundTruth, type SharedTruth } from "./ground-truth.ts";
+import { IdleChecker } from "./idle.ts";
 import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
 import { LeaseExclusivityChecker } from "./lease-exclusivity.ts";
@@ -39,6 +40,7 @@ import { StateMachineChecker } from "./state-machine.ts";
 
 export class Checks {
   readonly distance: DistanceChecker;
+  readonly idle = new IdleChecker(this.reportOf("an idle cluster costs nothing"));
   readonly violations: Violation[] = [];
   /** Names of the former replicas that were marked to be wiped. */
   readonly #retiredFormer = new Set<string>();

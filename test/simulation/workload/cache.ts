@@ -3,6 +3,7 @@
 
 import type { PurgeScope, PutMutation } from "../../../durable/store/command.ts";
 import { storedKey } from "../../../durable/store/keyspace.ts";
+import { FILL_LEASE_MS_MAX } from "../../../durable/store/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
@@ -34,8 +35,8 @@ export class Cache implements WorkloadObject {
   async #load(actor: Actor, key: string): Promise<void> {
     const { random, world, history } = actor;
     const invokedMs = actor.nowMs;
-    const leaseMs = random.pick([200, 800, 3_000]);
-    const waitMs = random.pick([0, 0, 300]);
+    const leaseMs = random.orBoundary(random.pick([200, 800, 3_000]), [1, FILL_LEASE_MS_MAX]);
+    const waitMs = random.pick([0, 0, 1, 300]);
     const wish = { slot: slotOf(key), key, leaseMs, waitMs, isEarly: random.chance(0.3), holder: actor.unique() };
     const reply = await actor.orGone(actor.client.fill(wish));
     world.note(`client${actor.number}`, `fill ${key}`, reply.status);
@@ -55,7 +56,7 @@ export class Cache implements WorkloadObject {
     }
     // What it loads may be out of date before it is stored.
     if (random.chance(0.25)) await actor.purge(this.#scope(actor), random.chance(0.4));
-    await actor.sleep(random.exponential(random.chance(0.3) ? leaseMs : 60));
+    await actor.sleep(random.exponential(random.chance(0.3) ? Math.min(leaseMs, 3_000) : 60));
     const { told } = await actor.write(this.name, { ...this.#value(actor, key), fillToken: token });
     if (told?.kind === "stored") world.coverage.count("fill stored");
     if (told?.kind === "fill_refused") world.coverage.count("fill refused");

@@ -48,6 +48,23 @@ export function judge(
   if (world.config.reshards) return;
   for (const operation of history.commands)
     checkAgainstLog(operation, world, reportOf("answers are what the log says"));
+  checkExpiredStaysGone(history.commands, world, reportOf("an expired value stays gone"));
+}
+
+/**
+ * Once a strong read has missed a value because it had expired, no later strong read shows it. This holds within one term:
+ * the next leader's clock may be behind (docs/use/consistency.md).
+ */
+function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }: World, report: Report): void {
+  const reads = commands.filter(({ command, met }) => command.kind === "get" && met === "strong");
+  for (const { command, entry, from, clockMs = 0, returnedMs } of reads) {
+    if (entry !== undefined || from === undefined) continue;
+    const version = checks.truthOf(from.shard).model.expiredAt(command.key, from.index, clockMs);
+    if (version === undefined) continue;
+    const later = reads.filter((read) => read.invokedMs > returnedMs && read.from?.term === from.term);
+    if (later.some((read) => read.command.key === command.key && read.entry?.version === version))
+      report(`version ${version} of ${command.key} had expired at ${returnedMs.toFixed(1)}, and was read afterwards`);
+  }
 }
 
 function judgeObject(

@@ -1,13 +1,16 @@
 // Two rate limits under one name, as an address has them, that several clients run into.
 
 import type { LimitMutation } from "../../../durable/store/command.ts";
+import { GRAINS_MAX } from "../../../durable/store/commands/limit.ts";
 import { systemKey } from "../../../durable/store/keyspace.ts";
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../durable/store/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
 
 /** For worlds in which time leaps. */
 export const LONG_WINDOWS_MS = [2 * 60_000, 24 * 60 * 60_000];
+export const BOUNDARY_WINDOWS_MS = [1, 500, LIMIT_WINDOW_MS_MAX];
 
 export class RateLimit implements WorkloadObject {
   readonly name: string;
@@ -20,7 +23,7 @@ export class RateLimit implements WorkloadObject {
     this.#key = systemKey("limit", "", name);
     this.keys = [this.#key];
     this.#limits = windowsMs.map((windowMs) => ({
-      limit: 2 + random.below(limitMax - 1),
+      limit: random.orBoundary(2 + random.below(limitMax - 1), [1, GRAINS_MAX, GRAINS_MAX + 1, LIMIT_MAX]),
       windowMs,
       algorithm: random.pick(["fixed_window", "sliding_window"]),
     }));
@@ -33,19 +36,15 @@ export class RateLimit implements WorkloadObject {
   }
 
   async #take(actor: Actor): Promise<void> {
+    const { random, world } = actor;
+    const chosen = random.pick(this.#limits);
+    const boundaries = [chosen.limit, Math.min(chosen.limit + 1, LIMIT_MAX), LIMIT_MAX];
+    const cost = random.orBoundary(random.pick([0, 1, 1, 2]), boundaries);
+    const mutation = { kind: "limit", slot: slotOf(this.#key), key: this.#key, ...chosen, cost } as const;
     // An idempotency key keeps the leader from opening an allowance, so few requests have one.
-    const { told } = await actor.write(
-      this.name,
-      {
-        kind: "limit",
-        slot: slotOf(this.#key),
-        key: this.#key,
-        ...actor.random.pick(this.#limits),
-        cost: actor.random.pick([0, 1, 1, 2]),
-      },
-      actor.random.chance(0.15),
-    );
-    if (told?.kind === "limited")
-      actor.world.coverage.count(told.isAllowed ? "request allowed" : "request over its limit");
+    const { told } = await actor.write(this.name, mutation, random.chance(0.15));
+    if (told?.kind !== "limited") return;
+    world.coverage.count(told.isAllowed ? "request allowed" : "request over its limit");
+    if (cost === 0) world.coverage.count("request without a cost");
   }
 }

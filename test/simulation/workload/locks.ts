@@ -30,7 +30,7 @@ export class Lock implements WorkloadObject {
     const { random, world } = actor;
     const at = { slot: slotOf(this.#key), key: this.#key };
     const token = this.#tokens.get(actor);
-    const ttlMs = random.pick(this.#ttlsMs);
+    const ttlMs = random.orBoundary(random.pick(this.#ttlsMs), [1]);
     if (token === undefined) {
       const acquisition = { kind: "put", ...at, value: NOTHING, contentType: "", ttlMs, ifNoneMatch: "any" } as const;
       const { told } = await actor.write(this.name, acquisition);

@@ -1,5 +1,6 @@
 // A namespace that is scanned page by page while some of its keys come and go and others stay.
 
+import { SCAN_LIMIT_MAX } from "../../../durable/replica/requests/scan-path.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import type { RowPosition } from "../../../durable/store/entry.ts";
 import { storedKey } from "../../../durable/store/keyspace.ts";
@@ -37,7 +38,8 @@ export class Scans implements WorkloadObject {
   async #scan(actor: Actor): Promise<void> {
     const { random, world, history, number: client } = actor;
     const level = actor.drawLevel();
-    const query = { namespace: SCAN_NAMESPACE, prefix: "", limit: 1 + random.below(4), withValues: random.chance(0.5) };
+    const limit = random.orBoundary(1 + random.below(4), [SCAN_LIMIT_MAX]);
+    const query = { namespace: SCAN_NAMESPACE, prefix: "", limit, withValues: random.chance(0.5) };
     const invokedMs = actor.nowMs;
     const pages: ScanPart[] = [];
     let start: RowPosition | undefined;

@@ -6,6 +6,7 @@ import type { Edge } from "../edge.ts";
 import { SeededRandom } from "../random.ts";
 import type { World } from "../world.ts";
 import { Actor, type WorkloadObject } from "./actor.ts";
+import { Boundaries } from "./boundaries.ts";
 import { Bulky } from "./bulky.ts";
 import { Cache } from "./cache.ts";
 import { Cells, MANY_BATCHES } from "./cells.ts";
@@ -13,7 +14,7 @@ import { Evictable } from "./evictable.ts";
 import { WorkloadHistory } from "./history.ts";
 import { judge } from "./judge.ts";
 import { Lifetimes, LONG_TTLS_MS } from "./lifetimes.ts";
-import { LONG_WINDOWS_MS, RateLimit } from "./limits.ts";
+import { BOUNDARY_WINDOWS_MS, LONG_WINDOWS_MS, RateLimit } from "./limits.ts";
 import { LONG_LOCKS_MS, Lock } from "./locks.ts";
 import { Repeats } from "./repeats.ts";
 import { Scans } from "./scans.ts";
@@ -82,6 +83,12 @@ export function drawLimitsWorkload(seed: number | string): WorkloadConfig {
   return { actors: 5, thinkMs: random.logarithmic(10, 60), objects: [new RateLimit("limit", random, [500], 40)] };
 }
 
+export function drawBoundariesWorkload(seed: number | string): WorkloadConfig {
+  const random = new SeededRandom(seed, "workload");
+  const limit = new RateLimit("limit", random, BOUNDARY_WINDOWS_MS);
+  return { actors: 4, thinkMs: random.logarithmic(10, 60), objects: [new Boundaries(), limit] };
+}
+
 /** For worlds in which time leaps: objects with long lifetimes. */
 export function drawOldWorkload(seed: number | string): WorkloadConfig {
   const random = new SeededRandom(seed, "workload");
@@ -130,6 +137,7 @@ export function drawWorkload(seed: number | string): WorkloadConfig {
     () => new Scans(),
     () => new Evictable(),
     () => new Lifetimes(),
+    () => new Boundaries(),
   ];
   const chosen = random.shuffled(kinds).slice(0, 1 + random.below(OBJECTS_MAX));
   return {

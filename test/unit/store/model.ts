@@ -378,7 +378,9 @@ export class StoreModel {
     const key = `${name}\u0001${limit} ${windowMs} ${algorithm}`;
     const current = this.read(key, 0);
     const isFixed = algorithm === "fixed_window";
-    const spanMs = isFixed ? windowMs : windowMs - Math.min(50, Math.floor(windowMs / 10));
+    // A sliding window above 256 counts in 256 grains. All takes of a grain count from the last one.
+    const grainMs = isFixed || limit <= 256 ? 1 : Math.ceil(windowMs / 256);
+    const spanMs = isFixed ? windowMs : windowMs - Math.max(grainMs - 1, Math.min(50, Math.floor(windowMs / 10)));
     const before = countedIn(current?.value);
     // What a leader may have taken from its allowance, and does not tell, was taken at the last moment.
     const untold: Take[] = before.ahead === 0 ? [] : [[before.untilMs - 1, before.ahead]];
@@ -386,9 +388,8 @@ export class StoreModel {
     const note = ([takenMs, one]: Take) => {
       const lateMs = Math.max(takenMs, log.at(-1)?.[0] ?? 0);
       const atMs = isFixed ? Math.floor(lateMs / windowMs) * windowMs : lateMs;
-      const same = log.find(([known]) => known === atMs);
-      if (same === undefined) log.push([atMs, one]);
-      else same[1] += one;
+      const same = log.find(([known]) => Math.floor(known / grainMs) === Math.floor(atMs / grainMs));
+      log = [...log.filter((take) => take !== same), [atMs, one + (same?.[1] ?? 0)]];
     };
     const isSettled = spent !== undefined && spent.version === current?.version;
     for (const take of isSettled ? countedIn(spent.takes).takes : untold) note(take);

@@ -1,0 +1,41 @@
+// The last phase of a run: no client is left, and the platform hibernates idle objects. Alarms then wake objects that have
+// lost their memory. Whatever that causes must end.
+
+import type { World } from "./world.ts";
+
+/** An object without a call or a timer hibernates within this time. */
+const HIBERNATION_MS = 10_000;
+/** Time for the last work: the standby's alarm, and a second one if the standby turns out to lack more. */
+const SETTLE_MS = 150_000;
+/** Longer than every period of an alarm or a retry. */
+const WATCH_MS = 300_000;
+
+/**
+ * Checks that the cluster becomes idle, and that it does so again after `request`, which finds every object hibernated.
+ */
+export async function demandIdleness(world: World, request: () => void): Promise<void> {
+  world.resumeQuiet();
+  await watch(world);
+  if (world.checks.violations.length > 0) return;
+  request();
+  await watch(world);
+}
+
+async function watch(world: World): Promise<void> {
+  const { idle } = world.checks;
+  await pass(world, SETTLE_MS);
+  idle.mustBeIdle = true;
+  await pass(world, WATCH_MS);
+  idle.mustBeIdle = false;
+}
+
+async function pass({ checks, coverage, hosts, loop }: World, ms: number): Promise<void> {
+  for (let passedMs = 0; passedMs < ms && checks.violations.length === 0; passedMs += HIBERNATION_MS) {
+    await loop.run(loop.nowMs + HIBERNATION_MS);
+    for (const host of hosts) {
+      if (host.current === undefined || host.current.isInUse) continue;
+      coverage.count("object hibernated after the last request");
+      host.removed(host.current);
+    }
+  }
+}
