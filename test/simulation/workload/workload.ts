@@ -33,8 +33,11 @@ export interface WorkloadConfig {
 
 export const NO_WORKLOAD: WorkloadConfig = { actors: 0, thinkMs: 0, objects: [] };
 
-/** For worlds in which slots move: objects that can be judged without knowing which log has what. */
-export function drawMovingWorkload(seed: number | string): WorkloadConfig {
+/**
+ * For worlds in which slots move: objects that can be judged without knowing which log has what. `isBudgetTiny`: an eighth
+ * of the storage budget holds next to no idempotency records, so a shard may forget any of them.
+ */
+export function drawMovingWorkload(seed: number | string, isBudgetTiny: boolean): WorkloadConfig {
   const random = new SeededRandom(seed, "workload");
   const objects: readonly WorkloadObject[] = [
     new Cells("one"),
@@ -44,7 +47,7 @@ export function drawMovingWorkload(seed: number | string): WorkloadConfig {
     new Tagged(),
   ];
   const chosen = random.shuffled(objects).slice(0, 2 + random.below(2));
-  const repeats = random.fork("repeats").chance(0.4) ? [new Repeats()] : [];
+  const repeats = random.fork("repeats").chance(0.4) ? [new Repeats(isBudgetTiny)] : [];
   return { actors: 2 + random.below(2), thinkMs: random.logarithmic(20, 150), objects: [...chosen, ...repeats] };
 }
 
