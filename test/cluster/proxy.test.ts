@@ -253,26 +253,43 @@ test("Cache-Status and the doctor name a header that keeps preventing hits", asy
 test("a large body is stored in parts, with its length and ranges", async () => {
   const large = randomBytes(1_200_000).toString("hex");
   answer = (_, response) => response.end(large);
-  for (const method of ["GET", "GET", "HEAD"]) {
+  // The first request only leaves a marker, and the second stores the body.
+  for (const method of ["GET", "GET", "GET", "HEAD"]) {
     const response = await get("/large", { method });
     expect(response.headers.get("content-length")).toBe(`${large.length}`);
     expect((await response.text()) === large).toBe(method === "GET");
   }
   expect(await body("/large", { headers: { Range: "bytes=1048570-1048579" } })).toBe(large.slice(1_048_570, 1_048_580));
+  expect(asked).toHaveLength(2);
+});
+
+test("a compressed body that is large enough to count in the memory budget keeps its bytes", async () => {
+  const encoded = gzipSync(randomBytes(300_000));
+  answer = (_, response) => response.setHeader("Content-Encoding", "gzip").end(encoded);
+  const accepts = (more = {}) => wire("/large-zipped", { "Accept-Encoding": "gzip", ...more });
+  for (const _visit of ["miss", "hit"]) expect((await accepts()).bytes.equals(encoded)).toBe(true);
+  expect((await accepts({ Range: "bytes=1-" })).bytes.equals(encoded.subarray(1))).toBe(true);
   expect(asked).toHaveLength(1);
 });
 
-test("a WebSocket passes", async () => {
+test("a WebSocket passes, and its cookie belongs to the site", async () => {
   answer = ({ headers, socket }) => {
     // RFC 6455 section 4.2.2, and a text frame with two bytes.
     const hash = createHash("sha1").update(`${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`);
     const fields = `Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ${hash.digest("base64")}`;
-    socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields}\r\n\r\n\x81\x02hi`, "latin1");
+    const cookie = `Set-Cookie: a=b; Domain=${new URL(origin.url).hostname}; Path=/`;
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields}\r\n${cookie}\r\n\r\n\x81\x02hi`, "latin1");
   };
   const socket = new WebSocket(`${cluster.url}/socket`);
   const message = await new Promise((onmessage, onerror) => Object.assign(socket, { onmessage, onerror }));
   expect((message as MessageEvent).data).toBe("hi");
   socket.close();
+  const key = randomBytes(16).toString("base64");
+  const upgrade = { Connection: "Upgrade", Upgrade: "websocket", "Sec-WebSocket-Version": "13" };
+  const headers = { ...upgrade, "Sec-WebSocket-Key": key, Host: "site.test" };
+  const [got, connection] = await once(request(`${cluster.url}/socket`, { headers }).end(), "upgrade");
+  connection.destroy();
+  expect(got.headers["set-cookie"]).toEqual(["a=b; Path=/"]);
 });
 
 test("a target that is no URL is refused", async () => {

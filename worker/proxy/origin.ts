@@ -4,8 +4,11 @@ import { fetchUncached } from "../../responses/exchange.ts";
 import { VERBATIM } from "../../responses/reply.ts";
 import type { OriginRequest } from "../../responses/rules/forwarding.ts";
 
-/** The time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
-const UPLOAD_MS = 300_000;
+/** The least and the most time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
+const UPLOAD_MS_MIN = 300_000;
+const UPLOAD_MS_MAX = 86_400_000;
+/** Between these times, a body of known length may be as slow as this: 16 kB a second. */
+export const UPLOAD_BYTES_PER_MS_MIN = 16;
 /** Methods that may be sent again (RFC 9110 section 9.2.2). */
 const IDEMPOTENT_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY", "PUT", "DELETE"];
 /** The largest request body that is kept in memory for a retry. */
@@ -24,12 +27,14 @@ export async function askOrigin(request: Request, sent: OriginRequest, timeoutMs
   const isIdempotent = IDEMPOTENT_METHODS.includes(method);
   // The body of a GET is in no key, so it must not reach the origin.
   const stream = method === "GET" || method === "HEAD" ? null : request.body;
-  const isSmall = Number(request.headers.get("content-length") ?? Number.NaN) <= RETRIED_BODY_BYTES_MAX;
+  const length = Number(request.headers.get("content-length") ?? Number.NaN);
+  const isSmall = length <= RETRIED_BODY_BYTES_MAX;
   const isKept = stream !== null && isIdempotent && isSmall && !request.headers.has("transfer-encoding");
   const body = isKept ? await request.arrayBuffer() : stream;
   const controller = new AbortController();
   const { signal } = controller;
-  const timer = setTimeout(() => controller.abort(), stream === null || isKept ? timeoutMs : UPLOAD_MS + timeoutMs);
+  const uploadMs = Math.min(Math.max(UPLOAD_MS_MIN, length / UPLOAD_BYTES_PER_MS_MIN || 0), UPLOAD_MS_MAX);
+  const timer = setTimeout(() => controller.abort(), stream === null || isKept ? timeoutMs : uploadMs + timeoutMs);
   const init = { method, headers: [...sent.fields], body, redirect: "manual", signal } as RequestInit;
   const attempt = () => fetchUncached(new Request(sent.url, init), false, UNDECODED);
   try {

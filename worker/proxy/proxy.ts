@@ -128,9 +128,11 @@ export class CachingProxy {
   }
 }
 
-function rewritten(reply: Response, addresses: Addresses): Response {
-  // The headers of a response that cannot be copied, such as that of a WebSocket, are immutable.
-  if (reply.status < 200 || reply.status > 599) return reply;
+function rewritten(given: Response, addresses: Addresses): Response {
+  // With another status, this is the origin's own response, whose headers are immutable. Only a WebSocket's can be copied.
+  const isImmutable = given.status < 200 || given.status > 599;
+  if (isImmutable && !(given as { readonly webSocket?: unknown }).webSocket) return given;
+  const reply = isImmutable ? new Response(null, given) : given;
   const { headers } = reply;
   for (const [name, rewrite] of Object.entries(REWRITES)) {
     const value = headers.get(name);
