@@ -13,7 +13,20 @@ import type { Timers } from "../clients/ports.ts";
 export const DISCARDED_BYTES_MAX = 100_000_000;
 /** How long the rest of a body is read. If the client still sends after this time, its connection is closed. */
 export const DISCARDING_MS_MAX = 30_000;
-const PIECE_BYTES = 64 * 1024;
+/** With a large buffer, reading takes a tenth of the time. The small one is what the runtime would allocate itself. */
+const LARGE_BUFFER_BYTES = 64 * 1024;
+const SMALL_BUFFER_BYTES = 4 * 1024;
+/**
+ * The most large buffers in an isolate: 1 MiB. They are outside the memory budget, so that callers without a token take no
+ * share of it.
+ */
+export const LARGE_BUFFERS_MAX = 16;
+
+/**
+ * When each large buffer is free at the latest, since the Unix epoch. Race: the runtime may drop a request without running
+ * its cleanup.
+ */
+const largeBuffers = new Map<symbol, number>();
 
 /**
  * Returns the reply as soon as the client can receive it. If a handler has read the body to its end, the body is locked
@@ -40,12 +53,12 @@ function isWithheld({ bodyUsed, headers }: Request): boolean {
 }
 
 async function discard(timers: Timers, body: ReadableStream<Uint8Array>): Promise<void> {
-  // With a buffer of our own, each read returns more than the runtime's 4 KiB. That takes a tenth of the time.
   const reader = body.getReader({ mode: "byob" });
   const end = (): void => void reader.cancel().catch(ignore);
   const cancelTimer = timers.after(DISCARDING_MS_MAX, end);
+  const holder = Symbol();
   try {
-    let room = new Uint8Array(PIECE_BYTES);
+    let room = new Uint8Array(takeLargeBuffer(holder) ? LARGE_BUFFER_BYTES : SMALL_BUFFER_BYTES);
     for (let bytes = 0; bytes <= DISCARDED_BYTES_MAX; ) {
       const read = await reader.read(room);
       if (read.done) return;
@@ -57,7 +70,16 @@ async function discard(timers: Timers, body: ReadableStream<Uint8Array>): Promis
     // The client has disconnected, or has taken too long.
   } finally {
     cancelTimer();
+    largeBuffers.delete(holder);
   }
+}
+
+function takeLargeBuffer(holder: symbol): boolean {
+  const nowMs = Date.now();
+  for (const [other, untilMs] of largeBuffers) if (untilMs <= nowMs) largeBuffers.delete(other);
+  if (largeBuffers.size >= LARGE_BUFFERS_MAX) return false;
+  largeBuffers.set(holder, nowMs + DISCARDING_MS_MAX);
+  return true;
 }
 
 function ignore(): void {}

@@ -1,8 +1,8 @@
 // A refusal must leave after the body that it refuses. Otherwise the client sees a broken pipe.
 // test/cluster/refusals.test.ts shows that real clients then get it.
 
-import { describe, expect, test } from "vitest";
-import { DISCARDED_BYTES_MAX, DISCARDING_MS_MAX } from "../../../worker/middleware/unread-body.ts";
+import { describe, expect, test, vi } from "vitest";
+import { DISCARDED_BYTES_MAX, DISCARDING_MS_MAX, LARGE_BUFFERS_MAX } from "../../../worker/middleware/unread-body.ts";
 import { endlessBody, setUp } from "./fake-edge.ts";
 
 const PIECES_AHEAD = 3 * 65_536;
@@ -63,5 +63,21 @@ describe("a reply to a request whose body was not read", () => {
     await clock.advance(DISCARDING_MS_MAX);
     expect((await reply).status).toBe(401);
     expect(clock.pending).toBe(0);
+  });
+
+  test("gets a large buffer only while few others hold one", async () => {
+    const { call, clock } = setUp();
+    const sizes: (number | undefined)[] = [];
+    const refuseStalled = () => {
+      const pull = ({ byobRequest }: ReadableByteStreamController) => void sizes.push(byobRequest?.view?.byteLength);
+      return call("PUT", "/v1/kv/k", { Authorization: "Bearer wrong" }, new ReadableStream({ type: "bytes", pull }));
+    };
+    for (const _round of [1, 2]) {
+      const replies = Array.from({ length: 100 }, refuseStalled);
+      await vi.waitUntil(() => sizes.length === 100, { timeout: 10_000 });
+      expect(sizes.splice(0).filter((size) => size !== 4_096)).toHaveLength(LARGE_BUFFERS_MAX);
+      await clock.advance(DISCARDING_MS_MAX);
+      await Promise.all(replies);
+    }
   });
 });
