@@ -4,7 +4,14 @@ import type { FetchOptions } from "../client/response-options.ts";
 import { initOf } from "./reply.ts";
 import type { Directives } from "./rules/directives.ts";
 import { type Fields, type Head, hopByHop, without } from "./rules/fields.ts";
-import { hasCredentials, isWebSocket, type OriginRequest, type Selector, sharedRequest } from "./rules/forwarding.ts";
+import {
+  hasCredentials,
+  isWebSocket,
+  type OriginRequest,
+  type Selector,
+  sharedRequest,
+  variesByRoute,
+} from "./rules/forwarding.ts";
 import { judge, type Storable } from "./rules/storing.ts";
 import type { Store } from "./store.ts";
 
@@ -79,13 +86,14 @@ export function verdictOn(exchange: Exchange, response: Response, head: Head, re
   if (response.redirected) return "redirected";
   const tags = typeof policy.tags === "function" ? policy.tags(response) : (policy.tags ?? []);
   const responseMs = Date.now();
-  return judge(head, {
+  const verdict = judge(head, {
     policy,
     tags,
     hasCredentials: hasCredentials(sharedRequest(exchange).fields, policy),
     requestMs,
     responseMs,
   });
+  return typeof verdict !== "string" && variesByRoute(head.fields, policy) ? "vary" : verdict;
 }
 
 /**

@@ -11,7 +11,7 @@ import type { StoredResponse } from "./record.ts";
 import { BODY_FAILURES, Recording } from "./recording.ts";
 import { discard, headOf, notModified, ownReply, relayed, storedReply } from "./reply.ts";
 import { type Fields, type Head, hopByHop, without } from "./rules/fields.ts";
-import { isStripped, lacksRoute } from "./rules/forwarding.ts";
+import { isStripped, lacksRoute, variesByRoute } from "./rules/forwarding.ts";
 import { ERROR_STATUSES, mayReplaceFailure, ttlSeconds } from "./rules/reuse.ts";
 import { type Storable, wholeSeconds } from "./rules/storing.ts";
 import { conditionsFor, confirms, isNotModified, merged, wholeOf } from "./rules/validation.ts";
@@ -39,6 +39,11 @@ export class Load {
   readonly #mayAskAgain: boolean;
   /** The caller's range, if the origin gets it. It does as long as the URL is not known to be cacheable. */
   readonly #range: Fields;
+  /**
+   * The request that a stored response answers. Race: a refresh may end after its caller's reply, so nothing would release
+   * the memory of a body that it opens. It therefore asks only for the head.
+   */
+  readonly #answered: Pick<Exchange, "method" | "fields">;
   /** The parameters of Cache-Status so far. */
   #note: string;
 
@@ -47,6 +52,7 @@ export class Load {
     this.#exchange = exchange;
     this.#entry = entry;
     this.#mayAskAgain = purpose === "answer" && exchange.policy.fetchesOnce !== true;
+    this.#answered = purpose === "answer" ? exchange : { method: "HEAD", fields: exchange.fields };
     const isRangeSent = entry.place.index === undefined && exchange.fields.has("range");
     this.#range = new Map(isRangeSent ? [...exchange.fields].filter(([name]) => RANGE_FIELDS.includes(name)) : []);
     const { response, isFirst } = entry;
@@ -110,7 +116,8 @@ export class Load {
       const isForeign = this.#mayAskAgain && this.#isForeign(head, verdict);
       return isForeign ? await this.#replace(response, head, verdict) : this.#relay(response, head, verdict);
     }
-    if (isPart) {
+    // The range is in no key, so an error or redirect that it has caused must not be stored.
+    if (this.#range.size > 0 && head.status !== 200) {
       await inBackground(exchange, entry.saveIndex(verdict));
       return this.#relay(response, head, "partial");
     }
@@ -142,6 +149,7 @@ export class Load {
     if (status === 200 && exchange.fields.has("range") && this.#range.size === 0) return true;
     // A refusal has changed nothing, so asking again is safe. A document, which has a date, is no access rule's answer.
     if (REFUSALS.includes(status) && !fields.has("last-modified") && lacksRoute(request, exchange)) return true;
+    if (reason === "vary" && variesByRoute(fields, exchange.policy) && lacksRoute(request, exchange)) return true;
     // Another variant is cacheable, and the origin does not call this one personal.
     const isShareable = reason === "no-lifetime" && index !== undefined && !exchange.fields.has("cookie");
     return !isShareable && isStripped(request, exchange);
@@ -244,7 +252,7 @@ export class Load {
 
   /** Answers with a stored body, and with the cookies that the origin has sent to this caller. */
   async #replyWith(stored: StoredResponse, response: Response, note: string): Promise<Response | undefined> {
-    const reply = await storedReply(this.#exchange.store, this.#exchange, stored, note).catch(ignore);
+    const reply = await storedReply(this.#exchange.store, this.#answered, stored, note).catch(ignore);
     for (const [name, value] of response.headers) if (name === "set-cookie") reply?.headers.append(name, value);
     return reply;
   }
@@ -259,7 +267,7 @@ export class Load {
     const { response } = this.#entry;
     if (response === undefined || !mayReplaceFailure(response, exchange.wishes, response[staleTime])) return undefined;
     const note = `${this.#note}; ttl=${ttlSeconds(response)}; detail=origin-error`;
-    const reply = await storedReply(exchange.store, exchange, response, note).catch(ignore);
+    const reply = await storedReply(exchange.store, this.#answered, response, note).catch(ignore);
     if (reply !== undefined) await inBackground(exchange, this.#noteFailure(staleTime, "origin-error"));
     return reply;
   }

@@ -91,6 +91,15 @@ export function lacksRoute(sent: OriginRequest, { fields }: Selector): boolean {
   return [...fields.keys()].some((name) => OF_THE_ROUTE.test(name) && !sent.fields.has(name));
 }
 
+/**
+ * Whether a response varies by a field of the route, which is in no key. It must not be shared: the platform or a
+ * middleware may have used that field although the request for the origin lacked it.
+ */
+export function variesByRoute(response: Fields, policy: ResponsePolicy): boolean {
+  const isUnkeyed = (name: string) => !isNamed(policy, name) && !isIn(policy.ignoreHeaders, name);
+  return namesIn(response.get("vary")).some((name) => OF_THE_ROUTE.test(name) && isUnkeyed(name));
+}
+
 function keyedFields({ fields, policy, codings }: Selector, isSent: (name: string) => boolean): Fields {
   const keyed = new Map<string, string>(codings ? [["accept-encoding", codings]] : []);
   for (const [name, value] of fields) {
@@ -115,6 +124,8 @@ export function acceptedCodings(fields: Fields): string {
 /** Returns why the cache must leave a GET or HEAD to the origin, or undefined. */
 export function bypassReason(fields: Fields, policy: ResponsePolicy): string | undefined {
   if (fields.has("cookie") && !isNamed(policy, "cookie") && !isIn(policy.ignoreHeaders, "cookie")) return "cookie";
+  // This credential is hop-by-hop, and so in no key. Yet a middleware may have used it.
+  if (fields.has("proxy-authorization")) return "authorization";
   // Only the origin evaluates these conditions (RFC 9111 section 4.3.2).
   if (fields.has("if-match") || fields.has("if-unmodified-since")) return "condition";
   if (isWebSocket(fields)) return "upgrade";

@@ -143,3 +143,31 @@ test("a handler that streams sees no unkeyed header after it has returned either
   answered.resolve();
   expect(await first.text()).toBe("shared");
 });
+
+test.for(["CF-IPCountry", "X-Real-IP"])("a response that varies by %s is shared only by that header", async (name) => {
+  for (const keyHeaders of [[], [name]]) {
+    const app = new Hono<{ Variables: { place: string } }>();
+    let runs = 0;
+    app.use(async (c, next) => {
+      c.set("place", c.req.header(name) ?? "");
+      await next();
+    });
+    app.use(cache({ halo: createTestHalo(), ttlSeconds: 60, keyHeaders }));
+    app.get("/", (c) => c.text(c.get("place"), 200, { Vary: name, "X-Run": `${++runs}` }));
+    for (const place of ["a", "b", "a"])
+      expect(await (await app.request("/", { headers: { [name]: place } })).text()).toBe(place);
+    expect(runs).toBe(keyHeaders.length === 0 ? 3 : 2);
+  }
+});
+
+test("a user that Proxy-Authorization names gets its own response", async () => {
+  const app = new Hono<{ Variables: { user: string } }>();
+  app.use(async (c, next) => {
+    c.set("user", c.req.header("Proxy-Authorization") ?? "");
+    await next();
+  });
+  app.use(cache({ halo: createTestHalo(), ttlSeconds: 60 }));
+  app.get("/", (c) => c.text(c.get("user")));
+  for (const user of ["a", "b"])
+    expect(await (await app.request("/", { headers: { "Proxy-Authorization": user } })).text()).toBe(user);
+});

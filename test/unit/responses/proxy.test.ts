@@ -1,14 +1,15 @@
 // The proxy on scripted replicas: which calls a request costs, and what a late replica or origin cannot cause.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { encodeRecord, variantName } from "../../../responses/record.ts";
+import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../responses/record.ts";
 import { judge } from "../../../responses/rules/storing.ts";
 import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../worker/http/response-keys.ts";
+import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
 import * as proxy from "../../../worker/proxy/proxy.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
-afterEach(() => void vi.unstubAllGlobals());
+afterEach(() => void vi.unstubAllGlobals().useRealTimers());
 
 const GRANTED = { ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } } as const;
 
@@ -28,11 +29,11 @@ function proxyEdge() {
 }
 
 /** A replica's answer with a fresh response, whose body is its version. */
-async function page(version: number) {
+async function page(version: number, more: Partial<StoredResponse> = {}) {
   const at = { policy: { ttlSeconds: 60 }, tags: [], hasCredentials: false, requestMs: 0, responseMs: 0 };
   const storable = judge({ status: 200, fields: new Map() }, at);
   if (typeof storable === "string") throw new Error(storable);
-  const response = { ...storable, statusText: "", size: 1, body: new TextEncoder().encode(`${version}`) };
+  const response = { ...storable, statusText: "", size: 1, body: new TextEncoder().encode(`${version}`), ...more };
   const value = encodeRecord({
     response,
     index: { generation: "g", vary: [], isStrict: true, first: await variantName(SITE_FIELDS) },
@@ -94,4 +95,39 @@ test("a visitor cannot name its own address to the origin", async () => {
   const seen = await (await app.request("/page", { headers })).json();
   expect(seen).toContain("a");
   expect(seen).not.toContain("192.0.2.7");
+});
+
+test.for([304, 503])("race: a refresh that gets %i after the reply has ended holds no memory", async (status) => {
+  const { port, app, budget } = proxyEdge();
+  const value = new Uint8Array(500_000);
+  const body = `${await keyOf("https://origin.test/page")} body`;
+  const staleTimes = { lifetimeSeconds: 0, whileRevalidateSeconds: 60, ifErrorSeconds: 60 };
+  const stale = await page(1, { ...staleTimes, body, size: value.length, fields: new Map([["etag", '"a"']]) });
+  port.onFill = () => ({ ...stale, fill: GRANTED.fill });
+  const entry = { version: 1, value, size: value.length, contentType: "a/b", modifiedMs: 5_000 };
+  port.onRead = () => readOk(from(0), { entry });
+  port.onWrite = () => stored(from(0));
+  const origin = Promise.withResolvers<Response>();
+  vi.stubGlobal("fetch", () => origin.promise);
+  const reply = await app.request("/page");
+  expect((await reply.arrayBuffer()).byteLength).toBe(value.length);
+  origin.resolve(new Response(null, { status, headers: { ETag: '"a"', "Cache-Control": "max-age=60" } }));
+  await vi.waitUntil(() => port.asked("write").length > 0, { timeout: 10_000 });
+  expect([budget.bytes, port.asked("read").length]).toEqual([0, 1]);
+});
+
+test("a large upload gets time for its length before the origin counts as silent", async () => {
+  vi.useFakeTimers();
+  const sent: Request[] = [];
+  vi.stubGlobal("fetch", (request: Request) => new Promise(() => sent.push(request)));
+  const hourMs = 3_600_000;
+  const headers = { "Content-Length": `${hourMs * UPLOAD_BYTES_PER_MS_MIN}` };
+  const upload = new Request("http://site.test/", { method: "POST", headers, body: "a" });
+  // In Node, a request with a stream needs the option `duplex`, which workerd does not have.
+  Object.defineProperty(upload, "body", { value: "a" });
+  void askOrigin(upload, { url: "https://origin.test/", fields: new Map() }, 100);
+  await vi.advanceTimersByTimeAsync(hourMs);
+  expect(sent[0]?.signal.aborted).toBe(false);
+  await vi.advanceTimersByTimeAsync(hourMs);
+  expect(sent[0]?.signal.aborted).toBe(true);
 });

@@ -64,6 +64,17 @@ describe("a response that is not stored answers the visitor's own request", () =
     expect([(await site.visit(browser("a", ADDRESS))).status, site.asked.length]).toEqual([200, 3]);
   });
 
+  test("if it varies by the address, unless the policy ignores that header", async () => {
+    const varying = () => echoing("X-Forwarded-For", { ...FRESH, Vary: "X-Forwarded-For" });
+    const [site, ignoring] = [varying(), varying()];
+    for (const address of ["192.0.2.1", "192.0.2.2"]) {
+      const headers = { "X-Forwarded-For": address };
+      expect((await site.visit(browser("a", headers))).body).toBe(address);
+      await ignoring.visit(browser("a", headers, { ignoreHeaders: ["X-Forwarded-For"] }));
+    }
+    expect(ignoring.asked).toHaveLength(1);
+  });
+
   test("and so does a page that is validated at each use, until it gets a lifetime", async () => {
     const site = echoing("User-Agent", { ETag: '"a"' });
     expect(await bodies(site, "desktop", "phone", "tablet")).toEqual(["desktop", "phone", "tablet"]);
@@ -186,4 +197,12 @@ test("a header is reported if its misses outnumber the hits, and then not for a 
   expect(reported([miss, "Halo; hit; ttl=1", "Halo; hit; ttl=1"], 0)).toEqual([]);
   expect(reported([miss], 0)).toEqual(["x-id"]);
   expect(reported([miss], REPORT_INTERVAL_MS)).toEqual(["x-id"]);
+});
+
+test.for([302, 400, 404])("the %i with which an origin answers a range reaches no other visitor", async (status) => {
+  const site = new Site();
+  site.origin = ({ headers }) => new Response("", { status: headers.has("Range") ? status : 200, headers: FRESH });
+  expect((await site.visit({ redirect: "manual", headers: { Range: "bytes=x" } })).status).toBe(status);
+  for (const _visit of ["miss", "hit"]) expect((await site.visit({ redirect: "manual" })).status).toBe(200);
+  expect(site.asked).toHaveLength(2);
 });
