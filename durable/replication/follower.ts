@@ -33,6 +33,7 @@ export function handleAppend(replica: ReplicaState, message: AppendMessage): voi
   if (isNewest) {
     replica.leaderSequence = message.sequence;
     replica.leaderClock = { sentAtMs: message.sentAtMs, receivedMs: replica.nowMs };
+    replica.noteDrained(message);
     if (message.quiesce) quiesce(replica, message);
     else grantLease(replica, message.leaseMs);
   }

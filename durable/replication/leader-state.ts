@@ -166,6 +166,11 @@ export class LeaderState {
     return replica.commitIndex >= this.termStartIndex && this.leaseRemainingMs(replica) > 0;
   }
 
+  /** The field `isDrained` of a message that is sent now. */
+  drainedField(replica: LeadingReplica): { readonly isDrained?: true } {
+    return replica.commitIndex === replica.log.lastIndex && this.leaseHeld(replica) ? { isDrained: true } : {};
+  }
+
   nextDeadlineMs(replica: LeadingReplica): number {
     const { config, lastActivityMs, nowMs } = replica;
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;

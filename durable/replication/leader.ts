@@ -210,6 +210,7 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
     echoMs: progress.clockMs,
     echoInstance: progress.instance,
     quiesce: replica.asleep,
+    ...leader.drainedField(replica),
     ...(progress.repair === undefined ? {} : { repair: progress.repair }),
   });
 }

@@ -93,6 +93,11 @@ export interface AppendMessage extends MessageHeader {
   readonly leaseMs: number;
   /** Whether the leader held its lease when it sent this. If so, `commit` covered every acknowledged write. */
   readonly leaseHeld: boolean;
+  /**
+   * Whether the leader held its lease and had no uncommitted entry. If so, every entry after `commit` is proposed at
+   * `sentAtMs` or later.
+   */
+  readonly isDrained?: true | undefined;
   /** The receiver's own clock, from its latest reply. Bounds the age of this message without comparing two clocks. */
   readonly echoMs: number;
   /**
@@ -201,6 +206,8 @@ export interface NewsMessage extends MessageHeader {
   readonly settled?: number | undefined;
   /** As in `append`. */
   readonly repair?: string | undefined;
+  /** As in `append`. */
+  readonly isDrained?: true | undefined;
   /** Whether the observer must reply. It need not if this alone answers its question. */
   readonly wantsReply: boolean;
 }

@@ -270,6 +270,7 @@ function sendNews(replica: ReplicaState, observer: Observer, freshAsOfMs: number
     freshAsOfMs,
     instance: observer.instance,
     wantsReply,
+    ...replica.leaderState?.drainedField(replica),
     ...(isLeased ? { isLeased } : {}),
     ...(settled === undefined ? {} : { settled }),
     ...(observer.repair === undefined ? {} : { repair: observer.repair }),

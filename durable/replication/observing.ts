@@ -55,6 +55,7 @@ function accept(replica: ReplicaState, message: NewsMessage): void {
   if (leaderClock === undefined || message.sentAtMs >= leaderClock.sentAtMs) {
     const asOfMs = message.instance === replica.instance ? message.freshAsOfMs : Number.NEGATIVE_INFINITY;
     replica.leaderClock = { sentAtMs: message.sentAtMs, receivedMs: replica.nowMs, asOfMs };
+    replica.noteDrained(message);
   }
   // Without the entries up to `commit`, the log does not cover what the leader promises.
   if (message.instance === replica.instance && replica.commitIndex >= message.commit) {

@@ -9,7 +9,7 @@ import { ReplicatedLog } from "./log.ts";
 import type { LogReader, LostEnd } from "./log-reader.ts";
 import { isMember, type Membership } from "./membership.ts";
 import { MembershipHistory } from "./membership-history.ts";
-import type { SnapshotMeta, StateCheck } from "./message.ts";
+import type { AppendMessage, SnapshotMeta, StateCheck } from "./message.ts";
 import type { Observer } from "./observers.ts";
 import { Outbox } from "./outbox.ts";
 import type { StandbyVisit } from "./standby.ts";
@@ -83,6 +83,8 @@ export class ReplicaState {
    * replica's clock showed at least when the message left. Absent: not known.
    */
   leaderClock: { readonly sentAtMs: number; readonly receivedMs: number; readonly asOfMs?: number } | undefined;
+  /** From the last message with `isDrained`: no entry after `index` is proposed before `atMs`, by the leader's clock. */
+  drained: { readonly index: number; readonly atMs: number } | undefined;
   /** As an observer: end of this instance's lease, by its own clock (read-leases.ts). */
   leasedUntilMs = Number.NEGATIVE_INFINITY;
   /** As an observer: when a client last made a strong read that a lease would answer. */
@@ -277,6 +279,11 @@ export class ReplicaState {
     if (index <= this.commitIndex) return;
     invariant(index <= this.log.lastIndex, "only entries in the log are committed");
     this.commitIndex = index;
+  }
+
+  /** Called with the leader's newest message, after its entries were accepted. */
+  noteDrained({ isDrained, commit, sentAtMs }: Pick<AppendMessage, "isDrained" | "commit" | "sentAtMs">): void {
+    if (isDrained === true && this.commitIndex >= commit) this.drained = { index: commit, atMs: sentAtMs };
   }
 
   /** Replaces the whole log by a snapshot, which holds applied entries only. */

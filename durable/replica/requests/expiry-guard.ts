@@ -6,6 +6,8 @@
 //   ── stamp of the touch ── expiry ── read ── the touch is applied ──▶
 //
 // So a value counts as expired or stale only once no entry with an earlier stamp can change it any more.
+// Followers and read replicas know that up to the last message that the leader sent while its log was drained. This is
+// the "closed timestamp" of Taft et al., "CockroachDB: The Resilient Geo-Distributed SQL Database", 2020.
 
 import { slotOf } from "../../../routing/slots.ts";
 import type { Replica } from "../../replication/replica.ts";
@@ -73,7 +75,11 @@ export class ExpiryGuard {
     if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry
     // that it lacks may still be committed by a later leader (Raft paper, figure 8).
-    if (core.appliedIndex < (core.leaderState?.termStartIndex ?? Number.POSITIVE_INFINITY)) return store.clockMs;
+    if (core.appliedIndex < (core.leaderState?.termStartIndex ?? Number.POSITIVE_INFINITY)) {
+      const { drained } = core;
+      const isApplied = drained !== undefined && drained.index <= core.appliedIndex;
+      return isApplied ? Math.max(drained.atMs, store.clockMs) : store.clockMs;
+    }
     for (const proposed of this.#proposed) {
       proposed.keys ??= keysIn(proposed.batch);
       if (proposed.keys.has(key)) return Math.max(proposed.batch.stampMs, store.clockMs);

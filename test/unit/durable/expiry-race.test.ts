@@ -94,6 +94,55 @@ test("a follower refers a session read to the leader, and answers an eventual on
   expect(await group.clock.until(follower.read(KEY, "session"))).toMatchObject({ status: "not_leader", leader: 0 });
 });
 
+describe.each([
+  ["expired", {}, undefined],
+  ["become stale", { staleWhileRevalidateMs: 60_000 }, expect.objectContaining({ stale: "revalidate" })],
+])("a session read of a value that has %s, with no write since,", (_, lifetime, entry) => {
+  /** Returns when the value's time has passed. Strong reads keep the leader sending heartbeats. */
+  async function outlived() {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    await group.clock.until(leader.put(KEY, "value", { ttlMs: 300, ...lifetime }));
+    for (let reads = 0; reads < 10; reads++) {
+      await group.clock.pass(T.heartbeatMs);
+      await group.clock.until(leader.read(KEY));
+    }
+    return { group, leader };
+  }
+
+  test("does not wait at a follower whose leader has died", async () => {
+    const { group, leader } = await outlived();
+    leader.crash();
+    for (const follower of [group.host(1), group.host(2)]) {
+      expect(follower.read(KEY, "session")).toMatchObject({ status: "ok", level: "session", entry });
+    }
+  });
+
+  test("is answered by a read replica", async () => {
+    const { group } = await outlived();
+    const reply = await group.clock.until(group.startReadReplica("oc").read(KEY, "session"));
+    expect(reply).toMatchObject({ status: "ok", level: "session", entry });
+  });
+});
+
+test("heartbeats after the expiry decide nothing while a touch is uncommitted", async () => {
+  const group = new ShardGroup();
+  const leader = await group.lead(0);
+  await group.clock.until(leader.put(KEY, "value", { ttlMs: 300 }));
+  await group.clock.pass(280);
+  await group.clock.until(leader.read(KEY));
+  group.network.oneWayMs = 100;
+  const written = write(leader, TOUCH);
+  const seen = new Set<string | undefined>();
+  for (let ms = 0; ms < 500; ms += 10) {
+    await group.clock.pass(10);
+    const reply = group.host(1).read(KEY, "session");
+    seen.add(reply instanceof Promise ? "referred" : textIn(reply));
+  }
+  expect(await written).toMatchObject({ outcome: { kind: "touched" } });
+  expect([...seen]).toEqual(["value", "referred"]);
+});
+
 test("a leader that was elected in its sleep logs the time once before it reports an expiry", async () => {
   const group = new Shards(1).groupOf(KEY);
   const leader = await group.lead(0);
