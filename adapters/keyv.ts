@@ -36,8 +36,9 @@ export class KeyvHalo {
     throw new Error(`halo: Keyv 5 does not pass its namespace with ${call}. Give each namespace its own KeyvHalo.`);
   }
 
-  /** Adds the namespace where Keyv 5 has not, because of `useKeyPrefix: false`. */
-  #nameOf(key: string): string {
+  /** Adds the namespace where Keyv 5 has not, because of `useKeyPrefix: false`. Keyv passes numbers unchanged. */
+  #nameOf(given: string | number): string {
+    const key = String(given);
     const hasPrefix = [this.#latestPrefix, ...this.#earlierPrefixes].some((prefix) => key.startsWith(prefix));
     return hasPrefix ? key : this.#callerPrefix("useKeyPrefix: false") + key;
   }

@@ -12,10 +12,14 @@ export const SESSION_SECONDS = 2_592_000;
 /** Converts a duration in milliseconds. Absent, 0, NaN or more than ten years: no expiry. Negative: already expired. */
 export function lifetimeOf(ttlMs?: number | null): Lifetime {
   if (!ttlMs || ttlMs > TTL_MS_MAX) return {};
-  return ttlMs < 0 ? lifetimeUntil(0) : { ttlSeconds: Math.ceil(ttlMs / 1_000) };
+  return ttlMs < 0 ? { expiresAt: new Date(0) } : { ttlSeconds: Math.ceil(ttlMs / 1_000) };
 }
 
-/** Converts an expiry in milliseconds since the Unix epoch. NaN or more than ten years ahead: no expiry. */
+/**
+ * Converts an expiry in milliseconds since the Unix epoch. NaN or more than ten years ahead: no expiry. The result is a
+ * duration, because the expiry is a time of the application's clock, and Halo's clock may be ahead of it.
+ */
 export function lifetimeUntil(endMs: number): Lifetime {
-  return endMs <= Date.now() + TTL_MS_MAX ? { expiresAt: new Date(Math.max(0, Math.ceil(endMs))) } : {};
+  const leftMs = endMs - Date.now();
+  return lifetimeOf(leftMs === 0 ? -1 : leftMs);
 }

@@ -43,15 +43,10 @@ export default function haloDriver(options: HaloDriverOptions) {
     },
     setItem: (key: string, value: string, call?: CallOptions) =>
       store.set(prefix + key, value, text, lifetimeFor(call)),
-    setItemRaw: (key: string, value: string | Uint8Array | ArrayBuffer, call?: CallOptions) =>
+    setItemRaw: (key: string, value: string | ArrayBufferView | ArrayBuffer, call?: CallOptions) =>
       typeof value === "string"
         ? store.set(prefix + key, value, text, lifetimeFor(call))
-        : store.set(
-            prefix + key,
-            value instanceof ArrayBuffer ? new Uint8Array(value) : value,
-            bytes,
-            lifetimeFor(call),
-          ),
+        : store.set(prefix + key, bytesOf(value), bytes, lifetimeFor(call)),
     removeItem: async (key: string) => {
       await store.delete(prefix + key);
     },
@@ -64,4 +59,10 @@ export default function haloDriver(options: HaloDriverOptions) {
     },
     clear: (below = "") => store.clear(prefix + below),
   };
+}
+
+/** Returns the bytes without copying them. Other values stay as they are, so that the client refuses them. */
+function bytesOf(value: ArrayBufferView | ArrayBuffer): Uint8Array {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  return value instanceof ArrayBuffer ? new Uint8Array(value) : value;
 }

@@ -57,6 +57,12 @@ describe.each([
     expect((await halo.scanPage()).items).toEqual([]);
   });
 
+  test("takes a number as a key, as it does with its own store", async () => {
+    const keyv = new Library({ store: new KeyvHalo(halo), useKeyPrefix: false, throwOnErrors: true });
+    await keyv.set(7 as unknown as string, "seven");
+    expect(await keyv.get("7")).toBe("seven");
+  });
+
   test("two instances on one store read their own values", async () => {
     const store = new KeyvHalo(halo);
     const [buyers, sellers] = [open(store, "buyers"), open(store, "sellers")];
@@ -125,6 +131,15 @@ test("unstorage stores, lists and removes a long key, as text and as bytes", asy
   expect((await storage.getKeys(`a:${LONG}`)).sort()).toEqual([rawKey, textKey]);
   await storage.removeItem(rawKey);
   expect(await storage.getKeys()).toEqual([textKey]);
+});
+
+test("unstorage stores the bytes of any view of a buffer", async () => {
+  const storage = createStorage({ driver: unstorageDriver({ halo }) });
+  const { buffer } = new Uint8Array([1, 2, 3, 4, 5, 6]);
+  for (const raw of [new DataView(buffer, 2, 2), new Uint16Array(buffer, 2, 1), buffer.slice(2, 4)]) {
+    await storage.setItemRaw("k", raw);
+    expect(await storage.getItemRaw("k")).toEqual(new Uint8Array([3, 4]));
+  }
 });
 
 test("two unstorage mounts on one client have their own keys", async () => {

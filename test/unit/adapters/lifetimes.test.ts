@@ -56,6 +56,15 @@ test.for(Object.entries(WRITERS))("%s: a negative lifetime has ended", async ([,
   }
 });
 
+test.for(Object.entries(WRITERS))("%s: a lifetime is whole although Halo's clock is ahead", async ([, write]) => {
+  const halo = createTestHalo();
+  halo.clock.advance(3_600_000);
+  await write(halo, 600);
+  expect(await countIn(halo)).toBe(1);
+  halo.clock.advance(601_000);
+  expect(await countIn(halo)).toBe(0);
+});
+
 test.each([undefined, 0])("a lifetime of %s is none", async (ttl) => {
   const halo = createTestHalo();
   await unstorage({ halo }).setItem("unstorage", "v", { ttl });
