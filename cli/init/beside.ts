@@ -4,7 +4,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
-import { type Change, fieldAt } from "../project/change.ts";
+import { type Change, type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, configurationsIn, lineFor } from "../project/configuration.ts";
 import { readEntry } from "../project/entry.ts";
 import { checkEnvironment, environmentsOf, placeOf, workerNameOf } from "../project/environments.ts";
@@ -13,6 +13,7 @@ import { parseJsonc } from "../project/jsonc.ts";
 import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
+import { pendingNotes } from "./other-environments.ts";
 import { type Plan, planConfiguration } from "./plan.ts";
 import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
@@ -53,7 +54,7 @@ export async function planBeside(
       place: "your Vitest configuration, if it has Cloudflare's plugin",
       lines: app === undefined ? [] : vitestLines(environment),
     },
-    notes: secrets?.notes ?? [],
+    notes: [...(app?.config === undefined ? [] : bindingNotes(app.config, environment)), ...(secrets?.notes ?? [])],
     next: nextCommands(worker, app, options, secrets?.deployed),
   };
 }
@@ -116,11 +117,21 @@ function bindingTo(service: string, { file, config = {} }: Configuration, enviro
     );
   const place = placeOf(config, environment, "services");
   const wanted = { binding: BINDING, service, entrypoint: ENTRYPOINT };
-  const known = listAt(config, place).find((each) => fieldAt(each, ["binding"]) === BINDING);
+  const known = bindingIn(config, environment);
   if (known === undefined) return [{ path: place, item: wanted }];
   if (fieldAt(known, ["service"]) === service && fieldAt(known, ["entrypoint"]) === ENTRYPOINT) return [];
   const line = lineFor(file, [{ path: place, item: wanted }]);
   throw usageError(`${path.basename(file)} has another service with the binding ${BINDING}: change it to ${line}`);
+}
+
+function bindingIn(config: Config, environment: string | undefined): unknown {
+  const services = listAt(config, placeOf(config, environment, "services"));
+  return services.find((each) => fieldAt(each, ["binding"]) === BINDING);
+}
+
+/** Environments do not inherit bindings, so each needs its own. */
+function bindingNotes(config: Config, environment: string | undefined): readonly string[] {
+  return pendingNotes(config, environment, "init --beside", (name) => bindingIn(config, name) !== undefined);
 }
 
 function nextCommands(

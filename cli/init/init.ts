@@ -64,7 +64,7 @@ async function planInside(
     edits: [...edits, ...(secrets?.edits ?? [])],
     advice: { place: entry.main, lines: entryLines(entry, crons, isOpen) },
     notes: [
-      ...environmentNotes(config, after),
+      ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),
       ...(isResized ? [SIZE_NOTE] : []),
       ...(secrets?.notes ?? []),

@@ -32,17 +32,33 @@ function canInherit(config: Config, environment: string): boolean {
   return value("main") === config.main && !hasBoth && problemsOf(config, environment).length === 0;
 }
 
-/** Returns what the user must know about the environments after the change, one sentence each. */
-export function environmentNotes(before: Config, after: Config): readonly string[] {
-  return environmentsOf(after).flatMap((name) => {
-    const copied = Object.keys(EMPTY).filter(
-      (field) => before[field] !== undefined && inherits(before, name, field) && !inherits(after, name, field),
+/** Returns what the user must know about the environments after the change of `environment`, one sentence each. */
+export function environmentNotes(before: Config, after: Config, environment: string | undefined): readonly string[] {
+  const copied = environmentsOf(after).flatMap((name) =>
+    Object.keys(EMPTY)
+      .filter((field) => before[field] !== undefined && inherits(before, name, field) && !inherits(after, name, field))
+      .map((field) => `The environment ${name} has its own ${field} now: make later changes there too.`),
+  );
+  const hasSize = (name: string | undefined) => variablesOf(after, name).HALO_REPLICAS !== undefined;
+  return [...copied, ...pendingNotes(after, environment, "init", hasSize)];
+}
+
+/**
+ * Returns a sentence for each other environment, the top level included, that runs the same entry file and would fail
+ * at its first call to Halo. `command`: the one that gives it Halo.
+ */
+export function pendingNotes(
+  config: Config,
+  environment: string | undefined,
+  command: string,
+  hasHalo: (name: string | undefined) => boolean,
+): readonly string[] {
+  const main = valueIn(config, environment, "main");
+  return [undefined, ...environmentsOf(config)]
+    .filter((name) => name !== environment && valueIn(config, name, "main") === main && !hasHalo(name))
+    .map((name) =>
+      name === undefined
+        ? `Before you deploy without --env, run \`npx halo-cache ${command}\`.`
+        : `Before you deploy the environment ${name}, run \`npx halo-cache ${command} --env ${name}\`.`,
     );
-    const lacksSize =
-      valueIn(after, name, "main") === after.main && variablesOf(after, name).HALO_REPLICAS === undefined;
-    return [
-      ...copied.map((field) => `The environment ${name} has its own ${field} now: make later changes there too.`),
-      ...(lacksSize ? [`Before you deploy the environment ${name}, run \`npx halo-cache init --env ${name}\`.`] : []),
-    ];
-  });
 }

@@ -95,6 +95,18 @@ test("the user learns that an environment no longer inherits migrations", async 
   expect((await project.init("--env", "staging")).stdout).toContain("staging has its own migrations now");
 });
 
+test.each([[[]], [["--beside"]]])("init %j names each environment that still lacks Halo", async (args) => {
+  const project = await createProject({ env: { staging: {}, live: {}, jobs: { main: "src/jobs.ts" } } });
+  const advised = async (name: string) => {
+    const { stdout } = await project.init(...args, "--env", name);
+    return Array.from(stdout.matchAll(/Before you deploy .*, run `npx halo-cache (.*)`/g), ([, command]) => command);
+  };
+  const command = ["init", ...args].join(" ");
+  expect(await advised("staging")).toEqual([command, `${command} --env live`]);
+  expect(await advised("")).toEqual([`${command} --env live`]);
+  expect(await advised("live")).toEqual([]);
+});
+
 test("an environment that is already invalid does not stop the others", async () => {
   const project = await createProject({ env: { staging: {}, live: { ...MIGRATIONS, ...EXPORTS } } });
   expect(await project.init("--env", "staging")).toMatchObject({ status: EXIT.ok });
