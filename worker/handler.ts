@@ -6,8 +6,8 @@ export interface HandlerOptions {
   /** Path of the host Worker below which Halo answers, such as `/cache`. Default: the root. */
   readonly basePath?: string | undefined;
   /**
-   * Whether to serve the console at `/console`. Default: only without `basePath`, because a mounted console shares its
-   * origin with the application, whose scripts can open it and read the token that is typed into it.
+   * Whether to serve the console at `/console`. Default: false, because the console then shares its origin with the
+   * application, whose scripts can open it and read the token that is typed into it.
    */
   readonly console?: boolean | undefined;
 }
@@ -50,7 +50,7 @@ const proxy = () => import("./proxy/proxy.ts");
  */
 export function createHandler(options: HandlerOptions = {}) {
   const base = (options.basePath ?? "").replace(/\/+$/, "");
-  const hasConsole = options.console ?? base === "";
+  const hasConsole = options.console === true;
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
   return {
     async fetch(request: Request, env: object, context: HandlerContext): Promise<Response> {

@@ -21,7 +21,8 @@ export const HaloDirectory: ObjectClass = LazyDirectory;
 export type HaloDirectory = DurableObject<object>;
 
 // Marked as pure, so that the bundle of a Worker that only exports the classes leaves it out.
-export default /* @__PURE__ */ createHandler();
+/** The handler of a Worker that is only Halo, with the console. Within an application, use `createHandler`. */
+export default /* @__PURE__ */ createHandler({ console: true });
 
 /** For other Workers, or for the Worker that exports it: `new Halo({ binding: ctx.exports.HaloEntrypoint })`. */
 export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBinding {

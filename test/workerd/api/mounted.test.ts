@@ -12,12 +12,17 @@ async function statusOf(options: HandlerOptions, path: string): Promise<number> 
   return reply.status;
 }
 
-test.each(["/console", "/console?x=1", "/console/app.js"])(
-  "%s is served below a path only if asked for",
+test.each(["/console", "/console?x=1", "/console/app.js"])("%s is served only if asked for", async (path) => {
+  expect(await statusOf({ basePath: "/cache", console: true }, `/cache${path}`)).toBe(200);
+  expect(await statusOf({ basePath: "/cache" }, `/cache${path}`)).toBe(404);
+  expect(await statusOf({ console: true }, path)).toBe(200);
+  // Routers such as Hono's `app.mount` remove the path themselves, so the handler has no `basePath`.
+  expect(await statusOf({}, path)).toBe(404);
+});
+
+test.each(["//console", "/%63onsole", "/v1/../console", "/v1/%2e%2e/console", "\\console", "/Console", "/console#x"])(
+  "the spelling %s does not reach a console that is off",
   async (path) => {
-    expect(await statusOf({ basePath: "/cache", console: true }, `/cache${path}`)).toBe(200);
     expect(await statusOf({ basePath: "/cache" }, `/cache${path}`)).toBe(404);
-    expect(await statusOf({}, path)).toBe(200);
-    expect(await statusOf({ console: false }, path)).toBe(404);
   },
 );
