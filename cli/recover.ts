@@ -82,7 +82,7 @@ function printCopies({ out }: Session, { atMs, copies, slotsAtRisk }: CopiesView
 }
 
 /** Pure. Names the slots about which the copies disagree, by the shard that will own them. */
-export function slotsAtRiskText(slots: CopiesView["slotsAtRisk"]): string {
+function slotsAtRiskText(slots: CopiesView["slotsAtRisk"]): string {
   const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
     ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
   );

@@ -10,7 +10,8 @@ import { checkEra, checkStandby } from "../../../cli/doctor/standby.ts";
 import { editedText } from "../../../cli/project/configuration.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
 import { deployWithWrangler } from "../../../cli/project/wrangler.ts";
-import { changesFor, lossText, refuseWithoutCopies, variablesFor } from "../../../cli/recover.ts";
+import { changesFor, lossText, recover, refuseWithoutCopies, variablesFor } from "../../../cli/recover.ts";
+import { Output } from "../../../cli/terminal/output.ts";
 import { ERAS_MAX, firstEpochOf } from "../../../routing/era.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
@@ -31,6 +32,24 @@ test("it says how much may be missing, by the shard whose copy is the oldest", (
 test("it says which shards have no copy at all", () => {
   const copies = [copy(0, 7, 12_000), copy(1, 0, 0)];
   expect(lossText({ atMs: NOW_MS, copies })).toBe("the writes of the last 12s and all data of 1 shard");
+});
+
+test("it names the slots that may have lost data, by the shard that keeps them", async () => {
+  const printed = async (slotsAtRisk: readonly object[]) => {
+    const stream = new PassThrough();
+    const view = { atMs: NOW_MS, era: 1, epoch: 2, copies: [copy(0, 7, 12_000)], slotsAtRisk };
+    const session = {
+      out: new Output({ stdout: stream as never, stderr: stream as never, isJson: false }),
+      target: async () => ({ url: "http://127.0.0.1" }),
+      admin: async () => ({ read: async () => view }),
+    };
+    await recover(session as never, { from: "enam", dryRun: true });
+    return String(stream.read());
+  };
+  const text = await printed([3, 4, 5, 6, 9].map((slot) => ({ slot, owner: slot === 6 ? 1 : 0 })));
+  expect(text).toContain("warning: 5 slots moved shortly before the loss and may have lost data");
+  expect(text).toContain("  shard 0 keeps 3-5,9\n  shard 1 keeps 6\n");
+  expect(await printed([])).not.toContain("warning");
 });
 
 test("it refuses a region that has no data at all", () => {

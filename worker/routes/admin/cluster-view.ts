@@ -89,23 +89,29 @@ export function clusterViewOf({
   };
 }
 
-/** Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are skipped. */
+/**
+ * Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are skipped.
+ * Race: a replica that lags, or has hibernated and forgotten its commit index, may not have applied the last move. So
+ * only a leader that has applied its whole log is judged by slots that have moved.
+ */
 function ownershipAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView, "ownership"> {
   const { slots, moves = [], cancelled = [] } = view.topology;
   const moving = new Set([...moves, ...cancelled].map(({ slot }) => slot));
-  const logs = view.shards.flatMap((listed) => {
-    const [newest] = [...answersOf(listed, reports).values()].sort(
-      (one, other) => other.appliedIndex - one.appliedIndex,
-    );
-    return newest?.ownedSlots === undefined ? [] : [{ shard: listed.shard, owned: newest.ownedSlots }];
-  });
   const resting = [...slots.keys()].filter((slot) => !moving.has(slot));
-  const unowned = resting.filter((slot) =>
-    logs.some(({ shard, owned }) => shard === slots[slot] && !hexHasSlot(owned, slot)),
-  );
-  const conflicting = resting.filter((slot) =>
-    logs.some(({ shard, owned }) => shard !== slots[slot] && hexHasSlot(owned, slot)),
-  );
+  const differences = view.shards.flatMap((listed) => {
+    const statuses = [...answersOf(listed, reports).values()];
+    const best = leaderAmong(statuses) ?? statuses.toSorted((one, other) => other.appliedIndex - one.appliedIndex)[0];
+    if (best?.ownedSlots === undefined) return [];
+    const { appliedIndex, lastIndex, ownedSlots, role } = best;
+    const isCurrent = role === "leader" && appliedIndex === lastIndex;
+    return resting
+      .filter((slot) => isCurrent || view.movedAt(slot) === 0)
+      .map((slot) => ({ slot, isOwned: hexHasSlot(ownedSlots, slot) }))
+      .filter(({ slot, isOwned }) => isOwned !== (slots[slot] === listed.shard));
+  });
+  const slotsWith = (owned: boolean) =>
+    [...new Set(differences.flatMap(({ slot, isOwned }) => (isOwned === owned ? [slot] : [])))].sort((a, b) => a - b);
+  const [unowned, conflicting] = [slotsWith(false), slotsWith(true)];
   return unowned.length + conflicting.length === 0 ? {} : { ownership: { unowned, conflicting } };
 }
 

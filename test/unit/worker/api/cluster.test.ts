@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import packageFile from "../../../../package.json" with { type: "json" };
+import { slotsToHex } from "../../../../routing/slots.ts";
 import type { ClusterView } from "../../../../worker/api/admin-schemas.ts";
 import {
   clusterChangeSchema,
@@ -58,6 +59,31 @@ describe("GET /admin/v1/cluster", () => {
       [2, null, "alive"],
     ]);
   });
+
+  test.for(["leader", "follower"] as const)(
+    "names the slots on which a %s's log contradicts the topology",
+    async (role) => {
+      const { admin, call, port, view } = edge();
+      await call("POST", "/admin/v1/topology", {}, JSON.stringify(ADD));
+      const moving = new Set(admin.current.moves?.map(({ slot }) => slot));
+      const [unowned, conflicting] = [...admin.current.slots.keys()].filter((slot) => !moving.has(slot));
+      const logs = (...owns: readonly ((slot: number) => boolean)[]) => {
+        port.onStatus = (address) =>
+          statusOf(address, { role, ownedSlots: slotsToHex((slot) => owns[address.shard]?.(slot) === true) });
+      };
+      // The logs have made the moves, and the topology has not recorded them yet.
+      logs(
+        (slot) => !moving.has(slot),
+        (slot) => moving.has(slot),
+      );
+      expect((await view()).ownership).toBeUndefined();
+      logs(
+        (slot) => slot !== unowned,
+        (slot) => slot === conflicting,
+      );
+      expect((await view()).ownership).toEqual({ unowned: [unowned], conflicting: [conflicting] });
+    },
+  );
 
   test("adds up how many reads found a value, over the replicas that answer", async () => {
     const { port, view } = edge();

@@ -1,0 +1,75 @@
+// After a recovery every slot has exactly one owner, whichever copies missed a move, and the operator can see it.
+
+import { expect, test } from "vitest";
+import { text } from "../../client/index.ts";
+import { slotOf } from "../../routing/slots.ts";
+import { copiesSchema } from "../../worker/api/admin-schemas.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+
+const VARIABLES = { HALO_STANDBY: "enam" };
+const STANDBY_MS = 60_000;
+const KEY = "a";
+const SLOT = slotOf(KEY);
+
+/** Moves the slot of KEY to the other shard. The standbys of the shards in `behind` learn nothing of the move. */
+async function moveBeforeLoss({ deployment, halo, operator, time }: Cluster, behind: readonly string[]) {
+  await halo.set(KEY, "old", text);
+  await time.pass(STANDBY_MS);
+  const source = (await operator.slots())[SLOT] ?? 0;
+  const shards = { source, target: 1 - source };
+  const cutOff = Object.entries(shards).flatMap(([role, shard]) => (behind.includes(role) ? [`:s${shard}:`] : []));
+  deployment.onCall = ({ to, method }) => {
+    const isCutOff = operator.object(to).region === "enam" && cutOff.some((part) => to.includes(part));
+    if (isCutOff && method.startsWith("receive")) throw new Error("the standby is unreachable");
+  };
+  await operator.change({ kind: "move_slots", to: shards.target, key: KEY });
+  await time.pass(STANDBY_MS);
+  deployment.onCall = () => undefined;
+  return shards;
+}
+
+test.for([
+  [[], undefined],
+  [["source"], "target"],
+  [["target"], "source"],
+  [["source", "target"], "source"],
+] as const)("copies that missed a move: %j", ([behind, keeper]) =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { halo, operator } = cluster;
+    const shards = await moveBeforeLoss(cluster, behind);
+    const { slotsAtRisk } = await operator.admin.read("/admin/v1/copies?region=enam", copiesSchema);
+    expect(slotsAtRisk).toEqual(keeper === undefined ? [] : [{ slot: SLOT, owner: shards[keeper] }]);
+    await operator.loseHomeAndRecover("enam");
+    await halo.set(KEY, "new", text);
+    await operator.shards();
+    await operator.untilSettled();
+    expect((await halo.get(KEY, text))?.value).toBe("new");
+    expect(await halo.count()).toBe(1);
+    expect((await operator.admin.cluster()).ownership).toBeUndefined();
+  }),
+);
+
+test("a shard that cannot reach the Directory after its takeover still knows the owners", () =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { deployment, halo, operator } = cluster;
+    await moveBeforeLoss(cluster, []);
+    await operator.loseHomeAndRecover("enam");
+    const takingOver = new Set<string>();
+    deployment.onCall = ({ from, to, method }) => {
+      if (method === "handOver") takingOver.add(from);
+      if ((from === "edge" || takingOver.has(from)) && to.includes("directory"))
+        throw new Error("the Directory is unreachable");
+    };
+    expect((await halo.get(KEY, text))?.value).toBe("old");
+    expect(await halo.count()).toBe(1);
+  }));
+
+test("the owners agree with the topology while the groups hibernate after a move", () =>
+  withCluster({ HALO_STANDBY: "off" }, async ({ halo, operator }) => {
+    for (let moves = 0; moves < 3; moves++) {
+      await halo.set(KEY, "v", text);
+      await operator.change({ kind: "move_slots", to: 1 - ((await operator.slots())[SLOT] ?? 0), key: KEY });
+      await operator.untilHibernated();
+      expect((await operator.admin.cluster()).ownership).toBeUndefined();
+    }
+  }));
