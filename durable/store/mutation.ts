@@ -216,8 +216,8 @@ export type Outcome =
   | { readonly kind: "transaction_failed"; readonly at: number; readonly outcome: Outcome };
 
 /**
- * Identifies one purge across its retries. A shard applies it again only in a higher `round`. An edge starts a new round
- * when rows that are not purged yet may have moved to the shard.
+ * Identifies one purge across its retries. An edge starts a new round when rows that are not purged yet may have moved to
+ * the shard. The shard applies the purge again only in a higher `round`, and only if rows have arrived since.
  */
 export interface PurgeAttempt {
   readonly id: string;

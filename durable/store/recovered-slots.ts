@@ -36,11 +36,12 @@ export function withAdoptedSlots(marks: readonly Mark[], { slots, epoch, revisio
   const table = new SlotTable(marks);
   const owned = new Set(slots);
   const records = allSlots().map((slot): SlotMark => {
-    const { state, base = 0 } = table.record(slot) ?? {};
+    const { state, base = 0, revision: arrivedAt = 0 } = table.record(slot) ?? {};
     if (!owned.has(slot)) return { ...blankSlot(slot), state: "dropped", move: epoch };
     // The rows of an unfinished or abandoned copy may be of any age, so they are ignored.
     const isPartial = state === "importing" || state === "dropped";
-    return { ...blankSlot(slot), state: "owned", since: epoch, move: epoch, base: isPartial ? revision : base };
+    const rows = { base: isPartial ? revision : base, revision: state === "sealed" ? revision : arrivedAt };
+    return { ...blankSlot(slot), state: "owned", since: epoch, move: epoch, ...rows };
   });
   const kept = marks.filter((mark) => {
     if (mark.kind === "intent") return mark.keys.every((key) => owned.has(slotOf(key)));

@@ -136,6 +136,13 @@ export class SlotTable {
     return this.#records.get(slot)?.revision ?? 0;
   }
 
+  /** Whether rows from another shard may have arrived after `revision`. */
+  hasArrivalsSince(revision: number): boolean {
+    return [...this.#records.keys()].some(
+      (slot) => this.isArriving(slot) || (this.owns(slot) && this.arrivedAt(slot) > revision),
+    );
+  }
+
   /**
    * Whether the row belongs to the slot as it is now. If false, the row is left over from an earlier time in which the
    * slot was here, or from an abandoned copy.

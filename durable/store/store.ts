@@ -378,7 +378,8 @@ export class Store implements MoveWorkspace {
 
   /**
    * Race: a delayed attempt may arrive after its retry was acknowledged, and would delete the values written since. So the
-   * outcome is remembered, under the empty key of the namespace. The record's fingerprint is the round.
+   * outcome is remembered, under the empty key of the namespace. The record's fingerprint is the round. Every change of
+   * the topology begins a new round, but only rows that have moved here since need another purge.
    */
   #purgeOnce(mutation: PurgeMutation): Outcome {
     const { scope, owner, attempt } = mutation;
@@ -387,7 +388,9 @@ export class Store implements MoveWorkspace {
     const slot = slotOf(key);
     const known = this.remembered(slot, key, attempt.id);
     if (known !== undefined && Number(known.fingerprint) >= attempt.round) return known.outcome;
-    const outcome = this.#purge(mutation);
+    const earlier = known?.outcome;
+    const isDone = earlier?.kind === "purged" && !this.marks.slots.hasArrivalsSince(earlier.revision);
+    const outcome = isDone ? earlier : this.#purge(mutation);
     const idempotency = { id: attempt.id, fingerprint: String(attempt.round) };
     if (outcome.kind === "purged") this.#remember({ slot, key, owner }, idempotency, outcome);
     return outcome;

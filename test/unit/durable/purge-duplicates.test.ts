@@ -38,10 +38,10 @@ test("the next leader recognizes the duplicate, also from its checkpoint", async
   expect(await read(successor)).toBe("later");
 });
 
-test("an earlier round is a duplicate even if it never arrived before; a later round purges rows that moved here", async () => {
+test("any other round is a duplicate too, unless a slot has moved here", async () => {
   const leader = await purgedThenWritten(1);
   await purge(leader, "first", 0);
   expect(await read(leader)).toBe("later");
   await purge(leader, "first", 2);
-  expect(await read(leader)).toBeUndefined();
+  expect(await read(leader)).toBe("later");
 });

@@ -41,5 +41,7 @@ test.each([
     const table = new SlotTable(withAdoptedSlots(own, { slots: slotsOfShard(topology, shard), epoch: 9, revision: 9 }));
     expect(topology.slots.map((_, at) => table.owns(at))).toEqual(topology.slots.map((one) => one === shard));
     expect(table.hasFrozen).toBe(false);
+    // A purge that is repeated after the recovery must reach the rows of a copy that only the recovery has completed.
+    expect(table.hasArrivalsSince(8)).toBe(shard === owner && target === "sealed" && owner === 1);
   }
 });

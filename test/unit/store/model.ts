@@ -122,14 +122,14 @@ export class StoreModel {
     return this.#remember({ key, id, fingerprint, outcome }, mutation.owner);
   }
 
-  /** A purge is applied once in each round, and not at all in a round below one that was applied. */
+  /** A purge is applied once, whatever its round, because no slot moves to this shard. */
   #purgeOnce({ attempt, owner, scope }: PurgeMutation, change: () => Outcome): Outcome {
     if (attempt === undefined) return change();
     const { id, round } = attempt;
     const key = storedKey(scope.namespace, "");
     const known = this.#known(key, id);
     if (known !== undefined && round <= Number(known.fingerprint)) return known.outcome;
-    const outcome = change();
+    const outcome = known?.outcome ?? change();
     return outcome.kind === "purged" ? this.#remember({ key, id, fingerprint: `${round}`, outcome }, owner) : outcome;
   }
 

@@ -72,6 +72,45 @@ describe("a shard whose log does not record slots", () => {
   });
 });
 
+describe("a purge that is repeated with a newer topology", () => {
+  const inRound = (round: number) => ({ ...purge(tag("t")), attempt: { id: "purge", round } });
+
+  it("leaves later values alone if no slot has arrived since", () => {
+    const shard = owner();
+    shard.do(inRound(0));
+    shard.do(put("k", "later", { tags: ["t"] }));
+    expect(shard.do(inRound(2))).toMatchObject({ kind: "purged" });
+    expect(shard.text("k")).toBe("later");
+  });
+
+  it("removes the rows of a slot that has arrived since", () => {
+    const shard = target();
+    shard.do(inRound(0));
+    owner(shard).do(inRound(0));
+    expect(shard.text("k")).toBe("moved");
+    shard.do(inRound(2));
+    expect(shard.text("k")).toBeUndefined();
+  });
+
+  it("recognizes a duplicate of a round in which it had nothing to do", () => {
+    const shard = target();
+    shard.do(inRound(0));
+    shard.do(inRound(1));
+    owner(shard).do(inRound(1));
+    expect(shard.text("k")).toBe("moved");
+  });
+
+  it("removes the rows of a slot that is arriving", () => {
+    const shard = target();
+    const id = { slot: SLOT, move: MOVE, attempt: 1 };
+    take(shard, { step: "import", ...id, from: S });
+    shard.do(inRound(0));
+    shard.do({ kind: "import", ...id, chunk: 1, rows: [ROW], removals: [], records: [] });
+    shard.do(inRound(1));
+    expect(owning(shard).text("k")).toBeUndefined();
+  });
+});
+
 describe("the source of a move", () => {
   it("neither applies mutations nor remembers their outcomes after the freeze", () => {
     const shard = source();
