@@ -2,12 +2,16 @@
 
 import { expect, test } from "vitest";
 import { completeCopy, copyPart, takeOver } from "../../../durable/replica/takeover.ts";
+import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
-import { ERAS_MAX } from "../../../routing/era.ts";
+import { continuedIn, ERAS_MAX } from "../../../routing/era.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { advanceFrom, decodeBookmark, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { parseFillToken } from "../../../worker/routes/kv-fill.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
+
+/** The first and the last recoveries. A skipped era still raises all numbers, so the last one has the largest. */
+const ERAS = [2, 3, 4, ERAS_MAX - 1, ERAS_MAX];
 
 const groupIn = (era: number) => new ShardGroup(1, undefined, undefined, 1, undefined, ["weur"], era);
 
@@ -37,16 +41,16 @@ async function fillTokenOf({ group, name, replica }: Host, key: string): Promise
   return reply.fill.token;
 }
 
-async function put(host: Host, key: string, fillToken?: number) {
-  const reply: WriteReply = await host.group.clock.until(host.put(key, "value", { fillToken }));
+async function put(host: Host, key: string, token?: number) {
+  const reply: WriteReply = await host.group.clock.until(host.put(key, "value", { fillToken: token }));
   if (reply.status !== "ok") throw new Error(JSON.stringify(reply));
   return { ...reply, version: reply.outcome.kind === "stored" ? reply.outcome.version : 0 };
 }
 
-test("after each recovery up to the last, fills are stored, and versions and bookmarks grow and stay exact", async () => {
+test("after recoveries up to the last, fills are stored, and versions and bookmarks grow and stay exact", async () => {
   let leader = await groupIn(1).lead(0);
   let last = await put(leader, "first");
-  for (let era = 2; era <= ERAS_MAX; era++) {
+  for (const era of ERAS) {
     leader = await recovered(era, copyOf(leader));
     const token = await fillTokenOf(leader, `key-${era}`);
     expect(parseFillToken(String(token))).toEqual({ ok: true, value: token });
@@ -62,14 +66,22 @@ test("after each recovery up to the last, fills are stored, and versions and boo
   expect(textIn(await leader.group.clock.until(Promise.resolve(leader.read("first"))))).toBe("value");
 });
 
-test("a fill token of a lost home is refused in every later era, because a purge may be lost", async () => {
+test("a fill token of a lost home is refused in later eras, because a purge may be lost", async () => {
   let leader = await groupIn(1).lead(0);
   await put(leader, "first");
   const token = await fillTokenOf(leader, "page");
-  for (let era = 2; era <= ERAS_MAX; era++) {
+  for (const era of ERAS) {
     leader = await recovered(era, copyOf(leader));
     await put(leader, "other");
     expect((await put(leader, "page", token)).outcome.kind).toBe("fill_refused");
+  }
+});
+
+test("in no era does a fill token of the first one look recent", () => {
+  const token = fillToken({ revision: 5, term: 1 }, 0);
+  for (let era = 2, first = 5; era <= ERAS_MAX; era++) {
+    first = continuedIn(era, first);
+    expect(fillRevision(token, first + 1e9)).toBeLessThan(first);
   }
 });
 
