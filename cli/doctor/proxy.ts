@@ -1,7 +1,8 @@
 // Checks whether the proxy has reported request headers that keep preventing hits (worker/proxy/miss-report.ts).
 
 import { type Halo, HaloError, text } from "../../client/index.ts";
-import { MISS_REPORT_KEY, PROXY_NAMESPACE } from "../../worker/http/response-keys.ts";
+import { PROXY_NAMESPACE } from "../../durable/store/keyspace.ts";
+import { MISS_REPORT_KEY } from "../../worker/http/response-keys.ts";
 import { type Check, warn } from "./check.ts";
 
 /** Returns no check if there is no report, or if Halo refuses the read, as it does with a token that may only observe. */

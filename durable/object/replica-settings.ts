@@ -1,10 +1,10 @@
 // The options of a replica that come from the deployment's settings.
 
 import type { ObjectSettings } from "../../settings/read.ts";
-import { PROXY_NAMESPACE } from "../../worker/http/response-keys.ts";
 import type { ShardReplicaOptions } from "../replica/replica-context.ts";
 import { timingFor } from "../replication/config.ts";
 import { PROXY_SHARE } from "../store/eviction/budget.ts";
+import { PROXY_NAMESPACE } from "../store/keyspace.ts";
 import { type Namespaces, NO_NAMESPACES } from "../store/namespace-settings.ts";
 
 export function replicaSettings(

@@ -12,6 +12,8 @@ const NAMESPACE_MARK = "\u0001";
 const SYSTEM_MARK = "\u0002";
 
 export const DEFAULT_NAMESPACE = "";
+/** The namespace in which the proxy stores responses. */
+export const PROXY_NAMESPACE = "proxy";
 
 /** Pattern of a namespace's name. Names are short, and safe in headers, paths and metrics. */
 export const NAMESPACE_PATTERN = /^[a-z0-9](?:[a-z0-9._-]{0,62}[a-z0-9])?$/;

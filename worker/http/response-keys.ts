@@ -3,9 +3,7 @@
 /** The beginning of their keys, in every namespace. Writing such a key takes the scope `responses`. */
 export const RESPONSE_PREFIX = "halo:response:";
 
-/** The namespace of the proxy. */
-export const PROXY_NAMESPACE = "proxy";
-/** The key in that namespace with the names of the request headers that keep preventing hits, and its lifetime. */
+/** The key in the proxy's namespace with the names of the request headers that keep preventing hits, and its lifetime. */
 export const MISS_REPORT_KEY = `${RESPONSE_PREFIX}miss-report`;
 export const MISS_REPORT_SECONDS = 3_600;
 /** The proxy's reads see every change that was acknowledged this long before. */

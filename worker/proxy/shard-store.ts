@@ -6,6 +6,7 @@
 import { LRUCache } from "lru-cache";
 import type { Bytes } from "../../client/transport.ts";
 import type { KeyMutation, Outcome } from "../../durable/store/command.ts";
+import { PROXY_NAMESPACE } from "../../durable/store/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
 import { type CacheRecord, decodeRecord } from "../../responses/record.ts";
 import { wholeSeconds } from "../../responses/rules/storing.ts";
@@ -14,7 +15,7 @@ import type { ClientRead, ReadResult } from "../clients/operations.ts";
 import { writePatiently } from "../clients/patient-write.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
 import type { ByteRange } from "../http/range.ts";
-import { PROXY_BOUND_MS, PROXY_NAMESPACE } from "../http/response-keys.ts";
+import { PROXY_BOUND_MS } from "../http/response-keys.ts";
 import type { KvDeps } from "../routes/kv-context.ts";
 import { DEFAULT_CONTENT_TYPE } from "../routes/kv-write.ts";
 import { streamParts, Upload } from "../routes/large-value.ts";

@@ -2,6 +2,7 @@
 // confirmed. Otherwise it lists those that have, and the client can safely repeat the purge.
 
 import type { PurgeScope } from "../../durable/store/command.ts";
+import { PROXY_NAMESPACE } from "../../durable/store/keyspace.ts";
 import type { BatchMutation, Provenance } from "../../durable/wire/protocol.ts";
 import { type AccessDeps, FORBIDDEN } from "../access/audit.ts";
 import { keyRefusal, purgeRefusal } from "../access/guarded-client.ts";
@@ -14,7 +15,7 @@ import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import { problem } from "../http/problem.ts";
-import { PROXY_NAMESPACE, PROXY_PURGE_WAIT_MS } from "../http/response-keys.ts";
+import { PROXY_PURGE_WAIT_MS } from "../http/response-keys.ts";
 import { tagsOf } from "../http/tags.ts";
 import { requestIdOf } from "./idempotency.ts";
 import type { KvDeps, WaitUntil } from "./kv-context.ts";
@@ -121,7 +122,9 @@ function audited(
   outcome: string,
 ): Promise<void> {
   const detail = { keys, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft };
-  return audit(principal, "purge", namespace, detail, outcome);
+  // Freeing locks is an administrator's act. Its own action puts it into their log, where frequent purges cannot displace it.
+  const action = scopes.some(({ kind }) => kind === "locks") ? "purge.locks" : "purge";
+  return audit(principal, action, namespace, detail, outcome);
 }
 
 async function purgeAll(

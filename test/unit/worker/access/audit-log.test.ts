@@ -285,6 +285,28 @@ describe("every administrative act that changes something", () => {
     },
   );
 
+  test("a purge of locks and limits without the scope admin is recorded, and purges nothing", async () => {
+    const purger = scoped("purger", { scopes: ["purge"] });
+    const { call, audited, port } = setUp(tokensVariable(purger));
+    let purges = 0;
+    port.onPurge = () => {
+      purges += 1;
+      return { status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0) };
+    };
+    const body = JSON.stringify({ all: true, locksAndLimits: true });
+    expect((await call("POST", "/v1/purge", bearer(purger.token), body)).status).toBe(403);
+    expect(purges).toBe(0);
+    expect(audited).toMatchObject([{ principal: "token:purger", action: "purge.locks", outcome: "forbidden" }]);
+  });
+
+  test("the record of a purge with many scopes shows that it freed locks", async () => {
+    const purger = scoped("purger", { scopes: ["purge"] });
+    const { call, audited } = setUp(tokensVariable(purger));
+    const body = JSON.stringify({ tags: [..."abcdefghijkl"].map((tag) => tag.repeat(128)), locksAndLimits: true });
+    await call("POST", "/v1/purge", bearer(purger.token), body);
+    expect(audited).toMatchObject([{ action: "purge.locks", outcome: "forbidden" }]);
+  });
+
   test("a refused write of a value is not recorded", async () => {
     const reader = scoped("reader", { scopes: ["read"] });
     const { call, audited } = setUp(tokensVariable(reader));
