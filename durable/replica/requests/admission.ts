@@ -141,6 +141,11 @@ export class Admission {
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
   }
 
+  /** Whether the mutation has no room yet, but eviction may make some. */
+  awaitsEviction(mutation: KeyMutation): boolean {
+    return this.#roomRefusal(growthsOf(mutation))?.status === "overloaded";
+  }
+
   /**
    * Counts an admitted write until the returned function is called. Race: otherwise all writes of a batch, or of one moment,
    * would find the same free bytes, and nothing could be evicted afterwards.

@@ -17,6 +17,7 @@ import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
 import { withPlaces } from "../transactions/parts.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import { BatchTiming, isUrgent } from "./batch-timing.ts";
+import { EvictionWait } from "./eviction-wait.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
@@ -53,6 +54,7 @@ export class WritePath {
   readonly #context: ReplicaContext;
   readonly #queue: WriteQueue;
   readonly #moving = new MoveWaiters();
+  readonly #evictionWait: EvictionWait;
   readonly limits: LimitPath;
   /**
    * By log index: batches that this replica has proposed, so that it need not decode them again when they are
@@ -74,6 +76,7 @@ export class WritePath {
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
+    this.#evictionWait = new EvictionWait(context);
     this.estimates = new ReadEstimates(context);
     this.#timing = new BatchTiming(context, this.#queue);
     this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
@@ -94,6 +97,7 @@ export class WritePath {
       "bytes of writes that wait for a leader": this.#parkedBytes,
       "writes that wait for a move": this.#moving.size,
       "bytes of writes that wait for a move": this.#moving.bytes,
+      "writes that wait for eviction": this.#evictionWait.waiting,
       "callers that watch a key": this.watch.size,
       "requests that wait for their rate limit": this.limits.waiting,
     };
@@ -103,7 +107,8 @@ export class WritePath {
     return this.#moving.hasPurge;
   }
 
-  async write(request: WriteRequest): Promise<WriteReply> {
+  /** `hasWaited`: the write has waited for eviction, which it does only once. */
+  async write(request: WriteRequest, hasWaited = false): Promise<WriteReply> {
     const { ports } = this.#context;
     const { mutation } = request;
     const refusal = this.#context.headerRefusal(request, mutation.key);
@@ -126,6 +131,10 @@ export class WritePath {
     this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
     const admitted = this.#context.admission.admit(filled.mutation);
     if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    if (admitted.status === "overloaded" && !hasWaited && (await this.#evictionWait.wait(mutation, deadlineMs))) {
+      // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
+      return this.write({ ...request, deadlineMs: Math.max(0, deadlineMs - ports.timers.now()) }, true);
+    }
     if (admitted.status !== "admitted") return admitted;
     if (request.trace !== undefined) this.#waitingTrace = request.trace;
     const { mutation: wanted } = admitted;

@@ -9,11 +9,12 @@
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { Sweep } from "../../store/eviction/sweep.ts";
-import { namespaceOf, parsePartKey, partKey } from "../../store/keyspace.ts";
+import { ALL_NAMESPACES, chargedNamespaceOf, namespaceOf, parsePartKey, partKey } from "../../store/keyspace.ts";
 import { exists } from "../../store/lifetime.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { Excess } from "../requests/admission.ts";
 import { nameOf, Removals } from "./removals.ts";
 import { deadOfSample, isSampleDue } from "./sample.ts";
 
@@ -60,6 +61,8 @@ interface Pass {
   /** Earliest expiry among the rows that stay. */
   nextExpiryMs: number;
   victims: number;
+  /** The part of `#overLimit` for which every slice has looked for victims. */
+  searched: readonly string[];
   readonly slotChanges: number;
 }
 
@@ -76,7 +79,8 @@ interface Rest {
   readonly revision: number;
   readonly nextExpiryMs: number;
   readonly keptSoftPurged: boolean;
-  readonly isFruitless: boolean;
+  /** The namespaces, or ALL_NAMESPACES, in which the pass has found nothing to evict. */
+  readonly exhausted: readonly string[];
   readonly hasOrphans: boolean;
 }
 
@@ -86,6 +90,7 @@ export class Housekeeper {
   #rest: Rest | undefined;
   readonly #orphans = new Map<string, Orphan>();
   #orphanBytes = 0;
+  readonly #orphanBytesIn = new Map<string | undefined, number>();
   #passes = 0;
   /**
    * Whether a whole pass has ended in this leadership. If so, a part that is not in `#orphans` has lost its value since
@@ -93,7 +98,8 @@ export class Housekeeper {
    */
   #hasSeenAll = false;
   #hasSampled = false;
-  #isEvicting = false;
+  /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
+  #overLimit: readonly string[] = [];
   #lastSliceMs = Number.NEGATIVE_INFINITY;
   /**
    * Value of `slots.changes` when the last whole pass began. That pass has removed the rows of all slots that had moved
@@ -116,9 +122,10 @@ export class Housekeeper {
   leadershipChanged(): void {
     this.#pass = undefined;
     this.#removals.proposedIndex = 0;
-    this.#isEvicting = false;
+    this.#overLimit = [];
     this.#orphans.clear();
     this.#orphanBytes = 0;
+    this.#orphanBytesIn.clear();
     this.#hasSeenAll = false;
     this.#sweptChanges = this.#context.store.marks.slots.isFounded ? -1 : 0;
     this.#context.admission.mayHaveParts = true;
@@ -161,20 +168,25 @@ export class Housekeeper {
     return true;
   }
 
+  get #isEvicting(): boolean {
+    return this.#overLimit.length > 0;
+  }
+
   /**
-   * Whether rows must be evicted. After a pass that has found nothing to evict, this is false until the next pass may
-   * begin.
+   * Whether rows must be evicted. Where a pass has found nothing to evict, the search pauses until the next pass may
+   * begin. That delays no eviction elsewhere.
    */
   #isPressed(nowMs: number): boolean {
     const { admission } = this.#context;
-    const isOver = this.#excessBytes() > 0 || admission.excesses(this.#isEvicting).length > 0;
-    this.#isEvicting = isOver;
+    const namespaces = this.#excesses().map(({ namespace }) => namespace);
+    this.#overLimit = this.#excessBytes() > 0 ? [ALL_NAMESPACES, ...namespaces] : namespaces;
     const rest = this.#rest;
-    const isHopeless = this.#pass === undefined && rest?.isFruitless === true && nowMs < rest.endedMs + PASS_PAUSE_MS;
+    const isResting = this.#pass === undefined && rest !== undefined && nowMs < rest.endedMs + PASS_PAUSE_MS;
+    const paused = isResting ? rest.exhausted : [];
     // If the last pass has found nothing to evict, `isExhausted` stays true until the next pass may begin. Writes are
     // then refused as `full`, because trying again soon would not help.
-    if (!isOver && !isHopeless) admission.isExhausted = false;
-    return isOver && !isHopeless;
+    if (!this.#isEvicting && paused.length === 0) admission.isExhausted = false;
+    return this.#overLimit.some((name) => !paused.includes(name));
   }
 
   /**
@@ -193,6 +205,14 @@ export class Housekeeper {
    */
   #excessBytes(): number {
     return Math.max(0, this.#context.admission.excessBytes(this.#isEvicting) - this.#orphanBytes);
+  }
+
+  /** Like `#excessBytes`, for each namespace above its quota. */
+  #excesses(): readonly Excess[] {
+    return this.#context.admission
+      .excesses(this.#isEvicting)
+      .map(({ namespace, bytes }) => ({ namespace, bytes: bytes - (this.#orphanBytesIn.get(namespace) ?? 0) }))
+      .filter(({ bytes }) => bytes > 0);
   }
 
   /** Whether it is time for a pass, and the pass could find dead rows or forget purges. */
@@ -227,9 +247,12 @@ export class Housekeeper {
       forgetUpTo: revision,
       nextExpiryMs: Number.POSITIVE_INFINITY,
       victims: 0,
+      searched: this.#overLimit,
       slotChanges: store.marks.slots.changes,
     };
     const pass = this.#pass;
+    // Race: a limit may be reached in the middle of a pass. The rows before were not considered for eviction.
+    pass.searched = pass.searched.filter((name) => this.#overLimit.includes(name));
     const rows = pass.sweep.next(SLICE_ROWS);
     if (rows === undefined) {
       this.#endPass(pass, nowMs);
@@ -330,14 +353,22 @@ export class Housekeeper {
   #noteOrphan(key: string, sinceMs: number, bytes: number): void {
     if (this.#orphans.size >= ORPHANS_MAX) return;
     this.#orphans.set(key, { sinceMs, bytes, pass: this.#passes });
-    this.#orphanBytes += bytes;
+    this.#countOrphan(key, bytes);
   }
 
   #forgetOrphan(key: string): void {
     const known = this.#orphans.get(key);
     if (known === undefined) return;
     this.#orphans.delete(key);
-    this.#orphanBytes -= known.bytes;
+    this.#countOrphan(key, -known.bytes);
+  }
+
+  #countOrphan(key: string, bytes: number): void {
+    const namespace = chargedNamespaceOf(key);
+    const sum = (this.#orphanBytesIn.get(namespace) ?? 0) + bytes;
+    if (sum > 0) this.#orphanBytesIn.set(namespace, sum);
+    else this.#orphanBytesIn.delete(namespace);
+    this.#orphanBytes += bytes;
   }
 
   #victims(alive: readonly EntryHead[]): readonly EntryHead[] {
@@ -348,7 +379,7 @@ export class Housekeeper {
     const { revision, usage } = store;
     eviction.fit(usage.keys);
     const state = { revision, keys: usage.keys };
-    const excesses = admission.excesses(true);
+    const excesses = this.#excesses();
     // A namespace above its quota makes room first, so that its writes in flight evict nothing of others.
     const excess = Math.max(
       0,
@@ -375,7 +406,7 @@ export class Housekeeper {
     for (let part = 0; part < parts.count; part++) {
       const name = partKey(key, parts.upload, part);
       this.#forgetOrphan(name);
-      this.#noteOrphan(name, clockMs, parts.bytes / parts.count);
+      this.#noteOrphan(name, clockMs, Math.ceil(parts.bytes / parts.count));
     }
   }
 
@@ -383,12 +414,12 @@ export class Housekeeper {
     const { admission, store } = this.#context;
     const { marks, revision } = store;
     this.#pass = undefined;
-    const isFruitless = this.#isEvicting && this.#hasSeenAll && pass.victims === 0;
+    const exhausted = this.#hasSeenAll && pass.victims === 0 ? pass.searched : [];
     this.#hasSeenAll = true;
     // A part that this pass has not seen is gone, or its slot is moving to another shard.
     for (const [key, orphan] of this.#orphans) if (orphan.pass < this.#passes) this.#forgetOrphan(key);
     this.#sweptChanges = pass.slotChanges;
-    admission.isExhausted = isFruitless;
+    admission.isExhausted = exhausted.includes(ALL_NAMESPACES);
     admission.hasRefusedForSpace = false;
     this.#context.isRoomAwaited = false;
     this.#rest = {
@@ -396,7 +427,7 @@ export class Housekeeper {
       revision: pass.startRevision,
       nextExpiryMs: pass.nextExpiryMs,
       keptSoftPurged: pass.forgetUpTo < pass.startRevision,
-      isFruitless,
+      exhausted,
       hasOrphans: this.#orphans.size > 0,
     };
     // This entry comes after the removal of all dead rows in the log. So these rows are gone on every replica that

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import {
   ORPHAN_GRACE_FULL_MS,
   ORPHAN_GRACE_MS,
+  ORPHANS_MAX,
   PASS_PAUSE_MS,
   PURGES_PASS_PAUSE_MS,
   SLICE_ROWS,
@@ -601,5 +602,50 @@ describe("eviction", () => {
     keeping.nowMs += ORPHAN_GRACE_MS + PASS_PAUSE_MS;
     keeping.settle();
     expect(keeping.has(partKey("big", "u", 0))).toBe(false);
+  });
+
+  test("in a namespace above its quota counts the parts of an evicted value as removed, too", () => {
+    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 100_000 }]]) });
+    keeping.apply({
+      kind: "stage",
+      slot: slotOf("big"),
+      key: "big",
+      upload: "u",
+      part: 0,
+      value: new Uint8Array(30_000),
+    });
+    keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
+    for (const number of range(400)) keeping.write(put(named(number)));
+    keeping.settle();
+    expect(keeping.has("big")).toBe(false);
+    expect(keeping.counters.rows_evicted).toBe(1);
+  });
+
+  test("does not pause for one namespace because another has nothing to evict", () => {
+    const namespaces: Namespaces = new Map(["stuck", "pages"].map((name) => [name, { quotaBytes: 20_000 }]));
+    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const key = storedKey("stuck", "unfinished");
+    keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: "u", part: 0, value: new Uint8Array(19_800) });
+    // Beyond this number, parts without a value are not counted as removed.
+    for (const number of range(2 * ORPHANS_MAX))
+      keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: `${number}`, part: 0, value: new Uint8Array(1) });
+    keeping.checkpoint();
+    keeping.settle();
+    for (const number of range(150)) keeping.apply(put(storedKey("pages", named(number))));
+    keeping.checkpoint();
+    keeping.settle();
+    expect(keeping.store.usage.of("pages").bytes).toBeLessThanOrEqual(20_000);
+  });
+
+  test("race: does not pause because the quota was reached when a pass had seen all rows", () => {
+    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 20_000 }]]) });
+    keeping.apply(put("expiring", { ttlMs: 10 * PASS_PAUSE_MS }));
+    keeping.settle();
+    keeping.apply(put("new"));
+    keeping.nowMs += PASS_PAUSE_MS;
+    keeping.turn();
+    for (const number of range(150)) keeping.apply(put(named(number)));
+    keeping.settle();
+    expect(keeping.store.usage.bytes).toBeLessThanOrEqual(20_000);
   });
 });

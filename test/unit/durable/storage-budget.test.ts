@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import type { StorageOptions } from "../../../durable/replica/requests/admission.ts";
+import { EVICTION_WAITERS_MAX } from "../../../durable/replica/requests/eviction-wait.ts";
 import { PURGES_PASS_PAUSE_MS } from "../../../durable/replica/upkeep/housekeeper.ts";
 import type { KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
 import { LOG_SHARE, PINNED_SHARE } from "../../../durable/store/eviction/budget.ts";
@@ -150,6 +151,26 @@ describe("a quota without eviction", () => {
       existed: true,
     });
     expect(await write(host, { ...put("0", 100), ...once("again") })).toMatchObject({ kind: "stored" });
+  });
+});
+
+describe("writes that need an eviction", () => {
+  test.for([1, 3])("wait for it and are not refused, with %i replicas", async (replicas) => {
+    const host = await start({ quotaBytes: 10_000 }, {}, replicas);
+    for (const number of range(30)) {
+      expect(await write(host, put(`${number}`, 500 * (1 + (number % 5))))).toMatchObject({ kind: "stored" });
+      expect(host.replica.status().bytes).toBeLessThanOrEqual(10_000);
+    }
+  });
+
+  test("wait only in a limited number", async () => {
+    const host = await start({ quotaBytes: 10_000 }, {}, 3);
+    for (const number of range(9)) await write(host, put(`old ${number}`, 1_000));
+    const writes = range(3 * EVICTION_WAITERS_MAX).map((number) => put(`${number}`, 1_000));
+    const replies = await host.group.clock.until(
+      Promise.all(writes.map((mutation) => host.replica.write({ ...header(host), slot: mutation.slot, mutation }))),
+    );
+    expect(replies.filter(({ status }) => status === "overloaded")).toHaveLength(2 * EVICTION_WAITERS_MAX);
   });
 });
 

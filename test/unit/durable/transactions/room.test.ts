@@ -42,10 +42,7 @@ test("eviction takes other values while its first choice stays locked", async ()
   shards.lost = ["abort", "finish"];
   await shards.run({ onSuccess: [add(a), getOf(old)] });
   await clock.pass(INTENT_PATIENCE_MS);
-  const write = async () => (await shards.run({ onSuccess: [put(b, 3_000)] })).status;
-  expect(await write()).toBe("overloaded");
-  await clock.pass(3_000);
-  expect(await write()).toBe("ok");
+  expect((await shards.run({ onSuccess: [put(b, 3_000)] })).status).toBe("ok");
 });
 
 test.each([0, 1])("a full object remembers no more values that a transaction reads in shard %i", async (shard) => {
