@@ -271,7 +271,7 @@ export class World {
 
   /** Until the storm is over, too little for all slots in some worlds. Nothing is evicted there: clients are refused instead. */
   get storage(): StorageOptions {
-    const { hasQuota, readEverywhere = [], storageBytesMax } = this.config;
+    const { hasQuota, outcomeBytesMax, readEverywhere = [], storageBytesMax } = this.config;
     const quota = hasQuota === true ? { quotaBytes: storageBytesMax } : {};
     const isTight = storageBytesMax !== undefined && this.isStormy;
     const options = isTight
@@ -280,7 +280,11 @@ export class World {
     const everywhere = readEverywhere.map((name) => {
       return [name, { ...options.namespaces.get(name), reads: "everywhere" }] as const;
     });
-    return { ...options, namespaces: new Map<string, NamespaceSettings>([...options.namespaces, ...everywhere]) };
+    return {
+      ...options,
+      outcomeBytesMax,
+      namespaces: new Map<string, NamespaceSettings>([...options.namespaces, ...everywhere]),
+    };
   }
 
   /** Of the replicas that start now. */
