@@ -33,9 +33,10 @@ export const CONTRACT_NAMESPACES = Array.from({ length: 40 }, (_, at) => `contra
 
 /**
  * `open`: called by each test. By default the tests run concurrently, so that they wait for real time to pass together.
+ * `prefix`: precedes the namespaces, so that several suites can run against one cluster.
  */
-export function contractSuite(open: () => ContractWorld, { concurrent = true } = {}): void {
-  const unused = [...CONTRACT_NAMESPACES];
+export function contractSuite(open: () => ContractWorld, { concurrent = true, prefix = "" } = {}): void {
+  const unused = CONTRACT_NAMESPACES.map((name) => prefix + name);
   /** A client with a namespace of its own. */
   const connect = (): ContractWorld => {
     const { halo, pass } = open();

@@ -30,9 +30,9 @@ test("after the first call, the Worker's own binding has the shortcut, and no ot
 });
 
 describe.each([
-  ["by RPC", other],
-  ["directly", own],
-])("%s", (_, binding) => {
+  ["by RPC", other, "rpc-"],
+  ["directly", own, "direct-"],
+])("%s", (_, binding, prefix) => {
   const halo = new Halo({ binding });
-  contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }));
+  contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }), { prefix });
 });
