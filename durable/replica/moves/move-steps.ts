@@ -127,8 +127,14 @@ export class Steps {
     return this.#isCurrent() && this.#context.core.role === "leader";
   }
 
+  /**
+   * Progress keeps the group awake. Race: the group became quiescent while this step waited, for the leases of read
+   * replicas or for a slow target. Without a wake-up, the finished move would not be reported.
+   */
   #gotOn(): void {
-    this.#context.core.lastActivityMs = this.#context.ports.timers.now();
+    const { core, driver, ports } = this.#context;
+    if (core.asleep) driver.turn((nowMs) => core.wake(nowMs));
+    else core.lastActivityMs = ports.timers.now();
   }
 }
 

@@ -178,6 +178,24 @@ describe("a leader that is to give a slot away", () => {
     expect(leader.replica.status().keys).toBe(1);
   });
 
+  test("race: reports a move whose last step ends after the group has become quiescent", async () => {
+    const { elsewhere, leader, key, clock } = await begun();
+    let ownMs: number | undefined;
+    elsewhere.isSilentTo = (step) => {
+      if (step !== "own") return false;
+      ownMs ??= clock.nowMs;
+      return clock.nowMs - ownMs < 5_000;
+    };
+    elsewhere.onStep = (step) => {
+      if (step === "own") elsewhere.latencyMs = 1_500;
+    };
+    elsewhere.plan(key);
+    await clock.when(() => leader.replica.status().quiesced);
+    expect(elsewhere.reports).toEqual([]);
+    await clock.pass(30_000);
+    expect(elsewhere.reports).toEqual(["completeMoves 1"]);
+  });
+
   test("has the copy sealed while the freeze is being stored, if no write of the slot is under way", async () => {
     const { elsewhere, leader, key, clock } = await begun();
     const unstored: number[] = [];
