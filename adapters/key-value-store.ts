@@ -71,7 +71,9 @@ export class KeyValueStore {
     let cursor: string | undefined;
     do {
       const page = await this.#halo.scanPage({ prefix: headOf(prefix), pageSize: 1_000, cursor });
-      const names = await Promise.all(page.items.map(({ key }) => (isHashed(key) ? this.#nameAt(key) : key)));
+      const names: (string | undefined)[] = [];
+      // One read at a time, because each value may be large.
+      for (const { key } of page.items) names.push(isHashed(key) ? await this.#nameAt(key) : key);
       yield names.filter((name): name is string => name?.startsWith(prefix) === true);
       cursor = page.cursor;
     } while (cursor !== undefined);

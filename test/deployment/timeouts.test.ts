@@ -77,14 +77,14 @@ test("an upload of five minutes is stored, while the shard looks for abandoned p
     let pieces = 0;
     const body = new ReadableStream<Uint8Array>({
       async pull(controller) {
-        // Other requests keep the shard's housekeeping going.
-        for (let second = 0; second < 60; second += 5) await Promise.all([halo.set("busy", second), time.pass(5_000)]);
-        controller.enqueue(new Uint8Array(MIB / 2 + 1));
-        if (++pieces === 5) controller.close();
+        // Other requests keep the shard's housekeeping going. Each pause is below the timeout for a stalled peer.
+        for (let second = 0; second < 20; second += 5) await Promise.all([halo.set("busy", second), time.pass(5_000)]);
+        controller.enqueue(new Uint8Array(MIB / 4 + 1));
+        if (++pieces === 15) controller.close();
       },
     });
     await halo.setStream("k", body, { deadlineMs: 600_000 });
-    expect((await new Response((await halo.getStream("k"))?.value).arrayBuffer()).byteLength).toBe(5 * (MIB / 2 + 1));
+    expect((await new Response((await halo.getStream("k"))?.value).arrayBuffer()).byteLength).toBe(15 * (MIB / 4 + 1));
   }));
 
 test("a large value on a slow connection gets the time of the call's deadline", () =>
