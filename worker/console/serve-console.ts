@@ -46,7 +46,10 @@ export function createConsole(text: string): (request: Request) => Response {
   return (request) => {
     if (request.method !== "GET" && request.method !== "HEAD") return methodNotAllowed(request.method, "GET, HEAD");
     files ??= JSON.parse(text) as ConsoleFiles;
-    const { pathname, searchParams } = new URL(request.url);
+    // The bare runtime joins Host and target without checking them.
+    const url = URL.parse(request.url);
+    if (url === null) return new Response("expected a valid Host header\n", { status: 400 });
+    const { pathname, searchParams } = url;
     // At `/console/`, the relative links of the page would lead nowhere. So this path redirects to `/console`.
     if (pathname === `${CONSOLE_PATH}/`)
       return new Response(null, { status: 308, headers: { ...HEADERS, Location: "../console" } });

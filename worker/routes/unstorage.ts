@@ -9,6 +9,7 @@ import { TTL_SECONDS_MAX } from "../http/cache-control.ts";
 import { KEY_PATH, keyOf } from "../http/key.ts";
 import { type Parsed, parsed, problem } from "../http/problem.ts";
 import { replyAfterBody } from "../middleware/unread-body.ts";
+import { ORIGIN } from "../plain-request.ts";
 import { KEY_ROUTE } from "./key-route.ts";
 import { handleRead } from "./kv.ts";
 import type { KvDeps, RequestNote, WaitUntil } from "./kv-context.ts";
@@ -69,7 +70,7 @@ async function handleItemDelete(deps: KvDeps & AccessDeps, request: Request, wai
   const { key, isBase } = target.value;
   if (!isBase) return handleWrite(deps, valueRequest(request, key), waitUntil);
   const namespace = request.headers.get("Halo-Namespace");
-  const purge = new Request(new URL("/v1/purge", request.url), {
+  const purge = new Request(`${ORIGIN}/v1/purge`, {
     method: "POST",
     headers: namespace === null ? {} : { "Halo-Namespace": namespace },
     body: JSON.stringify(key === "" ? { all: true } : { prefixes: [key] }),
@@ -101,7 +102,7 @@ function baseRefused({ method }: Request): Response {
 
 /** The same request for the value under /v1/kv/. */
 function valueRequest(request: Request, key: string): Request {
-  return new Request(new URL(`${KEY_PATH}${encodeURIComponent(key)}`, request.url), request);
+  return new Request(`${ORIGIN}${KEY_PATH}${encodeURIComponent(key)}`, request);
 }
 
 async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise<Response> {

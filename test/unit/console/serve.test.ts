@@ -23,6 +23,10 @@ function get(path: string, headers: Record<string, string> = {}, method = "GET")
   return serve(new Request(`http://halo.example${path}`, { method, headers }));
 }
 
+test("a malformed Host gets 400", () => {
+  expect(serve({ method: "GET", url: "http://[/console" } as Request).status).toBe(400);
+});
+
 describe("the console's files", () => {
   test("come to less than 150 kB, compressed one by one", () => {
     const { page, script, style, icon } = files;

@@ -15,3 +15,7 @@ test.each(["/v1/kv/a", "/admin/v1/cluster", "/cached/v1/kv/a", "/cache/../v1/kv/
     expect(urlBelow("/cache", `https://app.test${path}`)).toBeUndefined();
   },
 );
+
+test("a URL with a malformed host is not Halo's", () => {
+  expect(urlBelow("/cache", "http://[/cache/v1/kv/a")).toBeUndefined();
+});
