@@ -153,7 +153,7 @@ export class World {
     else if (config.usesLimits === true) this.workload = drawLimitsWorkload(config.seed);
     else if (config.ages !== undefined) this.workload = drawOldWorkload(config.seed);
     else if (config.queue !== undefined) this.workload = drawBulkyWorkload(config.seed);
-    else if (config.reshards) this.workload = drawMovingWorkload(config.seed, config.storageBytesMax !== undefined);
+    else if (config.reshards) this.workload = drawMovingWorkload(config.seed);
     else this.workload = config.isPlain ? NO_WORKLOAD : drawWorkload(config.seed);
     const used = [...this.keys, ...this.workload.objects.flatMap(({ keys }) => keys)];
     this.movingSlots = config.reshards ? [...new Set(used.map(slotOf))] : [];

@@ -48,7 +48,7 @@ export interface StorageOptions {
   /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
   readonly storageBytesMax: number;
   readonly namespaces: Namespaces;
-  /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget. */
+  /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget, and at least what a namespace keeps. */
   readonly outcomeBytesMax?: number | undefined;
 }
 
@@ -107,7 +107,7 @@ export class Admission {
     const { storageBytesMax, namespaces, outcomeBytesMax } = context.options.storage ?? DEFAULT_STORAGE_OPTIONS;
     this.#context = context;
     this.#bytesMax = storageBytesMax;
-    this.#outcomeBytesMax = outcomeBytesMax ?? storageBytesMax * OUTCOMES_SHARE;
+    this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
     this.#namespaces = namespaces;
   }
 
@@ -222,7 +222,7 @@ export class Admission {
   /** What counts towards the budget. Records above their limit do not: they are about to be forgotten. */
   get #usedBytes(): number {
     const { outcomeQueues, usage } = this.#context.store;
-    return usage.bytes + Math.min(outcomeQueues.bytes, this.#outcomeBytesMax);
+    return usage.bytes + Math.min(outcomeQueues.bytes, this.#outcomeBytesMax, this.#bytesMax * OUTCOMES_SHARE);
   }
 
   /** This shard's part of the namespace's quota; infinite if there is no quota. */

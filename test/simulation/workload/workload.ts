@@ -33,11 +33,8 @@ export interface WorkloadConfig {
 
 export const NO_WORKLOAD: WorkloadConfig = { actors: 0, thinkMs: 0, objects: [] };
 
-/**
- * For worlds in which slots move: objects that can be judged without knowing which log has what. `isBudgetTiny`: an eighth
- * of the storage budget holds next to no idempotency records, so a shard may forget any of them.
- */
-export function drawMovingWorkload(seed: number | string, isBudgetTiny: boolean): WorkloadConfig {
+/** For worlds in which slots move: objects that can be judged without knowing which log has what. */
+export function drawMovingWorkload(seed: number | string): WorkloadConfig {
   const random = new SeededRandom(seed, "workload");
   const objects: readonly WorkloadObject[] = [
     new Cells("one"),
@@ -47,7 +44,7 @@ export function drawMovingWorkload(seed: number | string, isBudgetTiny: boolean)
     new Tagged(),
   ];
   const chosen = random.shuffled(objects).slice(0, 2 + random.below(2));
-  const repeats = random.fork("repeats").chance(0.4) ? [new Repeats(isBudgetTiny)] : [];
+  const repeats = random.fork("repeats").chance(0.4) ? [new Repeats()] : [];
   return { actors: 2 + random.below(2), thinkMs: random.logarithmic(20, 150), objects: [...chosen, ...repeats] };
 }
 
