@@ -23,7 +23,7 @@ export const HEALTH_MUTANTS: readonly Mutant[] = [
     name: "sheds-after-queueing",
     mistake: "a write is told as shed and done all the same",
     file: "durable/replica/shard-replica.ts",
-    find: "if (shed !== undefined) return Promise.resolve(this.#writes.firstAnswer(request) ?? shed);\n    const { kind: operation, key } = request.mutation;",
+    find: "if (shed !== undefined) return Promise.resolve(held.hold(this.#writes.firstAnswer(request) ?? shed, shown));\n    const { kind: operation, key } = request.mutation;",
     replace:
       "if (shed !== undefined) return this.#writes.write(ranked).then(() => shed);\n    const { kind: operation, key } = request.mutation;",
   },
