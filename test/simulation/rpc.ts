@@ -1,6 +1,7 @@
 // Calls between machines, as Durable Object RPC makes them: a call leaves when its caller's output gate lets it, arrives at
 // an instance or starts one, is answered when that instance's gate opens, and may get lost, hang or break at every step.
 
+import { IDEMPOTENCY_RETENTION_MS } from "../../durable/store/limits.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
 import type { MessageKind, Network } from "./network.ts";
@@ -111,7 +112,10 @@ class Call<T> {
     if (fate.kind === "lost") this.#rpc.hang(() => this.#fail(connectionLost()));
     else if (fate.kind === "refused") loop.after(fate.delayMs, () => this.#fail(connectionRefused()));
     else {
-      loop.after(fate.delayMs, () => this.#arrive());
+      const sentMs = loop.nowMs;
+      // A leap of the clocks must not carry a retry beyond the day for which shards remember its idempotency key.
+      const isExpired = () => this.#options.kind === "write" && loop.nowMs - sentMs > IDEMPOTENCY_RETENTION_MS / 2;
+      loop.after(fate.delayMs, () => (isExpired() ? this.#fail(connectionLost()) : this.#arrive()));
       const repeatDelayMs = this.#options.isRepeatable ? network.repeatDelayMs() : undefined;
       if (repeatDelayMs !== undefined) loop.after(fate.delayMs + repeatDelayMs, () => this.#arrive());
     }
