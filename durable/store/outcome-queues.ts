@@ -13,7 +13,7 @@ import type { IdempotencyRecord, OutcomeQueue } from "./entry.ts";
 import { chargedNamespaceOf } from "./keyspace.ts";
 import { accountedRecordBytes } from "./sizes.ts";
 
-// The next three values affect outcomes, so they must be the same on all replicas.
+// The next five values affect outcomes, so they must be the same on all replicas.
 
 /** Number of groups of callers. */
 export const OUTCOME_GROUPS = 16;
@@ -22,6 +22,12 @@ export const OUTCOME_GROUPS = 16;
  * Further records go into one shared queue for each group, and count only towards the shard's budget.
  */
 export const OUTCOME_QUEUES_MAX = 512;
+/**
+ * A record above LARGE_OUTCOME_BYTES goes into its group's shared queue too, if the group has queues in this many other
+ * namespaces. `trim` leaves up to one record beyond the limit in each queue, so few queues may have large ones.
+ */
+const LARGE_OUTCOME_QUEUES_MAX = 4;
+const LARGE_OUTCOME_BYTES = 8 * 1024;
 /** Expired records stop counting at the next multiple of this time. So a queue needs only a few times of expiry. */
 export const OUTCOME_EXPIRY_STEP_MS = 12 * 60 * 60 * 1000;
 
@@ -62,8 +68,8 @@ export class OutcomeQueues {
   add(record: Omit<IdempotencyRecord, "sequence" | "isShared">): IdempotencyRecord {
     const { key, group, expiresMs } = record;
     const own = chargedNamespaceOf(key);
-    const hasRoom = this.#queues.has(nameOf(own, group)) || this.#queues.size < OUTCOME_QUEUES_MAX;
-    const namespace = hasRoom ? own : undefined;
+    const bytes = accountedRecordBytes(record);
+    const namespace = this.#hasRoom(own, group, bytes) ? own : undefined;
     const queue = this.#queues.get(nameOf(namespace, group)) ?? {
       namespace,
       group,
@@ -71,7 +77,7 @@ export class OutcomeQueues {
       forgotten: 0,
       expiries: [],
     };
-    const end = queue.end + accountedRecordBytes(record);
+    const end = queue.end + bytes;
     // A record that comes with a slot may expire before those in front of it.
     const [lastMs = 0] = queue.expiries.at(-1) ?? [];
     const atMs = Math.max(lastMs, Math.ceil(expiresMs / OUTCOME_EXPIRY_STEP_MS) * OUTCOME_EXPIRY_STEP_MS);
@@ -109,6 +115,16 @@ export class OutcomeQueues {
       const queueBytesMax = Math.max(1, levelOf(own.map(sizeOf), groupBytesMax));
       for (const queue of own) this.#set({ ...queue, forgotten: Math.max(queue.forgotten, queue.end - queueBytesMax) });
     }
+  }
+
+  /** Whether a record of this size may go into the queue of its namespace. */
+  #hasRoom(namespace: string | undefined, group: number, bytes: number): boolean {
+    if (!this.#queues.has(nameOf(namespace, group)) && this.#queues.size >= OUTCOME_QUEUES_MAX) return false;
+    if (bytes <= LARGE_OUTCOME_BYTES) return true;
+    const others = this.all().filter(
+      (queue) => queue.group === group && queue.namespace !== undefined && queue.namespace !== namespace,
+    );
+    return others.length < LARGE_OUTCOME_QUEUES_MAX;
   }
 
   #set(queue: OutcomeQueue): void {

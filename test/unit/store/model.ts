@@ -144,16 +144,25 @@ export class StoreModel {
     const group = groupOfOwner(owner);
     const bytesLeft = accountedRecordBytes(record);
     const untilMs = this.clockMs + REMEMBERED_MS;
-    const { namespace } = parseKey(key) ?? {};
+    const own = parseKey(key)?.namespace;
+    const namespace = bytesLeft > 8 * 1024 && this.#otherNamespaces(group, own) >= 4 ? undefined : own;
     this.remembered.push({ key, id, fingerprint, outcome, untilMs, group, namespace, bytesLeft });
     return outcome;
   }
 
+  /** Number of namespaces besides `own` in which outcomes of the group count. */
+  #otherNamespaces(group: number, own: string | undefined): number {
+    const names = this.#counting().flatMap((one) => (one.group === group ? (one.namespace ?? []) : []));
+    return new Set(names.filter((name) => name !== own)).size;
+  }
+
+  #counting(): Remembered[] {
+    return this.remembered.filter(({ untilMs }) => Math.ceil(untilMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS > this.clockMs);
+  }
+
   /** Cuts all callers to the same size, and then the namespaces of each caller, from their oldest outcomes on. */
   #forgetOutcomes(bytesMax: number, only: string | undefined): void {
-    const counting = this.remembered.filter(({ untilMs, namespace }) => {
-      return Math.ceil(untilMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS > this.clockMs && (only ?? namespace) === namespace;
-    });
+    const counting = this.#counting().filter(({ namespace }) => (only ?? namespace) === namespace);
     const callers = [...Map.groupBy(counting, ({ group }) => group).values()];
     const callerBytesMax = highestLevel(callers, bytesMax);
     for (const caller of callers) {

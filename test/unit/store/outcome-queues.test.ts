@@ -11,7 +11,7 @@ import {
 } from "../../../durable/store/outcome-queues.ts";
 import { accountedRecordBytes } from "../../../durable/store/sizes.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import { increment, OneShard, remove, SLOT, START_MS } from "./one-shard.ts";
+import { increment, OneShard, put, remove, SLOT, START_MS } from "./one-shard.ts";
 
 /** Deletes that leave nothing but a record. All records of one namespace have the same size. */
 function deletes(owner: string | undefined, namespace: string, count: number) {
@@ -68,6 +68,22 @@ describe("when there are too many records", () => {
     const flood = [..."bcdefghijk"].flatMap((namespace) => deletes("token:flood", namespace, 5));
     shard.apply(START_MS, ...calm, ...flood, trim(30));
     expect([kept(shard, calm).length, kept(shard, flood).length]).toEqual([10, 20]);
+  });
+
+  it("a caller cannot keep a large record in each of many namespaces", () => {
+    const shard = new OneShard();
+    const value = new Uint8Array(100_000);
+    const sent = Array.from({ length: 40 }, (_, at) => {
+      const key = storedKey(`n${at}`, "k");
+      const removal = remove(key, { returnPrevious: true, idempotency: { id: "large", fingerprint: "f" } });
+      // The namespace has a queue before its large record arrives.
+      shard.apply(START_MS, ...deletes(undefined, `n${at}`, 1), put(key, "", { value }));
+      shard.apply(START_MS, removal);
+      return removal;
+    });
+    shard.do({ kind: "forget_outcomes", bytesMax: value.byteLength });
+    shard.restart();
+    expect(kept(shard, sent)).toEqual([...sent.slice(0, 4), ...sent.slice(-1)]);
   });
 
   it("the limit of one namespace leaves the others alone, and every caller keeps its newest record", () => {
