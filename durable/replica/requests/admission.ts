@@ -146,6 +146,11 @@ export class Admission {
     return this.#roomRefusal(growthsOf(mutation))?.status === "overloaded";
   }
 
+  /** Whether a write has found no room in the namespace's quota, and there is still none for it. */
+  isQuotaAwaited(namespace: string): boolean {
+    return this.#wanted.has(namespace);
+  }
+
   /**
    * Counts an admitted write until the returned function is called. Race: otherwise all writes of a batch, or of one moment,
    * would find the same free bytes, and nothing could be evicted afterwards.

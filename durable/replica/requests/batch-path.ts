@@ -28,6 +28,8 @@ const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost
 const NO_ROOM_IN_REPLY: BatchItem = { kind: "not_done", reason: "the reply has no room for the previous value" };
 const OUTCOME_LEFT_OUT: BatchItem = { kind: "unknown", reason: "the reply has no room for the first outcome" };
 
+const AWAITS_EVICTION: BatchItem = { kind: "not_done", reason: "room is being made; try again a little later" };
+
 const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try again a little later" };
 const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
 
@@ -80,7 +82,8 @@ export class BatchPath {
     return { status: "ok", items: answered, level: "strong", clockMs: store.clockMs, from };
   }
 
-  async #run(request: BatchRequest): Promise<BatchReply> {
+  /** `hasWaited`: the batch has waited for eviction, which it does only once. */
+  async #run(request: BatchRequest, hasWaited = false): Promise<BatchReply> {
     const refusal = this.#refusalOf(request);
     if (refusal !== undefined) return refusal;
     const { operations } = request;
@@ -102,8 +105,8 @@ export class BatchPath {
         () => operations.every(({ key }) => held.isServedEverywhere(key)),
       );
     }
-    const elsewhere = await this.#write(request, mutations, items);
-    if (elsewhere !== undefined) return elsewhere;
+    const early = await this.#write(request, mutations, items, hasWaited);
+    if (early !== undefined) return early;
     const { timers } = this.#context.ports;
     if (read.length === 0) return this.#finish(request, items, "strong", timers.now());
     // This replica leads, so its reads see what it has just applied.
@@ -158,18 +161,28 @@ export class BatchPath {
     return mutations;
   }
 
+  /** Writes the mutations' results into `items`. Returns the reply instead if the batch was refused, or has run again. */
   async #write(
     request: BatchRequest,
     mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
     items: (BatchItem | undefined)[],
-  ): Promise<Refusal | undefined> {
+    hasWaited: boolean,
+  ): Promise<BatchReply | undefined> {
     const { operations } = request;
-    const deadlineMs = this.#context.ports.timers.now() + request.deadlineMs;
+    const { timers } = this.#context.ports;
+    const deadlineMs = timers.now() + request.deadlineMs;
     const bytes = mutations.reduce((sum, { mutation }) => sum + mutationBytes(mutation), 0);
     const lead = this.#writes.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
     const admitted = this.#admitted(mutations, items, replyLimit(request.replyBytesMax));
+    const waiting = mutations.filter(({ at }) => items[at] === AWAITS_EVICTION).map(({ mutation }) => mutation);
+    if (waiting.length > 0 && !hasWaited) {
+      // All mutations wait, so that they stay in order.
+      await this.#writes.evictionWait.wait(waiting, bytes, deadlineMs);
+      // Race: the leader, the slots' owners and the free space may have changed meanwhile, so all checks run again.
+      return this.#run({ ...request, deadlineMs: Math.max(0, deadlineMs - timers.now()) }, true);
+    }
     const results = await Promise.all(
       this.#writes.submit(
         admitted.map(({ mutation }) => mutation),
@@ -248,7 +261,7 @@ export class BatchPath {
       if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
       else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };
       else if (answer.status === "invalid") items[at] = { kind: "invalid", reason: answer.reason, code: answer.code };
-      else items[at] = { kind: "not_done", reason: "room is being made; try again a little later" };
+      else items[at] = AWAITS_EVICTION;
     }
     // The write path reserves the room again, in this turn.
     for (const release of releases) release();

@@ -4,7 +4,6 @@
 
 import type { KeyMutation } from "../../store/command.ts";
 import { VALUE_BYTES_MAX } from "../../store/limits.ts";
-import { mutationBytes } from "../../store/mutations.ts";
 import { pause } from "../in-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
@@ -12,7 +11,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 const EVICTION_WAIT_MS = 150;
 /** Pause between two checks: about the time to commit an eviction. */
 const CHECK_INTERVAL_MS = 25;
-/** Maximum number of waiting writes, and of their bytes. Further writes are refused at once. */
+/** Maximum number of waiting writes and batches, and of their bytes. Further writes are refused at once. */
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 
@@ -29,10 +28,12 @@ export class EvictionWait {
     return this.#waiting;
   }
 
-  /** Resolves to true if the write should be admitted again, and to false if eviction is still behind. */
-  async wait(mutation: KeyMutation, deadlineMs: number): Promise<boolean> {
+  /**
+   * Resolves to true if the mutations should be admitted again, and to false if eviction is still behind. `bytes`: the size
+   * of their whole request, which stays in memory meanwhile.
+   */
+  async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
     const { admission, core, driver, ports } = this.#context;
-    const bytes = mutationBytes(mutation);
     if (this.#waiting >= EVICTION_WAITERS_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
     const endMs = Math.min(deadlineMs, ports.timers.now() + EVICTION_WAIT_MS);
     this.#waiting += 1;
@@ -42,7 +43,7 @@ export class EvictionWait {
         // Housekeeping runs at the end of turns, and has no timer of its own.
         driver.backgroundTurn();
         await pause(CHECK_INTERVAL_MS, ports.timers);
-        if (core.role !== "leader" || !admission.awaitsEviction(mutation)) return true;
+        if (core.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;
       }
       return false;
     } finally {

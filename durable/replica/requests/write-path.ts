@@ -54,7 +54,7 @@ export class WritePath {
   readonly #context: ReplicaContext;
   readonly #queue: WriteQueue;
   readonly #moving = new MoveWaiters();
-  readonly #evictionWait: EvictionWait;
+  readonly evictionWait: EvictionWait;
   readonly limits: LimitPath;
   /**
    * By log index: batches that this replica has proposed, so that it need not decode them again when they are
@@ -76,7 +76,7 @@ export class WritePath {
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#queue = new WriteQueue(context.options.queue);
-    this.#evictionWait = new EvictionWait(context);
+    this.evictionWait = new EvictionWait(context);
     this.estimates = new ReadEstimates(context);
     this.#timing = new BatchTiming(context, this.#queue);
     this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
@@ -97,7 +97,7 @@ export class WritePath {
       "bytes of writes that wait for a leader": this.#parkedBytes,
       "writes that wait for a move": this.#moving.size,
       "bytes of writes that wait for a move": this.#moving.bytes,
-      "writes that wait for eviction": this.#evictionWait.waiting,
+      "writes that wait for eviction": this.evictionWait.waiting,
       "callers that watch a key": this.watch.size,
       "requests that wait for their rate limit": this.limits.waiting,
     };
@@ -120,7 +120,8 @@ export class WritePath {
     if (problem !== undefined) return { status: "invalid", reason: problem };
     const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
     const deadlineMs = ports.timers.now() + waitMs;
-    const lead = this.leadFor(mutationBytes(mutation), deadlineMs, request.urgency);
+    const bytes = mutationBytes(mutation);
+    const lead = this.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return this.firstAnswer(request) ?? elsewhere;
     const clockMs = this.#context.clockAt(ports.timers.now());
@@ -131,7 +132,8 @@ export class WritePath {
     this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
     const admitted = this.#context.admission.admit(filled.mutation);
     if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
-    if (admitted.status === "overloaded" && !hasWaited && (await this.#evictionWait.wait(mutation, deadlineMs))) {
+    const mayWait = admitted.status === "overloaded" && !hasWaited;
+    if (mayWait && (await this.evictionWait.wait([mutation], bytes, deadlineMs))) {
       // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
       return this.write({ ...request, deadlineMs: Math.max(0, deadlineMs - ports.timers.now()) }, true);
     }

@@ -91,6 +91,8 @@ export class Housekeeper {
   readonly #orphans = new Map<string, Orphan>();
   #orphanBytes = 0;
   readonly #orphanBytesIn = new Map<string | undefined, number>();
+  /** Slots by key of the parts in `#orphans` whose value was evicted. No upload needs these. */
+  readonly #evictedParts = new Map<string, number>();
   #passes = 0;
   /**
    * Whether a whole pass has ended in this leadership. If so, a part that is not in `#orphans` has lost its value since
@@ -126,6 +128,7 @@ export class Housekeeper {
     this.#orphans.clear();
     this.#orphanBytes = 0;
     this.#orphanBytesIn.clear();
+    this.#evictedParts.clear();
     this.#hasSeenAll = false;
     this.#sweptChanges = this.#context.store.marks.slots.isFounded ? -1 : 0;
     this.#context.admission.mayHaveParts = true;
@@ -147,6 +150,7 @@ export class Housekeeper {
     if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
     if (!core.canPropose) return;
     const isPressed = this.#isPressed(nowMs);
+    if (this.#maybeRemoveEvictedParts(nowMs)) return;
     const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
     if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
     if (!wantsRoom && this.#maybeSample(nowMs)) return;
@@ -155,6 +159,29 @@ export class Housekeeper {
     if (isPressed || this.#context.isRoomAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
     this.#slice(nowMs);
+  }
+
+  /**
+   * Removes the parts of evicted values at once if writes need their room. A reader that is still busy gets an error.
+   * Returns whether it has proposed removals. Race: the value may have escaped eviction. The store then keeps its parts.
+   */
+  #maybeRemoveEvictedParts(nowMs: number): boolean {
+    if (this.#evictedParts.size === 0) return false;
+    const { admission, counters, store } = this.#context;
+    const isBudgetAwaited = admission.hasRefusedForSpace && admission.excessBytes(false) > 0;
+    const rows: ReturnType<typeof nameOf>[] = [];
+    for (const [key, slot] of this.#evictedParts) {
+      if (rows.length === SLICE_ROWS) break;
+      if (!isBudgetAwaited && !admission.isQuotaAwaited(chargedNamespaceOf(key) ?? "")) continue;
+      this.#evictedParts.delete(key);
+      this.#forgetOrphan(key);
+      const version = store.peek(slot, key)?.version;
+      if (version !== undefined) rows.push({ slot, key, version });
+    }
+    if (rows.length === 0) return false;
+    counters.rows_reclaimed += rows.length;
+    this.#removals.propose([{ kind: "reclaim", rows }], nowMs);
+    return true;
   }
 
   /** Takes a sample of the checkpoint, once in this instance (sample.ts). Returns whether it has proposed removals. */
@@ -207,11 +234,16 @@ export class Housekeeper {
     return Math.max(0, this.#context.admission.excessBytes(this.#isEvicting) - this.#orphanBytes);
   }
 
-  /** Like `#excessBytes`, for each namespace above its quota. */
+  /**
+   * Like `#excessBytes`, for each namespace above its quota. Parts without a value do not count as removed while a write
+   * needs room: they may be the first parts of its own upload.
+   */
   #excesses(): readonly Excess[] {
-    return this.#context.admission
+    const { admission } = this.#context;
+    const removedIn = (name: string) => (admission.isQuotaAwaited(name) ? 0 : (this.#orphanBytesIn.get(name) ?? 0));
+    return admission
       .excesses(this.#isEvicting)
-      .map(({ namespace, bytes }) => ({ namespace, bytes: bytes - (this.#orphanBytesIn.get(namespace) ?? 0) }))
+      .map(({ namespace, bytes }) => ({ namespace, bytes: bytes - removedIn(namespace) }))
       .filter(({ bytes }) => bytes > 0);
   }
 
@@ -399,7 +431,7 @@ export class Housekeeper {
   }
 
   /** Watches the parts of an evicted value from now on. */
-  #orphanParts({ key, extras }: EntryHead): void {
+  #orphanParts({ slot, key, extras }: EntryHead): void {
     const { parts } = extras ?? {};
     if (parts === undefined) return;
     const { clockMs } = this.#context.store;
@@ -407,6 +439,7 @@ export class Housekeeper {
       const name = partKey(key, parts.upload, part);
       this.#forgetOrphan(name);
       this.#noteOrphan(name, clockMs, Math.ceil(parts.bytes / parts.count));
+      if (this.#orphans.has(name)) this.#evictedParts.set(name, slot);
     }
   }
 
@@ -418,6 +451,7 @@ export class Housekeeper {
     this.#hasSeenAll = true;
     // A part that this pass has not seen is gone, or its slot is moving to another shard.
     for (const [key, orphan] of this.#orphans) if (orphan.pass < this.#passes) this.#forgetOrphan(key);
+    for (const key of this.#evictedParts.keys()) if (!this.#orphans.has(key)) this.#evictedParts.delete(key);
     this.#sweptChanges = pass.slotChanges;
     admission.isExhausted = exhausted.includes(ALL_NAMESPACES);
     admission.hasRefusedForSpace = false;

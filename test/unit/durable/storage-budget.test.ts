@@ -163,6 +163,32 @@ describe("writes that need an eviction", () => {
     }
   });
 
+  test.for([1, 3])("wait for it in a batch too, and are applied once, with %i replicas", async (replicas) => {
+    const host = await start({ quotaBytes: 10_000 }, {}, replicas);
+    const count = { kind: "increment", ...at(storedKey("other", "n")), by: "1" } as const;
+    for (const number of range(20)) {
+      const operations = [count, put(`small ${number}`, 100), put(`${number}`, 500 * (1 + (number % 5)))];
+      expect(await batch(host, operations)).toEqual(["outcome", "outcome", "outcome"]);
+    }
+    const reply = await host.group.clock.until(host.read(count.key));
+    expect(reply).toHaveProperty("entry.value", new TextEncoder().encode("20"));
+  });
+
+  test.for([1, 3])("are not refused for the parts of evicted values, with %i replicas", async (replicas) => {
+    const host = await start({ quotaBytes: 100_000 }, {}, replicas);
+    for (const number of range(20)) {
+      const [head, upload] = [put(`${number}`, 0), `u${number}`];
+      for (const part of range(3)) {
+        const stage = { kind: "stage", ...at(head.key), upload, part, value: new Uint8Array(5_000) } as const;
+        expect(await write(host, stage)).toMatchObject({ kind: "staged" });
+      }
+      const parts = { upload, count: 3, bytes: 15_000 };
+      expect(await write(host, { ...head, parts })).toMatchObject({ kind: "stored" });
+      expect(host.replica.status().bytes).toBeLessThanOrEqual(100_000);
+    }
+    expect(host.replica.status().keys).toBeGreaterThanOrEqual(5);
+  });
+
   test("wait only in a limited number", async () => {
     const host = await start({ quotaBytes: 10_000 }, {}, 3);
     for (const number of range(9)) await write(host, put(`old ${number}`, 1_000));
