@@ -113,14 +113,13 @@ describe("a group that sleeps", () => {
     await sleep();
   });
 
-  test("evicts for a write that it has refused", async () => {
+  test("evicts for a write that finds no room, and sleeps again", async () => {
     const namespaces = new Map([["", { quotaBytes: 10_000 }]]);
     const { put, sleep } = await home({ storageBytesMax: 1_000_000, namespaces });
     for (const number of range(8)) await put(`k${number}`, "x".repeat(1_000));
     await sleep();
-    expect(await put("large", "x".repeat(4_000))).toMatchObject({ status: "overloaded" });
-    await sleep();
     expect(await put("large", "x".repeat(4_000))).toMatchObject({ status: "ok" });
+    await sleep();
   });
 
   test("evicts in time although it hibernates between writes", async () => {
