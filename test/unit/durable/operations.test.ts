@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { KeyWatch, WATCHERS_MAX } from "../../../durable/replica/requests/key-watch.ts";
 import { SCAN_LIMIT_MAX } from "../../../durable/replica/requests/scan-path.ts";
+import { BATCH_MUTATIONS_MAX } from "../../../durable/replica/requests/write-queue.ts";
 import type { PurgeScope } from "../../../durable/store/command.ts";
 import {
   BATCH_OPERATIONS_MAX,
@@ -18,7 +19,7 @@ import {
 } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { settle } from "../../support/manual-clock.ts";
-import { batches, type Host, ShardGroup, T } from "./shard-group.ts";
+import { batches, type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
 const encoder = new TextEncoder();
 
@@ -503,5 +504,44 @@ describe("a purge", () => {
     for (const scopes of [[], [{ kind: "tag", namespace: "", tag: "a,b" }]] as PurgeScope[][]) {
       expect(await group.clock.until(purge(leader, scopes))).toMatchObject({ status: "invalid" });
     }
+  });
+});
+
+describe("a request whose leader changes between its two log entries", () => {
+  /** Sends a request behind so many writes that only its first mutation fits into their log entry. */
+  async function split<Reply>(send: (leader: Host) => Promise<Reply>) {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    await group.clock.until(batch(leader, [set("a", "old"), set("b", "old")]));
+    await group.clock.pass(T.heartbeatMs);
+    const before = batches(leader);
+    void leader.put("in flight", "v");
+    await group.clock.when(() => batches(leader) === before + 1);
+    const others = Array.from({ length: BATCH_MUTATIONS_MAX - 1 }, () => set("other", "v"));
+    while (others.length > 0) void batch(leader, others.splice(0, BATCH_OPERATIONS_MAX));
+    const pending = send(leader);
+    await group.clock.when(() => batches(leader) === before + 2);
+    expect(leader.replica.transferLeadership(1)).toBe(true);
+    const reply = await group.clock.until(pending);
+    const successor = await group.newLeader([group.host(1)]);
+    const values = async () =>
+      (await group.clock.until(Promise.all([..."ab"].map((key) => successor.read(key))))).map(textIn);
+    return { group, reply, successor, values };
+  }
+
+  test("a purge is not acknowledged, and the next leader completes it", async () => {
+    const scopes = [..."ab"].map((prefix): PurgeScope => ({ kind: "prefix", namespace: "", prefix }));
+    const attempt = { id: "purge", round: 0 };
+    const { group, reply, successor, values } = await split((leader) => purge(leader, scopes, { attempt }));
+    expect(await values()).toEqual([undefined, "old"]);
+    expect(reply).toMatchObject({ status: "not_leader" });
+    expect(await group.clock.until(purge(successor, scopes, { attempt }))).toMatchObject({ status: "ok" });
+    expect(await values()).toEqual([undefined, undefined]);
+  });
+
+  test("a batch reports each write, because after a refusal the first would be done twice", async () => {
+    const { reply, values } = await split((leader) => batch(leader, [set("a", "new"), set("b", "new")]));
+    expect(await values()).toEqual(["new", "old"]);
+    expect(reply).toMatchObject({ status: "ok", items: [{ kind: "outcome" }, { kind: "not_done" }] });
   });
 });

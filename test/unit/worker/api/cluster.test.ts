@@ -305,6 +305,18 @@ describe("GET /admin/v1/events", () => {
     expect((await open()).status).toBe(200);
   });
 
+  test("streams that are read keep their places, however old they are", async () => {
+    const { call, clock } = edge();
+    const open = () => call("GET", "/admin/v1/events?interval_ms=10000");
+    const streams = await Promise.all(Array.from({ length: EVENT_STREAMS.ofOneMax }, open));
+    const readers = streams.map((stream) => eventsOf(stream, clock));
+    for (let round = 0; round < 6; round++) {
+      await clock.advance(10_000);
+      for (const { next } of readers) await next();
+      expect((await open()).status).toBe(503);
+    }
+  });
+
   test.each(["499", "10001", "1e3", "-1", "", "x"])("refuses an interval of %j", async (interval) => {
     const reply = await edge().call("GET", `/admin/v1/events?interval_ms=${interval}`);
     expect(await problemOf(reply)).toMatchObject({ status: 400, type: "/problems/malformed-query" });

@@ -172,6 +172,16 @@ describe("a batch", () => {
     expect(sent).toBe(1);
   });
 
+  test("is sent once if only some of its writes have an idempotency key: the others would be done twice", async () => {
+    const { client, port, clock } = setUp(buildTopology(CLUSTER));
+    let sent = 0;
+    port.onBatch = ({ shard }, request) => (++sent === 1 ? "silence" : answered(shard, request));
+    const pending = client.batch([increment("a", { id: "once", fingerprint: "f" }), increment("b")], STRONG);
+    await clock.advance(10_000);
+    expect((await pending).items).toMatchObject([{ kind: "unknown" }, { kind: "unknown" }]);
+    expect(sent).toBe(1);
+  });
+
   test("is repeated if every write in it has an idempotency key", async () => {
     const { client, port, clock } = setUp(buildTopology(CLUSTER));
     let sent = 0;
