@@ -73,3 +73,34 @@ test("the owners agree with the topology while the groups hibernate after a move
       expect((await operator.admin.cluster()).ownership).toBeUndefined();
     }
   }));
+
+test("requests that arrive during a takeover share it", () =>
+  withCluster({ ...VARIABLES, HALO_SHARDS: "1" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set(KEY, "old", text);
+    await time.pass(STANDBY_MS);
+    await operator.loseHomeAndRecover("enam");
+    await Promise.all([..."bcd"].map((key) => halo.set(key, "new", text)));
+    expect(await halo.count()).toBe(4);
+    expect(deployment.log.filter((line) => line.includes("copy_taken_over"))).toHaveLength(1);
+  }));
+
+test("a slow first call of the new Directory does not undo a later change of the topology", () =>
+  withCluster({ ...VARIABLES, HALO_SHARDS: "1" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set(KEY, "old", text);
+    await time.pass(STANDBY_MS);
+    await operator.loseHomeAndRecover("enam");
+    let resume: (() => void) | undefined;
+    deployment.onCall = ({ from, method }) => {
+      if (resume !== undefined || method !== "copyStatus" || !from.includes("directory")) return undefined;
+      return new Promise<void>((resolve) => {
+        resume = resolve;
+      });
+    };
+    const slow = operator.admin.topology().catch(() => undefined);
+    await operator.until("the Directory reads the copies", async () => resume !== undefined);
+    await operator.change({ kind: "set_replicas", replicas: 5 });
+    const { topology } = await operator.admin.topology();
+    resume?.();
+    await Promise.all([slow, time.pass(1_000)]);
+    expect((await operator.admin.topology()).topology).toEqual(topology);
+  }));

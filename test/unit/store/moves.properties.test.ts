@@ -398,3 +398,16 @@ describe("a slot that moves between two shards", () => {
     expect(made).toBeGreaterThan(RUNS / 4);
   });
 });
+
+it("the total of a slot counts each row once, although a checkpoint is written between its steps", () => {
+  const shard = new Shard();
+  for (const key of "abc") shard.apply(START_MS, put(key, "written"));
+  shard.checkpoint();
+  for (const key of "xyz") shard.apply(START_MS, put(key, "unwritten"));
+  const steps = new SlotCopy(shard.store, shard.reader, SLOT, SMALL_CHUNKS).total();
+  expect(steps.next().done).toBe(false);
+  shard.checkpoint();
+  let step = steps.next();
+  while (!step.done) step = steps.next();
+  expect(step.value.rows).toBe(6);
+});

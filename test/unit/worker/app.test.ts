@@ -526,6 +526,17 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     expect(clock.pending).toBe(0);
   });
 
+  it("a part with an unknown outcome leaves the value unchanged, and the reply says so", async () => {
+    const { call, port, clock } = setUp();
+    port.onWrite = () => ({ status: "unknown", reason: "the leader has changed", term: 2 });
+    const pending = call("PUT", "/v1/kv/a", {}, new Uint8Array(VALUE_BYTES_MAX + 1));
+    await clock.advance(10_000);
+    expect(await problemOf(await pending)).toMatchObject({
+      type: "/problems/unavailable",
+      detail: expect.stringContaining("nothing was changed"),
+    });
+  });
+
   it("a large value in one piece waits for room in its shard, and a small one gets Retry-After", async () => {
     const { call, port, clock } = setUp();
     let isFull = true;

@@ -1,0 +1,37 @@
+// The alarm that deletes a read replica without readers, within one instance of the object.
+
+import { expect, test } from "vitest";
+import { Disuse, UNREAD_MS } from "../../../durable/object/disuse.ts";
+
+function setUp() {
+  const stored = { alarmMs: null as number | null, hasData: true };
+  const disuse = new Disuse({
+    getAlarm: async () => stored.alarmMs,
+    setAlarm: async (at) => {
+      stored.alarmMs = Number(at);
+    },
+    deleteAlarm: async () => {
+      stored.alarmMs = null;
+    },
+    deleteAll: async () => {
+      stored.hasData = false;
+    },
+  });
+  return { disuse, stored };
+}
+
+test("reads postpone the alarm of an object that never hibernates", async () => {
+  const { disuse, stored } = setUp();
+  for (let nowMs = 0; nowMs < 2 * UNREAD_MS; nowMs += UNREAD_MS / 100) {
+    await disuse.noteRead(nowMs);
+    expect(stored.alarmMs).toBeGreaterThanOrEqual(nowMs + UNREAD_MS);
+  }
+});
+
+test("alarm and data are deleted without an await between them, so that a crash never leaves data without an alarm", async () => {
+  const { disuse, stored } = setUp();
+  await disuse.noteRead(0);
+  const ended = disuse.end();
+  expect(stored).toEqual({ alarmMs: null, hasData: false });
+  await ended;
+});
