@@ -1,6 +1,6 @@
 // A group over time: sleeping and waking, checkpoints, snapshots, and peers that fail.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { CALL_DEADLINE_MS, OPEN_CALLS_MAX } from "../../../durable/replica/peer-calls.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
 import { PART_DEADLINE_MS } from "../../../durable/replica/upkeep/snapshot-stream.ts";
@@ -108,6 +108,20 @@ describe("checkpoints", () => {
     for (let at = 0; at < 35; at++) {
       expect(textIn(await group.clock.until(successor.read(`k${at}`)))).toBe(`v${at}`);
     }
+  });
+
+  test("that are half written are completed before one on demand begins, because storage takes rows in order", async () => {
+    const group = new ShardGroup(3, { ...SMALL, sliceRows: 1 });
+    const leader = await group.lead(0);
+    const stageRows = vi.spyOn(leader.storage, "stageRows");
+    const staged = () => stageRows.mock.calls.flatMap(([{ upserts }]) => upserts.map(({ key }) => key));
+    let written = 0;
+    while (staged().length === 0) await putMany(group, leader, written, ++written);
+    await putMany(group, leader, written, ++written);
+    expect(leader.storage.checkpointIndex).toBe(0);
+    leader.replica.storeAll();
+    expect(leader.storage.checkpointIndex).toBe(leader.replica.status().appliedIndex);
+    expect(staged().sort()).toEqual(Array.from({ length: written }, (_, at) => `k${at}`).sort());
   });
 
   test("are due by the new log, not by the log that is kept for followers", async () => {
