@@ -79,8 +79,14 @@ test("requests that arrive during a takeover share it", () =>
     await halo.set(KEY, "old", text);
     await time.pass(STANDBY_MS);
     await operator.loseHomeAndRecover("enam");
-    await Promise.all([..."bcd"].map((key) => halo.set(key, "new", text)));
-    expect(await halo.count()).toBe(4);
+    const arrivals: Promise<unknown>[] = [];
+    deployment.onCall = ({ from, method }) => {
+      if (method !== "handOver" || arrivals.length > 0) return undefined;
+      arrivals.push(operator.status(from));
+      return time.pass(100);
+    };
+    expect(await halo.count()).toBe(1);
+    expect(await Promise.all(arrivals)).toHaveLength(1);
     expect(deployment.log.filter((line) => line.includes("copy_taken_over"))).toHaveLength(1);
   }));
 
