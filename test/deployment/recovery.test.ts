@@ -80,14 +80,15 @@ test("requests that arrive during a takeover share it", () =>
     await time.pass(STANDBY_MS);
     await operator.loseHomeAndRecover("enam");
     const arrivals: Promise<unknown>[] = [];
-    deployment.onCall = ({ from, method }) => {
-      if (method !== "handOver" || arrivals.length > 0) return undefined;
+    let starts = 0;
+    deployment.onCall = ({ from, method, args: [, after] }) => {
+      if (method !== "handOver" || after !== undefined || ++starts > 1) return undefined;
       arrivals.push(operator.status(from));
       return time.pass(100);
     };
     expect(await halo.count()).toBe(1);
     expect(await Promise.all(arrivals)).toHaveLength(1);
-    expect(deployment.log.filter((line) => line.includes("copy_taken_over"))).toHaveLength(1);
+    expect(starts, "calls for the first part of the copy").toBe(1);
   }));
 
 test("a slow first call of the new Directory does not undo a later change of the topology", () =>

@@ -411,3 +411,16 @@ it("the total of a slot counts each row once, although a checkpoint is written b
   while (!step.done) step = steps.next();
   expect(step.value.rows).toBe(6);
 });
+
+it("a chunk that fills up in the middle of a page of idempotency records leaves the rest to the next one", () => {
+  const shard = new Shard();
+  const sent = [..."1234567"];
+  for (const id of sent) shard.apply(START_MS, put("a", id, { idempotency: { id, fingerprint: "f" } }));
+  shard.checkpoint();
+  const copy = new SlotCopy(shard.store, shard.reader, SLOT, { ...SMALL_CHUNKS, lookRows: 5 });
+  const copied: string[] = [];
+  for (let chunk = copy.next(); chunk !== undefined; chunk = copy.next()) {
+    copied.push(...chunk.records.map(({ id }) => id));
+  }
+  expect(copied).toEqual(sent);
+});
