@@ -92,6 +92,9 @@ export class StandbyKeeper {
     this.#isReminded = false;
     this.#debt = undefined;
     if (standby === undefined || (await this.#hasToldAll(memberId(standby), debt.from))) return;
+    // A removed voter may never learn whether its last entries were committed, so it would retry until it is wiped. The
+    // change of members has set a reminder at the leader.
+    if (this.#isRemoved) return;
     this.#debt = olderOf(debt, this.#debt);
     this.#remind(this.#debt, RETRY_AT);
   }
@@ -117,6 +120,11 @@ export class StandbyKeeper {
     if (ports.remindOfStandby === undefined || this.#standby() === undefined) return;
     this.#isReminded = true;
     ports.remindOfStandby(debt, this.#behindMsMax * share);
+  }
+
+  get #isRemoved(): boolean {
+    const { core, options, ports } = this.#context;
+    return core.role !== "leader" && !ports.ownership.placed(options.shard).some((one) => memberId(one) === core.id);
   }
 
   get #behindMsMax(): number {

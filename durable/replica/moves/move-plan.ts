@@ -11,6 +11,11 @@ export type MoveTask =
    * again.
    */
   | { readonly kind: "give"; readonly move: SlotMove }
+  /**
+   * An earlier attempt has left the slot frozen. Its writers must not wait for other copies, or for the end of a pause,
+   * as a new attempt does.
+   */
+  | { readonly kind: "thaw"; readonly move: SlotMove }
   /** The move is decided: tell the target until it owns the slot, and then tell the Directory. */
   | { readonly kind: "finish"; readonly move: SlotMove }
   /**
@@ -39,6 +44,7 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
   for (const move of view.movesFrom(shard)) {
     listed.add(move.slot);
     if (isDecided(move)) finish.push({ kind: "finish", move });
+    else if (slots.record(move.slot)?.state === "frozen") finish.push({ kind: "thaw", move });
     else if (!slots.isFounded || slots.owns(move.slot)) others.push({ kind: "give", move });
   }
   for (const { slot, state, move: epoch, peer } of slots.records()) {

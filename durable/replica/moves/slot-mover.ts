@@ -257,6 +257,9 @@ export class SlotMover {
       case "give":
         await this.#give(steps, task.move);
         break;
+      case "thaw":
+        await this.#thaw(steps, task.move.slot);
+        break;
       case "finish":
         await this.#finish(steps, task.move);
         break;
@@ -271,11 +274,15 @@ export class SlotMover {
     }
   }
 
+  async #thaw(steps: Steps, slot: number): Promise<void> {
+    const record = this.#context.store.marks.slots.record(slot);
+    steps.isUrgent = true;
+    if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
+  }
+
   async #give(steps: Steps, move: SlotMove): Promise<void> {
     const { slot, epoch, from, to } = move;
-    const { store, ports } = this.#context;
-    const record = store.marks.slots.record(slot);
-    if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
+    const { ports } = this.#context;
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
     const id: MoveId = { slot, move: epoch, attempt };
     const copy = new SlotCopy(this.#context.store, ports.storage, slot, this.#context.options.copy);

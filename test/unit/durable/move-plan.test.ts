@@ -39,7 +39,12 @@ describe("the tasks of a source", () => {
   it("are to give the wanted slots away, however far an earlier leader has come", () => {
     const wished = withLists(FIRST, [move(A), move(B)], []);
     expect(tasks(wished)).toEqual([`give ${A}`, `give ${B}`]);
-    expect(tasks(wished, record(A, "copying"), record(B, "frozen"))).toEqual([`give ${A}`, `give ${B}`]);
+    expect(tasks(wished, record(A, "copying"))).toEqual([`give ${A}`, `give ${B}`]);
+  });
+
+  it("thaw a slot that an earlier attempt has left frozen, so that its writers do not wait for other copies", () => {
+    const wished = withLists(FIRST, [move(A), move(B)], []);
+    expect(tasks(wished, record(A, "copying"), record(B, "frozen"))).toEqual([`thaw ${B}`, `give ${A}`]);
   });
 
   it("begin with decided moves, even those that were cancelled too late", () => {
