@@ -1,4 +1,4 @@
-// The kinds of test, as listed in CONTRIBUTING.md. scripts/test.ts says which of them `npm test` runs, and which
+// The kinds of test, as listed in CONTRIBUTING.md. test/run.ts says which of them `npm test` runs, and which
 // `npm run test:slow`.
 
 import { cloudflareTest } from "@cloudflare/vitest-plugin";

@@ -1,13 +1,13 @@
 // `npm run bench`: compares Halo with bare Workers that do the same work without Halo. All run in turn on one machine.
 // Only ratios within a run are meaningful: absolute figures vary by a factor of two with the state of the machine.
 
-import { type Bar, bar, judge, type Verdict, verdictLine } from "./harness/bars.ts";
 import { amount, command, DIR, flag, JSON_FILE, text, whole, writeJson } from "./harness/command.ts";
 import { cpuUs, type Figure, generatorCpuUs, interleave, type Laps, p50, p99, rps } from "./harness/contender.ts";
 import { assertRealDisk, factsOf } from "./harness/environment.ts";
 import { type BenchPath, selectPaths } from "./harness/paths.ts";
 import { onStage } from "./harness/stage.ts";
 import { align, round, rounded, type Spread } from "./harness/statistics.ts";
+import { type Bar, bar, judge, type Verdict, verdictLine } from "./harness/targets.ts";
 
 const FULL = { rounds: 5, seconds: 5, warmupSeconds: 1 };
 const QUICK = { rounds: 3, seconds: 1.5, warmupSeconds: 0.4 };

@@ -2,8 +2,6 @@
 // It does not know what the requests mean.
 
 import { mergeBookmarks } from "./bookmark.ts";
-import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
-import type { Defaults } from "./defaults.ts";
 import {
   errorOfReply,
   HaloError,
@@ -13,9 +11,11 @@ import {
   invalid,
   type Problem,
 } from "./errors.ts";
-import { defined } from "./given.ts";
 import { type Headers, pathOf } from "./headers.ts";
 import { parseBody } from "./json.ts";
+import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./options/call-options.ts";
+import type { Defaults } from "./options/defaults.ts";
+import { defined } from "./options/given.ts";
 import {
   judgeOf,
   nowMs,

@@ -16,13 +16,13 @@
 // cancelled with that request. Elsewhere, all callers would get the same mutable object. The lease has the same effect
 // for all processes, and costs a round trip.
 
-import type { CallOptions, ReadOptions } from "./call-options.ts";
 import { type Codec, encodeWith } from "./codec.ts";
 import { type BytesReply, type Core, callOf } from "./core.ts";
 import { type Entry, entryOf } from "./entry.ts";
 import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "./errors.ts";
-import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./fill-options.ts";
 import { withDefaults, writeHeaders } from "./headers.ts";
+import type { CallOptions, ReadOptions } from "./options/call-options.ts";
+import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./options/fill-options.ts";
 import { withDeadline } from "./retry.ts";
 
 /** The methods of the client that a fill calls. */

@@ -7,11 +7,11 @@ import { retryAfterMsOf } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import { HaloLock, type Held, type LockOptions } from "./lock.ts";
 import { ManyClient } from "./many.ts";
-import { createCore, type HaloOptions } from "./options.ts";
-import type { FetchOptions, RequestLike, ResponseCache } from "./response-options.ts";
+import { createCore, type HaloOptions } from "./options/options.ts";
+import type { FetchOptions, RequestLike, ResponseCache } from "./options/response-options.ts";
 
 /** Loads the code for whole responses, so that programs which only store values never run it. */
-const responses = () => import("../responses/client.ts");
+const responses = () => import("./responses/client.ts");
 
 export interface RateLimit {
   readonly limit: number;

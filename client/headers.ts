@@ -1,9 +1,9 @@
 // Converts the options of a write to headers, for a single request, and to JSON, for an operation in a batch.
 
-import type { WriteOptions } from "./call-options.ts";
 import { bytes, encodeWith, type Json, text, toBase64, toWire, type WireValue } from "./codec.ts";
 import { invalid } from "./errors.ts";
-import { defined, given } from "./given.ts";
+import type { WriteOptions } from "./options/call-options.ts";
+import { defined, given } from "./options/given.ts";
 import type { Bytes } from "./transport.ts";
 
 /**

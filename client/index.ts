@@ -1,8 +1,7 @@
 // The public exports of the client.
 
-export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
+export type { ResponsePolicy } from "../common/http/response-policy.ts";
 export { bytes, type Codec, type CodecAndOptions, type Json, json, text } from "./codec.ts";
-export type { Defaults } from "./defaults.ts";
 export type { Entry, EntryInfo, FoundEntry, UndecodedEntry } from "./entry.ts";
 export {
   HaloBatchError,
@@ -25,7 +24,6 @@ export {
   HaloUnavailableError,
   HaloUnknownOutcomeError,
 } from "./errors.ts";
-export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./fill-options.ts";
 export * from "./halo.ts";
 export type { Conditions, Lifetime, SetOptions } from "./headers.ts";
 export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./lock.ts";
@@ -41,6 +39,9 @@ export type {
   TransactionResult,
 } from "./many.ts";
 export { type Counted, type IncrementOptions, type ItemResult, type Operation, op, type Stored } from "./operation.ts";
+export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./options/call-options.ts";
+export type { Defaults } from "./options/defaults.ts";
+export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./options/fill-options.ts";
 export type {
   BindingOptions,
   ClientOptions,
@@ -48,9 +49,8 @@ export type {
   HttpOptions,
   ServiceBinding,
   TransportOptions,
-} from "./options.ts";
-export type { FetchOptions, MatchOptions, ResponseCache } from "./response-options.ts";
-export type { ResponsePolicy } from "./response-policy.ts";
+} from "./options/options.ts";
+export type { FetchOptions, MatchOptions, ResponseCache } from "./options/response-options.ts";
 export type { RetryOptions } from "./retry.ts";
 export type { TransactionContext, TransactionEntry, TransactionOptions, TransactionWork } from "./transaction.ts";
 export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./transport.ts";

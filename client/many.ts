@@ -5,10 +5,10 @@ import { type Codec, type CodecAndOptions, fromWire, type Json, tryDecode, type 
 import type { CallOptions, ReadOptions, WriteOptions } from "./core.ts";
 import type { FoundEntry } from "./entry.ts";
 import type { HaloDecodeError } from "./errors.ts";
-import { given } from "./given.ts";
 import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaults } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { type ItemResults, type Operation, op, type Results, type Stored, type WireResult } from "./operation.ts";
+import { given } from "./options/given.ts";
 import { commit, type TransactionOptions, type TransactionWork, transact } from "./transaction.ts";
 import { ValueClient } from "./values.ts";
 

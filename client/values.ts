@@ -5,10 +5,10 @@ import { type BytesReply, type Call, type Core, callOf, type ReadOptions, type W
 import { decoded, type Entry, type EntryInfo, entryOf, infoOf } from "./entry.ts";
 import { HaloError, HaloPreconditionFailedError, invalid, notHalo, numberOf, settled } from "./errors.ts";
 import { fill } from "./fill.ts";
-import type { Filled, GetOrSetOptions, Loader } from "./fill-options.ts";
 import { bytesOf, type Conditions, type Lifetime, type SetOptions, withDefaults, writeHeaders } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { type Counted, countedOf, counterBody, type IncrementOptions, type Stored, storedOf } from "./operation.ts";
+import type { Filled, GetOrSetOptions, Loader } from "./options/fill-options.ts";
 import { nowMs } from "./retry.ts";
 import type { ByteStream } from "./transport.ts";
 

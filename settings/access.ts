@@ -2,10 +2,10 @@
 // pages.
 
 import * as z from "zod";
-import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../durable/store/keyspace.ts";
-import { once } from "../routing/once.ts";
-import { OBSERVING, SCOPES } from "../worker/access/principal.ts";
+import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
+import { once } from "../common/once.ts";
 import { json, type Kind, normalizedUrl, type Read } from "./kinds.ts";
+import { OBSERVING, SCOPES } from "./principal.ts";
 
 /** The shortest root token. 16 random characters of base64 are 96 bits, too many to guess over a network. */
 export const TOKEN_CHARS_MIN = 16;

@@ -1,11 +1,11 @@
 // Pure. The settings that determine the cluster's shape, and a check that they fit together.
 
-import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../routing/cluster-config.ts";
-import { ERAS_MAX, type Era, FIRST_ERA } from "../routing/era.ts";
-import { type Placement, regionsOfShard } from "../routing/home.ts";
-import type { RegionWeights } from "../routing/load-balancer.ts";
-import { REGIONS, type Region } from "../routing/region.ts";
-import { STANDBY_REGIONS, type StandbyRegion } from "../routing/standby.ts";
+import type { RegionWeights } from "../routing/balancing/load-balancer.ts";
+import { type Placement, regionsOfShard } from "../routing/regions/home.ts";
+import { REGIONS, type Region } from "../routing/regions/region.ts";
+import { STANDBY_REGIONS, type StandbyRegion } from "../routing/regions/standby.ts";
+import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../routing/topology/cluster-config.ts";
+import { ERAS_MAX, type Era, FIRST_ERA } from "../routing/topology/incarnation.ts";
 import { among, choice, decimal, type Kind, list, type Read, whole } from "./kinds.ts";
 
 export const replicaCount = among(REPLICA_COUNTS);

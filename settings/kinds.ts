@@ -1,7 +1,7 @@
 // Pure. Kinds of values that a variable can hold. A kind parses the variable's text and describes what it expects.
 
 import * as z from "zod";
-import { once } from "../routing/once.ts";
+import { once } from "../common/once.ts";
 
 export type Read<T> =
   | { readonly ok: true; readonly value: T }

@@ -3,11 +3,11 @@
 //   {"sessions": {"ttlSeconds": 1800, "maxValueBytes": 65536}, "ledger": {"quotaBytes": 1000000000, "evict": false}}
 
 import * as z from "zod";
-import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../durable/store/keyspace.ts";
-import { LARGE_VALUE_BYTES_MAX, TTL_MS_MAX } from "../durable/store/limits.ts";
-import type { Namespaces } from "../durable/store/namespace-settings.ts";
-import { BALANCE_POLICIES, EXPECTED_BALANCE_POLICY } from "../routing/balance-policy.ts";
+import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
+import { LARGE_VALUE_BYTES_MAX, TTL_MS_MAX } from "../common/keys/limits.ts";
+import { BALANCE_POLICIES, EXPECTED_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
 import { json, type Kind } from "./kinds.ts";
+import type { Namespaces } from "./namespace-settings.ts";
 
 const MS_PER_SECOND = 1_000;
 /** The most namespaces in the variable, which the platform limits to 5 kB. */

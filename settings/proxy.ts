@@ -1,9 +1,9 @@
 // Pure. Settings of the caching proxy (docs/use/responses.md, "In front of an origin").
 
 import * as z from "zod";
-import type { ResponsePolicy } from "../client/response-policy.ts";
-import { TTL_SECONDS_MAX } from "../worker/http/cache-control.ts";
-import { areTagsValid } from "../worker/http/tags.ts";
+import { TTL_SECONDS_MAX } from "../common/http/cache-control.ts";
+import type { ResponsePolicy } from "../common/http/response-policy.ts";
+import { areTagsValid } from "../common/http/tags.ts";
 import { type AddressRange, parseAddressRange } from "./address-range.ts";
 import { json, type Kind, list, matching, normalizedUrl } from "./kinds.ts";
 

@@ -1,16 +1,14 @@
 // Pure. All settings of a deployment, one row each. The edge, the objects, `halo doctor`, `halo init` and local
-// clusters read this table. `npm run settings` writes docs/operate/settings.md and the descriptions in package.json
+// clusters read this table. `npm run generate` writes docs/operate/settings.md and the descriptions in package.json
 // from it.
 //
 // To add a setting, add a row here and use it.
 
-import { DEFAULT_TIMING } from "../durable/replication/config.ts";
-import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MAX_DEFAULT, STORAGE_BYTES_MIN } from "../durable/store/eviction/budget.ts";
-import { BALANCE_POLICIES, DEFAULT_BALANCE_POLICY } from "../routing/balance-policy.ts";
-import { CLUSTER_NAME, SHARDS_MAX } from "../routing/cluster-config.ts";
-import { PLACEMENTS } from "../routing/home.ts";
-import { BOUND_MS_MAX, type Consistency, parseConsistency } from "../worker/http/consistency.ts";
-import { COPY_MS_MAX } from "../worker/l1/copy-age.ts";
+import { BOUND_MS_MAX, type Consistency, parseConsistency } from "../common/http/consistency.ts";
+import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MAX_DEFAULT, STORAGE_BYTES_MIN } from "../common/keys/budget.ts";
+import { BALANCE_POLICIES, DEFAULT_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
+import { PLACEMENTS } from "../routing/regions/home.ts";
+import { CLUSTER_NAME, SHARDS_MAX } from "../routing/topology/cluster-config.ts";
 import { corsOrigins, rootToken, scopedTokens, signingKey } from "./access.ts";
 import {
   era,
@@ -24,8 +22,10 @@ import {
 } from "./cluster.ts";
 import { choice, decimal, type Kind, matching, optional, whole } from "./kinds.ts";
 import { namespaceSettings } from "./namespaces.ts";
+import { COPY_MS_MAX } from "./near-cache-age.ts";
 import { addressRanges, hostList, originUrl, proxyRules } from "./proxy.ts";
 import { collectorUrl, headerPairs, secureUrl } from "./telemetry.ts";
+import { DEFAULT_TIMING } from "./timing.ts";
 
 export interface Setting<T = unknown> {
   readonly kind: Kind<T>;

@@ -7,37 +7,37 @@
 // bodies.
 
 import { type Context, Hono } from "hono";
-import { DEFAULT_NAMESPACE } from "../durable/store/keyspace.ts";
-import type { SlowEntry } from "../durable/telemetry/slow-log.ts";
-import { type AuditLog, type AuditLogDeps, createAuditLog } from "./access/audit-log.ts";
-import { ROOT } from "./access/principal.ts";
-import { createSignedTokens } from "./access/signed-tokens.ts";
-import { createSignedUrls } from "./access/signed-urls.ts";
-import { TokenLimits } from "./access/token-limits.ts";
-import type { ShardClient } from "./clients/operations.ts";
-import type { AdminPort } from "./clients/ports.ts";
-import { createShardClient, type ShardClientDeps, type ShardClientOptions } from "./clients/shard-client.ts";
+import { describeConsistency } from "../common/http/consistency.ts";
+import { problem } from "../common/http/problem.ts";
+import { DEFAULT_NAMESPACE } from "../common/keys/keyspace.ts";
+import { MemoryBudget } from "../common/memory-budget.ts";
+import type { SlowEntry } from "../common/telemetry/slow-log.ts";
+import { ROOT } from "../settings/principal.ts";
+import { EVENT_STREAMS, OpenStreams } from "./admin/routes/open-streams.ts";
+import type { TopologyAdmin } from "./admin/routes/topology.ts";
+import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
+import { createAuthenticator } from "./auth/authenticator.ts";
+import { createSignedTokens } from "./auth/signed-tokens.ts";
+import { createSignedUrls } from "./auth/signed-urls.ts";
+import { TokenLimits } from "./auth/token-limits.ts";
 import type { EdgeConfig } from "./config.ts";
 import { clusterTag } from "./http/bookmark.ts";
-import { describeConsistency } from "./http/consistency.ts";
 import { KEY_PATH, keyOf } from "./http/key.ts";
-import { problem } from "./http/problem.ts";
-import { createNearClient, type NearClientDeps } from "./l1/near-client.ts";
-import { MemoryBudget } from "./memory/budget.ts";
-import { createAuthenticator } from "./middleware/authenticator.ts";
-import { answerOrigin } from "./middleware/cross-origin.ts";
-import { createGate } from "./middleware/gate.ts";
-import { replyAfterBody } from "./middleware/unread-body.ts";
-import { pathIn } from "./path-in.ts";
+import { createNearClient, type NearClientDeps } from "./near-cache/near-client.ts";
 import { type ProxyLoader, withProxy } from "./proxy/with-proxy.ts";
-import type { CreateRouteGroup, RouteGroup, Serve } from "./route-group.ts";
-import { EVENT_STREAMS, OpenStreams } from "./routes/admin/open-streams.ts";
-import type { TopologyAdmin } from "./routes/admin/topology.ts";
-import { KEY_ROUTE } from "./routes/key-route.ts";
-import type { Shared } from "./routes/kv-context.ts";
-import { problemReply } from "./routes/replies.ts";
-import type { EdgeDeps } from "./routes/route.ts";
+import { answerOrigin } from "./router/cross-origin.ts";
+import { createGate } from "./router/gate.ts";
+import { pathIn } from "./router/path-in.ts";
+import { problemReply } from "./router/replies.ts";
+import type { EdgeDeps } from "./router/route.ts";
+import type { CreateRouteGroup, RouteGroup, Serve } from "./router/route-group.ts";
+import { replyAfterBody } from "./router/unread-body.ts";
+import type { ShardClient } from "./shards/operations.ts";
+import type { AdminPort } from "./shards/ports.ts";
+import { createShardClient, type ShardClientDeps, type ShardClientOptions } from "./shards/shard-client.ts";
 import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
+import { KEY_ROUTE } from "./v1/kv/key-route.ts";
+import type { Shared } from "./v1/kv/kv-context.ts";
 
 export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
   readonly admin: TopologyAdmin;
@@ -167,7 +167,7 @@ async function groupOf(
   const operators = pathIn(request, []).startsWith(CLIENT_PATH) ? undefined : deps.operatorRoutes;
   const name = operators === undefined ? "client" : "operator";
   if (loaded[name] !== undefined) return loaded[name];
-  const create = operators === undefined ? (await import("./other-routes.ts")).createOtherRoutes : await operators();
+  const create = operators === undefined ? (await import("./v1/other-routes.ts")).createOtherRoutes : await operators();
   // Race: another request may have created the routes in the meantime.
   if (loaded[name] !== undefined) return loaded[name];
   const group = created(create);

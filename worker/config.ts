@@ -1,12 +1,13 @@
 // The edge's configuration, made from the deployment's settings once per isolate.
 
-import { type TelemetryConfig, telemetryOf } from "../durable/telemetry/telemetry-config.ts";
+import type { TelemetryConfig } from "../common/telemetry/config.ts";
 import type { Founded } from "../durable/wire/edge-report.ts";
-import type { ClusterConfig } from "../routing/cluster-config.ts";
+import type { ClusterConfig } from "../routing/topology/cluster-config.ts";
 import type { SigningKey } from "../settings/access.ts";
 import { clusterOf } from "../settings/cluster.ts";
 import type { Settings } from "../settings/read.ts";
-import { type ScopedToken, scopedTokenOf } from "./access/scoped-tokens.ts";
+import { telemetryOf } from "../settings/telemetry-config.ts";
+import { type ScopedToken, scopedTokenOf } from "./auth/scoped-tokens.ts";
 
 export interface EdgeConfig {
   readonly settings: Settings;

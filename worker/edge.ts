@@ -3,34 +3,34 @@
 
 import { waitUntil } from "cloudflare:workers";
 import type { Hono } from "hono";
-import { changeTopology, rouseSources } from "../durable/control/topology-admin.ts";
-import { readCopies } from "../durable/object/copies.ts";
-import { createDirectoryClient, type DirectoryClient } from "../durable/object/directory-client.ts";
-import { foundingTopologyOf } from "../durable/object/founding-topology.ts";
-import { isolateId } from "../durable/object/isolate.ts";
-import { type HaloEnv, missingClasses } from "../durable/object/namespaces.ts";
-import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../durable/store/namespace-settings.ts";
+import { isolateId } from "../common/isolate.ts";
+import { isolateBudget } from "../common/memory-budget.ts";
+import { VERSION } from "../common/version.ts";
 import type { Founded } from "../durable/wire/edge-report.ts";
-import { type BalancePolicy, Balancers } from "../routing/balance-policy.ts";
-import type { Region } from "../routing/region.ts";
-import { regionNear } from "../routing/region-distance.ts";
-import { ReplicaLoads } from "../routing/replica-loads.ts";
-import { TopologyView } from "../routing/topology-view.ts";
+import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
+import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.ts";
+import { readCopies } from "../durable/wire/stubs/standbys.ts";
+import { changeTopology, rouseSources } from "../durable/wire/stubs/topology-admin.ts";
+import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
+import { ReplicaLoads } from "../routing/balancing/replica-loads.ts";
+import type { Region } from "../routing/regions/region.ts";
+import { regionNear } from "../routing/regions/region-distance.ts";
+import { foundingTopologyOf } from "../routing/topology/bootstrap-topology.ts";
+import { TopologyView } from "../routing/topology/topology-view.ts";
+import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
 import { readSettings, type Variables } from "../settings/read.ts";
+import type { TopologyAdmin } from "./admin/routes/topology.ts";
 import { type AppDeps, createApp } from "./app.ts";
-import { EdgeReporter } from "./clients/edge-reporter.ts";
-import type { Timers } from "./clients/ports.ts";
-import { createReplicaPort } from "./clients/replica-port.ts";
-import { SharedTimers, type TimerPlatform } from "./clients/shared-timers.ts";
-import { TopologyHolder } from "./clients/topology-holder.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
-import { dataCentreCopies } from "./l1/data-centre.ts";
-import { isolateBudget } from "./memory/budget.ts";
-import { createClosedEdge } from "./middleware/misconfigured.ts";
-import { replyAfterBody } from "./middleware/unread-body.ts";
-import type { TopologyAdmin } from "./routes/admin/topology.ts";
+import { dataCentreCopies } from "./near-cache/data-centre.ts";
+import { createClosedEdge } from "./router/misconfigured.ts";
+import { replyAfterBody } from "./router/unread-body.ts";
+import type { Timers } from "./shards/ports.ts";
+import { EdgeReporter } from "./shards/rpc/edge-reporter.ts";
+import { createReplicaPort } from "./shards/rpc/replica-port.ts";
+import { SharedTimers, type TimerPlatform } from "./shards/rpc/shared-timers.ts";
+import { TopologyHolder } from "./shards/topology-holder.ts";
 import type { Analytics } from "./telemetry/edge-telemetry.ts";
-import { VERSION } from "./version.ts";
 
 type Env = HaloEnv & {
   /** Workers Analytics Engine; absent: the edge writes no data points. */

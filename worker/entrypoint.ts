@@ -4,8 +4,8 @@
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.
 
 import { byteStream, type HaloRequest, type HaloResponse, type Place } from "../client/transport.ts";
-import { fromInside } from "./access/insiders.ts";
-import { ORIGIN, PlainReply, plainRequest } from "./plain-request.ts";
+import { fromInside } from "./auth/binding-callers.ts";
+import { ORIGIN, PlainReply, plainRequest } from "./router/plain-request.ts";
 
 /**
  * The most bytes of a reply inside the RPC message. Larger replies are streamed. The parts of large values have this

@@ -1,6 +1,6 @@
 // The handler of Halo's HTTP interface, for a Worker of its own or mounted below a path of another Worker.
 
-import { urlBelow } from "./base-path.ts";
+import { urlBelow } from "./router/base-path.ts";
 
 export interface HandlerOptions {
   /** Path of the host Worker below which Halo answers, such as `/cache`. Default: the root. */
@@ -34,7 +34,7 @@ export const clientHandler = {
 
 const CONSOLE_URL = /^\w+:\/\/[^/]*\/console(?:[/?]|$)/;
 
-const operatorRoutes = async () => (await import("./operators.ts")).createOperatorRoutes;
+const operatorRoutes = async () => (await import("./admin/operators.ts")).createOperatorRoutes;
 const proxy = () => import("./proxy/proxy.ts");
 
 /**
@@ -65,7 +65,7 @@ export function createHandler(options: HandlerOptions = {}) {
     },
 
     async scheduled(_controller: ScheduledController, env: object, _context?: HandlerContext): Promise<void> {
-      const { runSweep } = await import("./run-sweep.ts");
+      const { runSweep } = await import("./health-check/run.ts");
       await runSweep(env);
     },
   };

@@ -3,7 +3,6 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { bar, type Finding, judge } from "../harness/bars.ts";
 import { amount, command, DIR, JSON_FILE, text, UsageError, whole, writeJson } from "../harness/command.ts";
 import { type Contender, cpuUs, interleave, type Laps, p50, rps } from "../harness/contender.ts";
 import { type BenchPath, selectPaths } from "../harness/paths.ts";
@@ -11,6 +10,7 @@ import { report, TABLE_FILE } from "../harness/report.ts";
 import { onStage } from "../harness/stage.ts";
 import { round, spread } from "../harness/statistics.ts";
 import type { Halo } from "../harness/system.ts";
+import { bar, type Finding, judge } from "../harness/targets.ts";
 
 const SATURATED = selectPaths(["strong_get", "eventual_get", "l1_hit", "put"]);
 /** Strong GETs a second. A group sleeps at the first two rates, and holds a lease at the last. */

@@ -3,11 +3,11 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { verdictLine } from "../harness/bars.ts";
 import { amount, command, DIR, flag, selected, text, whole, writeJson } from "../harness/command.ts";
 import { assertRealDisk, factsOf } from "../harness/environment.ts";
 import { onStage, type Stage } from "../harness/stage.ts";
 import { align } from "../harness/statistics.ts";
+import { verdictLine } from "../harness/targets.ts";
 import type { Part, PartResult, Size } from "./part.ts";
 import { PARTS } from "./parts/index.ts";
 import { plots } from "./plots.ts";

@@ -1,7 +1,7 @@
 // Pure. The cost of a million operations at list prices, computed from counters. Halo's prices are those of the
 // cluster's own cost report. Prices of the systems it is compared with are from November 2026 (docs/operate/cost.md).
 
-import prices from "../../worker/telemetry/list-prices.json" with { type: "json" };
+import prices from "../../worker/admin/cost/list-prices.json" with { type: "json" };
 
 /** List prices in dollars for a million units. */
 export const PRICES = {

@@ -1,8 +1,8 @@
 // The parts of `npm run bench -- --all`. To add one, create a file in `parts/` and list it in `parts/index.ts`.
 
-import type { Bar, Findings } from "../harness/bars.ts";
 import type { Rounds } from "../harness/contender.ts";
 import type { Stage } from "../harness/stage.ts";
+import type { Bar, Findings } from "../harness/targets.ts";
 
 /** How much a run measures. The JSON contains every size. */
 export interface Size extends Rounds {

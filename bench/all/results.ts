@@ -1,9 +1,9 @@
 // Pure. The file that `--all --json FILE` writes, and the merging of parts that ran at different times. Its keys are a
 // stable interface: docs/understand/benchmarks.md explains them.
 
-import { judge, type Verdict } from "../harness/bars.ts";
 import type { Facts } from "../harness/environment.ts";
 import { rounded } from "../harness/statistics.ts";
+import { judge, type Verdict } from "../harness/targets.ts";
 import type { PartResult, Size } from "./part.ts";
 import { PARTS } from "./parts/index.ts";
 

@@ -1,8 +1,8 @@
 // Pure. Formats the required values (bars) and the results as Markdown for docs/understand/benchmarks/table.md. Columns
 // are padded, so that the source is readable too.
 
-import { barsTable, type Verdict } from "../harness/bars.ts";
 import { table } from "../harness/statistics.ts";
+import { barsTable, type Verdict } from "../harness/targets.ts";
 import { assertBars, type PartReport, type PartReports, verdictsOf } from "./results.ts";
 
 /**

@@ -1,11 +1,11 @@
 // Halo's eviction as a cache of fixed capacity: the production code over a table in memory. As in a replica,
 // checkpoints write rows to the table, and their size relative to the capacity is that of production.
 
+import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
+import { compareKeys } from "../../common/keys/keyspace.ts";
 import type { CheckpointReader, Entry, EntryHead, RowPosition } from "../../durable/store/entry.ts";
-import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../durable/store/eviction/budget.ts";
+import { Sweep } from "../../durable/store/eviction/eviction-scan.ts";
 import { EvictionPolicy } from "../../durable/store/eviction/policy.ts";
-import { Sweep } from "../../durable/store/eviction/sweep.ts";
-import { compareKeys } from "../../durable/store/keyspace.ts";
 import { accountedBytes } from "../../durable/store/sizes.ts";
 import { EMPTY_STORE_STATE, Store } from "../../durable/store/store.ts";
 import { slotOf } from "../../routing/slots.ts";

@@ -3,9 +3,9 @@
 // machine. Exit status 0: Halo answers more than LRU.
 
 import { LRUCache } from "lru-cache";
+import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { align } from "../harness/statistics.ts";
-import { SeededRandom, zipf } from "../seeded-random.ts";
 import { type Cache, haloCache } from "./halo-cache.ts";
 
 const KEYS = 100_000;

@@ -6,7 +6,7 @@
 import { readFileSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { fileURLToPath } from "node:url";
-import { pause } from "../../cluster/until.ts";
+import { pause } from "../../tools/local/until.ts";
 import { amount, command, DIR, flag, writeJson } from "../harness/command.ts";
 import { type Contender, cpuUs, interleave } from "../harness/contender.ts";
 import { factsOf } from "../harness/environment.ts";

@@ -2,12 +2,12 @@
 // them, and ratios are computed within a round.
 
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import { runClosedLoop, runOpenLoop } from "../load/loops.ts";
-import type { LoadResult, LoadTarget, Workload } from "../load/workload.ts";
-import type { Finding } from "./bars.ts";
+import { runClosedLoop, runOpenLoop } from "../../tools/load/loops.ts";
+import type { LoadResult, LoadTarget, Workload } from "../../tools/load/workload.ts";
 import { cpuSecondsOf } from "./processes.ts";
 import { ratioSpread, rounded, type Spread, spread } from "./statistics.ts";
 import { type Work, workOf, workSince } from "./system.ts";
+import type { Finding } from "./targets.ts";
 
 export interface Contender {
   /** Name in the JSON. */

@@ -5,7 +5,7 @@ import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, writeSync } f
 import { createRequire } from "node:module";
 import { cpus, loadavg, release, totalmem } from "node:os";
 import path from "node:path";
-import { projectRoot } from "../../cluster/project.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 import { UsageError } from "./command.ts";
 import { median } from "./statistics.ts";
 

@@ -2,10 +2,10 @@
 // or shed requests. So refused requests are repeated, over fewer connections and after the pause that the reply asks
 // for.
 
-import { pause } from "../../cluster/until.ts";
-import type { HttpReply } from "../load/http-reply.ts";
-import { runClosedLoop } from "../load/loops.ts";
-import type { LoadRequest, LoadTarget, Workload } from "../load/workload.ts";
+import type { HttpReply } from "../../tools/load/http-reply.ts";
+import { runClosedLoop } from "../../tools/load/loops.ts";
+import type { LoadRequest, LoadTarget, Workload } from "../../tools/load/workload.ts";
+import { pause } from "../../tools/local/until.ts";
 
 const CONNECTIONS_MIN = 4;
 /** Loading fails after this many rounds in a row without an accepted request. */

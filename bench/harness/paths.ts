@@ -1,8 +1,8 @@
 // The measured paths. A path is one kind of request to one system. A round runs them in this order, with compared paths
 // next to each other, so that the machine is in the same state for both.
 
-import { newToken } from "../../cluster/token.ts";
-import type { Workload } from "../load/workload.ts";
+import type { Workload } from "../../tools/load/workload.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { constantGets } from "../mixes/dialect.ts";
 import { selected } from "./command.ts";
 import type { System, SystemName } from "./system.ts";

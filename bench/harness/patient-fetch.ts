@@ -1,5 +1,5 @@
 // A `fetch` for commands that send one request after another. A shard may shed a request before it does anything, and
-// says when to retry. The load generator (`bench/load`) counts such replies instead.
+// says when to retry. The load generator (`tools/load`) counts such replies instead.
 
 const ATTEMPTS_MAX = 10;
 

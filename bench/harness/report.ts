@@ -1,9 +1,9 @@
 // Shows the bars of one command, and writes them into that command's section of a page.
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { barsTable, type Verdict, verdictLine } from "./bars.ts";
 import { text } from "./command.ts";
 import { align } from "./statistics.ts";
+import { barsTable, type Verdict, verdictLine } from "./targets.ts";
 
 export const TABLE_FILE = text("FILE", "write the bars into this page (docs/understand/benchmarks/cost.md)");
 

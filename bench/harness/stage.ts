@@ -3,10 +3,10 @@
 
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import path from "node:path";
-import { stateDir } from "../../cluster/project.ts";
-import { until } from "../../cluster/until.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import type { LoadResult } from "../load/workload.ts";
+import type { LoadResult } from "../../tools/load/workload.ts";
+import { stateDir } from "../../tools/local/project.ts";
+import { until } from "../../tools/local/until.ts";
 import { BATCH_KEYS, type MixSpec } from "../mixes/catalogue.ts";
 import { Mix } from "../mixes/mix.ts";
 import { UsageError } from "./command.ts";

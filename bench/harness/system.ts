@@ -4,15 +4,15 @@ import { mkdir } from "node:fs/promises";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import type * as Local from "../../cluster/local.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { projectRoot } from "../../cluster/project.ts";
-import { Runtime } from "../../cluster/runtime.ts";
-import { answeringReplicas, readStatus } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import type { LoadTarget } from "../load/workload.ts";
+import type { LoadTarget } from "../../tools/load/workload.ts";
+import type * as Local from "../../tools/local/local.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { Runtime } from "../../tools/local/runtime/runtime.ts";
+import { answeringReplicas, readStatus } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { readWorkerConfig } from "../../tools/local/worker-config.ts";
 import { DATA } from "../mixes/catalogue.ts";
 import { KEY_PATHS } from "../mixes/dialect.ts";
 import { Mix } from "../mixes/mix.ts";
@@ -144,7 +144,7 @@ export async function startHalo({ name, directory, shards = 1, ...options }: Hal
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
   const { token = newToken(), isInspectable, vars, checkout = projectRoot } = options;
-  const { startLocal }: typeof Local = await import(pathToFileURL(path.resolve(checkout, "cluster/local.ts")).href);
+  const { startLocal }: typeof Local = await import(pathToFileURL(path.resolve(checkout, "tools/local/local.ts")).href);
   const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable, vars });
   return {
     name,

@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 import type { Readable } from "node:stream";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
+import { readWorkerConfig } from "../../tools/local/worker-config.ts";
 import { cpuSecondsOfThreads } from "./processes.ts";
 
 /** The path of the workerd that Miniflare starts too. */

@@ -2,10 +2,10 @@
 // process with -9, and reads them again. It measures how long each shard takes to answer its first read after a cold
 // start. Exit status 0: every value was there both times, and every first read came in time.
 
-import { clusterConfig } from "../../cluster/cluster-options.ts";
-import { newToken } from "../../cluster/token.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { buildTopology } from "../../routing/topology.ts";
+import { buildTopology } from "../../routing/topology/topology.ts";
+import { clusterConfig } from "../../tools/local/cluster-options.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { VALUE_BYTES } from "../data-set.ts";
 import { amount, command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";

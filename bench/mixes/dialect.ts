@@ -1,8 +1,8 @@
 // How each system is asked for the value of a key. The baselines and the front of redis serve Halo's paths too.
 
+import type { HttpReply } from "../../tools/load/http-reply.ts";
+import type { LoadRequest, Workload } from "../../tools/load/workload.ts";
 import { CONSTANT_TEXT } from "../data-set.ts";
-import type { HttpReply } from "../load/http-reply.ts";
-import type { LoadRequest, Workload } from "../load/workload.ts";
 import type { MixSpec } from "./catalogue.ts";
 
 export interface Dialect {

@@ -1,11 +1,11 @@
 // The keys of one workload in one system. It creates the requests, and checks every reply against a ledger of the
 // writes.
 
+import type { HttpReply } from "../../tools/load/http-reply.ts";
+import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
+import type { Workload } from "../../tools/load/workload.ts";
 import { keyName, sequenceOf, valueText } from "../data-set.ts";
 import { type Addressee, type JudgingRequest, sendAll } from "../harness/loading.ts";
-import type { HttpReply } from "../load/http-reply.ts";
-import type { Workload } from "../load/workload.ts";
-import { SeededRandom, zipf } from "../seeded-random.ts";
 import { BATCH_KEYS, type MixSpec, type Operation, SCAN_KEYS, ZIPF_SKEW } from "./catalogue.ts";
 import { type Dialect, HALO, unexpected } from "./dialect.ts";
 import { Ledger } from "./ledger.ts";

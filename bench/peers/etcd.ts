@@ -2,8 +2,8 @@
 // write are compared with them. Reads are linearizable. A put is on the disks of two members before it is answered.
 
 import path from "node:path";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { until } from "../../cluster/until.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { until } from "../../tools/local/until.ts";
 import type { Dialect } from "../mixes/dialect.ts";
 import { type Peer, startPeer } from "./peer.ts";
 

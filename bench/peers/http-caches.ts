@@ -3,7 +3,7 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { type Peer, startPeer, untilListening } from "./peer.ts";
 
 export async function startNginx(directory: string, origin: string): Promise<Peer | undefined> {

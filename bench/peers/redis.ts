@@ -2,7 +2,7 @@
 // cache in memory that neither replicates nor persists. It promises less than Halo, but is what most people use.
 
 import { fileURLToPath } from "node:url";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { KEY_PATHS } from "../mixes/dialect.ts";
 import { type Peer, startPeer, untilListening } from "./peer.ts";
 

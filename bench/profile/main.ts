@@ -5,15 +5,15 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { stateDir } from "../../cluster/project.ts";
+import { runClosedLoop } from "../../tools/load/loops.ts";
+import type { Workload } from "../../tools/load/workload.ts";
+import { stateDir } from "../../tools/local/project.ts";
 import { amount, command, DIR, JSON_FILE, text, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
 import { selectPaths } from "../harness/paths.ts";
 import { onStage } from "../harness/stage.ts";
 import { align, round, sum } from "../harness/statistics.ts";
 import type { System } from "../harness/system.ts";
-import { runClosedLoop } from "../load/loops.ts";
-import type { Workload } from "../load/workload.ts";
 import { type CpuProfile, selfTimes, withSources } from "./cpu-profile.ts";
 import { Inspector } from "./inspector.ts";
 

@@ -2,14 +2,14 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
-import { startOrigin } from "../../cluster/origin.ts";
+import { startOrigin } from "../../tools/local/origin.ts";
 import { CONSTANT_TEXT } from "../data-set.ts";
-import { bar, type Finding, judge, verdictLine } from "../harness/bars.ts";
 import { amount, command, DIR, flag, whole } from "../harness/command.ts";
 import { type Contender, cpuUs, interleave, type Laps, rps } from "../harness/contender.ts";
 import { onStage, type Stage } from "../harness/stage.ts";
 import { align, median, round, spread } from "../harness/statistics.ts";
 import type { System } from "../harness/system.ts";
+import { bar, type Finding, judge, verdictLine } from "../harness/targets.ts";
 
 const OPTIONS = {
   rounds: whole(5, "rounds"),

@@ -2,8 +2,8 @@
 // shard with three replicas in a local workerd. The figures are counts from the replicas, not times. They include rows
 // that checkpoints and merges will write later. Exit status 0: every reply was right.
 
-import { pause, until } from "../../cluster/until.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
+import { pause, until } from "../../tools/local/until.ts";
 import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
 import { patientFetch } from "../harness/patient-fetch.ts";
@@ -11,9 +11,9 @@ import { report, TABLE_FILE } from "../harness/report.ts";
 import { onStage } from "../harness/stage.ts";
 import { align, sum } from "../harness/statistics.ts";
 import { type Halo, workOf, workSince } from "../harness/system.ts";
-import { verdictsOn } from "./bars.ts";
 import { COMMANDS, type Command, type Cost, type Send, type Sent } from "./commands.ts";
 import { comparisonOf } from "./comparison.ts";
+import { verdictsOn } from "./targets.ts";
 
 /** Concurrent operations in the second run of each command. */
 const TOGETHER = 16;

@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
-import { projectRoot, stateDir } from "../../cluster/project.ts";
+import { projectRoot, stateDir } from "../../tools/local/project.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { rounded, spread } from "../harness/statistics.ts";
 import { startCpuMs } from "../harness/worker-start.ts";
@@ -22,7 +22,7 @@ const OPTIONS = { starts: whole(25, "starts of each Worker"), json: JSON_FILE };
 
 export const start = command("start", OPTIONS, async ({ starts, json }) => {
   const directory = path.join(stateDir, "start");
-  await run(process.execPath, "scripts/build-package.ts");
+  await run(process.execPath, "tools/scripts/build-package.ts");
   // Inside the project, `halo-cache` is the package itself.
   mkdirSync(directory, { recursive: true });
   for (const [name, source] of Object.entries(WORKERS)) {

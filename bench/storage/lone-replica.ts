@@ -1,14 +1,14 @@
 // A shard with one replica in this process: the production replica and adapter on Node's SQLite, with a manual clock.
 // Turns are timed by the processor time of this thread, which other work on the machine hardly changes.
 
-import { SqlReplicaStorage } from "../../durable/adapters/sql-storage.ts";
-import { Ownership } from "../../durable/replica/ownership.ts";
-import { DEFAULT_STORAGE_OPTIONS } from "../../durable/replica/requests/admission.ts";
-import { ShardReplica } from "../../durable/replica/shard-replica.ts";
-import { DEFAULT_TIMING } from "../../durable/replication/config.ts";
+import { Ownership } from "../../durable/shard/ownership.ts";
+import { ShardReplica } from "../../durable/shard/shard-replica.ts";
+import { DEFAULT_STORAGE_OPTIONS } from "../../durable/shard/writes/admission.ts";
+import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import { PROTOCOL_VERSION } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { buildTopology } from "../../routing/topology.ts";
+import { buildTopology } from "../../routing/topology/topology.ts";
+import { DEFAULT_TIMING } from "../../settings/timing.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import { SqliteDisk } from "../../test/support/sqlite-disk.ts";
 import { VALUE_BYTES } from "../data-set.ts";

@@ -2,12 +2,12 @@
 // runs in this process. Its rows are scaled to a shard: two replicas store each log entry at once, and all three store the
 // state. Times are processor time, without the disk and the calls. Exit status 0: every bar is met.
 
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
-import { bar, type Findings, found, judge } from "../harness/bars.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { report, TABLE_FILE } from "../harness/report.ts";
 import { median, percentile } from "../harness/statistics.ts";
 import { REPLICAS } from "../harness/system.ts";
+import { bar, type Findings, found, judge } from "../harness/targets.ts";
 import { BATCH, cpuMs, LoneReplica } from "./lone-replica.ts";
 
 const FEW_KEYS = 10_000;

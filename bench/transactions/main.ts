@@ -1,9 +1,9 @@
 // `npm run bench -- transactions`: what a transaction over shards costs, beside PUTs and beside transactions within one
 // shard. The figures come from the simulator, so they are the same on every machine. Exit status 0: every bar is met.
 
-import { bar, judge, verdictLine } from "../harness/bars.ts";
 import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { align, round, spread } from "../harness/statistics.ts";
+import { bar, judge, verdictLine } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
 
 /** As in a new cluster. */

@@ -2,12 +2,12 @@
 // object cannot hibernate. An object that is idle, without a call or a timer, costs nothing. After ten such seconds it
 // loses its memory.
 
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
 import type { Instance } from "../../test/simulation/instance.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
 import type { World } from "../../test/simulation/world.ts";
-import PRICES from "../../worker/telemetry/list-prices.json" with { type: "json" };
+import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
 import { round } from "../harness/statistics.ts";
 
 const HIBERNATES_AFTER_MS = 10_000;

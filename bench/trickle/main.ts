@@ -2,16 +2,16 @@
 // default cluster, and gets a request a second or less. `bill.ts` applies the platform's price rules. Exit status 0:
 // every bar is met.
 
-import { systemKey } from "../../durable/store/keyspace.ts";
-import { DEFAULT_BALANCE_POLICY } from "../../routing/balance-policy.ts";
+import { systemKey } from "../../common/keys/keyspace.ts";
+import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
-import { type Bar, bar, found, judge } from "../harness/bars.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { report, TABLE_FILE } from "../harness/report.ts";
 import { align, round } from "../harness/statistics.ts";
+import { type Bar, bar, found, judge } from "../harness/targets.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
 import { User } from "../world/user.ts";
 import { Bill, dollars, type Usage } from "./bill.ts";

@@ -3,15 +3,15 @@
 // this machine. They leave out processor time, and the way from the client to the nearest edge. Exit status 0: every
 // bar is met.
 
-import type { Region } from "../../routing/region.ts";
-import { judge, verdictLine } from "../harness/bars.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
-import { BARS, type Figures, findingsOf } from "./bars.ts";
+import { judge, verdictLine } from "../harness/targets.ts";
 import { OBJECT_REGIONS, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
 import * as load from "./scenarios.ts";
+import { BARS, type Figures, findingsOf } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
 const VOTER_REGIONS: Option<Voters> = {

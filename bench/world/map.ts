@@ -1,6 +1,6 @@
 // Pure. The regions of the benchmark, and the round trips between them. They are those of the simulator's far worlds.
 
-import type { Region } from "../../routing/region.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { delayBetweenMs } from "../../test/simulation/far-worlds.ts";
 
 /** Where requests come from. The round trips between all of these are known. */

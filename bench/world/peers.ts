@@ -1,6 +1,6 @@
 // Pure. What other stores would take from the same regions, computed from the same round trips. Nothing of them is run.
 
-import type { Region } from "../../routing/region.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { nearest, OBJECT_REGIONS, roundTripMs } from "./map.ts";
 
 /** Milliseconds. Undefined: the store does not offer it. */

@@ -2,10 +2,10 @@
 // and edge client run in virtual time, without faults. The simulator runs one planet at a time: call `end()` before you
 // create the next one.
 
-import { DEFAULT_STORAGE_LIMITS } from "../../durable/adapters/sql-storage.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
-import { DEFAULT_TIMING } from "../../durable/replication/config.ts";
-import type { Region } from "../../routing/region.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
+import { DEFAULT_STORAGE_LIMITS } from "../../durable/storage/sql-storage.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { DEFAULT_TIMING } from "../../settings/timing.ts";
 import { Edge } from "../../test/simulation/edge.ts";
 import type { SeededRandom } from "../../test/simulation/random.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";

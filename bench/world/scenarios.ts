@@ -1,6 +1,6 @@
 // What happens on each planet, and the figures that come of it.
 
-import type { Region } from "../../routing/region.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
 import { farthest, OBJECT_REGIONS, REGIONS } from "./map.ts";
 import { Planet, type Sample, type Served, type Stream, type Voters } from "./planet.ts";

@@ -1,8 +1,8 @@
 // One session of a client at the edge of its region. It sends the bookmark that its earlier replies have given it.
 
-import { storedKey } from "../../durable/store/keyspace.ts";
-import type { ConsistencyLevel } from "../../durable/wire/consistency-level.ts";
-import { DEFAULT_BALANCE_POLICY } from "../../routing/balance-policy.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { storedKey } from "../../common/keys/keyspace.ts";
+import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { Edge } from "../../test/simulation/edge.ts";
 import { advanceFrom, type Bookmark, withEpoch } from "../../worker/http/bookmark.ts";

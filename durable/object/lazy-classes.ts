@@ -1,6 +1,6 @@
 // The Durable Object classes as a Worker exports them. The compiler checks that each names every method of its object.
 
-import type { Directory } from "../control/directory.ts";
+import type { Directory } from "../directory/directory.ts";
 import type { CacheReplica } from "./cache-replica.ts";
 import { lazyObject } from "./lazy-object.ts";
 
@@ -43,5 +43,5 @@ export const LazyDirectory = lazyObject<Directory>(
     settleCancelled: true,
     settleWiped: true,
   },
-  async () => (await import("../control/directory.ts")).Directory,
+  async () => (await import("../directory/directory.ts")).Directory,
 );

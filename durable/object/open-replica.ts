@@ -1,24 +1,26 @@
 // Creates the replica that an object runs, and connects it to the platform: the object's storage, the other objects, the
 // Directory, and the Worker's log.
 
-import { isReadReplica } from "../../routing/read-replicas.ts";
-import type { ReplicaIdentity } from "../../routing/replica-name.ts";
-import type { ReplicaView } from "../../routing/topology-view.ts";
+import type { TelemetryConfig } from "../../common/telemetry/config.ts";
+import { SpanExport } from "../../common/telemetry/span-export.ts";
+import type { Span } from "../../common/telemetry/trace-context.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import { isReadReplica } from "../../routing/regions/read-replicas.ts";
+import type { ReplicaIdentity } from "../../routing/topology/replica-name.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
-import { type Peer, RpcTransport, shardPeer } from "../adapters/rpc-transport.ts";
-import { SqlReplicaStorage } from "../adapters/sql-storage.ts";
-import { tellOn } from "../control/topology-admin.ts";
-import { DamagedStorageError } from "../replica/damage.ts";
-import type { Ownership } from "../replica/ownership.ts";
-import type { MovePort, ReplicaTimers, StandbyDebt } from "../replica/ports.ts";
-import { ShardReplica } from "../replica/shard-replica.ts";
-import { SpanExport } from "../telemetry/span-export.ts";
-import { type TelemetryConfig, telemetryOf } from "../telemetry/telemetry-config.ts";
-import type { Span } from "../telemetry/trace-context.ts";
+import { telemetryOf } from "../../settings/telemetry-config.ts";
+import { DamagedStorageError } from "../shard/damage.ts";
+import type { Ownership } from "../shard/ownership.ts";
+import type { MovePort, StandbyDebt } from "../shard/ports.ts";
+import { ShardReplica } from "../shard/shard-replica.ts";
+import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
-import { createDirectoryClient } from "./directory-client.ts";
-import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
+import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
+import { type HaloEnv, replicaNamespace } from "../wire/stubs/namespaces.ts";
+import { tellOn } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
+import { type Peer, RpcTransport, shardPeer } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
 /** The parts of the object that its replica uses. */

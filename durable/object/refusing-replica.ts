@@ -3,7 +3,7 @@
 // happens often, because isolates start with epoch 0. The second: the deployment's variables were edited after the
 // cluster was founded. Platform-free.
 
-import type { ShardReplica } from "../replica/shard-replica.ts";
+import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";
 
 /** The calls that edges and other shards make. */

@@ -1,11 +1,11 @@
 // The options of a replica that come from the deployment's settings.
 
+import { PROXY_SHARE } from "../../common/keys/budget.ts";
+import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
+import { type Namespaces, NO_NAMESPACES } from "../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
-import type { ShardReplicaOptions } from "../replica/replica-context.ts";
-import { timingFor } from "../replication/config.ts";
-import { PROXY_SHARE } from "../store/eviction/budget.ts";
-import { PROXY_NAMESPACE } from "../store/keyspace.ts";
-import { type Namespaces, NO_NAMESPACES } from "../store/namespace-settings.ts";
+import { timingFor } from "../raft/config.ts";
+import type { ShardReplicaOptions } from "../shard/replica-context.ts";
 
 export function replicaSettings(
   settings: ObjectSettings,

@@ -1,9 +1,9 @@
 // Reminds a replica of its standby, with the object's alarm: the group may sleep before the reminder comes, and the object
 // may be out of memory by then.
 
-import type { StandbyRegion } from "../../routing/standby.ts";
-import type { StandbyDebt } from "../replica/ports.ts";
-import type { AlarmStorage } from "./disuse.ts";
+import type { StandbyRegion } from "../../routing/regions/standby.ts";
+import type { StandbyDebt } from "../shard/ports.ts";
+import type { AlarmStorage } from "./idle-expiry.ts";
 
 /** Key in the object's key-value storage: what the alarm is about. Only replicas that vote have it. */
 const REMINDER_KEY = "standby_debt";

@@ -5,9 +5,9 @@
 // new topology before using it, because it must not fall back to epoch 0 after a restart. Otherwise a removed replica
 // would serve its old data to edges with an equally old topology. Platform-free.
 
-import type { Topology } from "../../routing/topology.ts";
-import type { Ownership } from "../replica/ownership.ts";
-import type { ReplicaTimers } from "../replica/ports.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import type { Ownership } from "../shard/ownership.ts";
 
 /**
  * Minimum time between two calls of `doubt` that ask the Directory. A replica without a leader doubts its topology with

@@ -7,7 +7,7 @@
 import type { ReclaimMutation } from "./commands/reclaim.ts";
 import type { KeyMutation } from "./commands/table.ts";
 import type { PurgeAttempt, PurgeScope } from "./mutation.ts";
-import type { SlotMutation } from "./slot-mutation.ts";
+import type { SlotMutation } from "./slots/slot-mutation.ts";
 import type { TransactionStep } from "./transactions/steps.ts";
 
 export type { AppendMutation } from "./commands/append.ts";

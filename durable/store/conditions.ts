@@ -1,8 +1,9 @@
 // Pure. Checks the preconditions of a mutation against the current entry: first those of RFC 9110 section 13.1, in the
 // order of section 13.2.2, then Halo's own.
 
+import type { Conditions, VersionMatch } from "../../common/keys/conditions.ts";
+import { isModifiedSince } from "../../common/keys/conditions.ts";
 import type { Entry, StoredRow } from "./entry.ts";
-import type { Conditions, VersionMatch } from "./mutation.ts";
 import { valueSize } from "./sizes.ts";
 
 /**
@@ -22,15 +23,6 @@ export function conditionsHold<Row extends StoredRow>(
   if (ifValue !== undefined && !(current !== undefined && isSameValue(current, ifValue, load))) return false;
   const known = current?.extras?.sourceVersion;
   return sourceVersion === undefined || known === undefined || sourceVersion > known;
-}
-
-export function isModifiedSince({ modifiedMs }: Pick<Entry, "modifiedMs">, dateMs: number): boolean {
-  return wholeSeconds(modifiedMs) > dateMs;
-}
-
-/** Rounds down to seconds, like `Last-Modified`: HTTP dates have no fractions. */
-export function wholeSeconds(ms: number): number {
-  return Math.floor(ms / 1_000) * 1_000;
 }
 
 function matches(match: VersionMatch, current: number | undefined): boolean {

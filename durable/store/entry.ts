@@ -1,6 +1,6 @@
 // Pure. The data of the state machine, and the port through which it reads its last checkpoint.
 
-import type { KeyRange } from "./keyspace.ts";
+import type { KeyRange } from "../../common/keys/keyspace.ts";
 import type { Outcome, Parts, SlotState } from "./mutation.ts";
 import type { TransactionMark } from "./transactions/marks.ts";
 

@@ -6,8 +6,8 @@
 // Both stale windows start at `staleMs`, and the entry exists until the longer window ends. An entry without windows is
 // fresh as long as it exists. A soft purge makes `staleMs` earlier.
 
+import type { Lifetime } from "../../common/keys/lifetime.ts";
 import type { Entry, EntryExtras } from "./entry.ts";
-import type { Lifetime } from "./mutation.ts";
 
 /**
  * Maximum number of accesses that are recorded in one sliding lifetime, because it is extended in tenths. An entry may

@@ -5,7 +5,6 @@
 // costs the same for any number of rows, and every later read sees it. Rows that came from another shard have versions
 // of that shard: for them, the revision at their arrival counts (`revisionOf`).
 
-import type { CheckpointDelta, Entry, Mark, PurgeKind, RowPosition, StoreState } from "./entry.ts";
 import {
   chargedNamespaceOf,
   isPinnedKey,
@@ -14,12 +13,13 @@ import {
   storedKey,
   systemKey,
   userKey,
-} from "./keyspace.ts";
+} from "../../common/keys/keyspace.ts";
+import type { CheckpointDelta, Entry, Mark, PurgeKind, RowPosition, StoreState } from "./entry.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
 import { Shares } from "./shares.ts";
-import { isOfSlots, revisionOf, SlotTable } from "./slots.ts";
+import { isOfSlots, revisionOf, SlotTable } from "./slots/slots.ts";
 import { isOfTransactions, TransactionTable } from "./transactions/table.ts";
 
 /**

@@ -2,32 +2,8 @@
 //
 // All keys are stored keys (keyspace.ts), which contain the namespace.
 
+import type { Conditions } from "../../common/keys/conditions.ts";
 import type { CommitRecord } from "./transactions/marks.ts";
-
-/**
- * The versions that a condition accepts. `any` is `*` in an HTTP header (RFC 9110 section 13.1). Weak validators never
- * match, so versions are plain numbers.
- */
-export type VersionMatch = "any" | readonly number[];
-
-export interface Conditions {
-  /** The mutation applies only if the entry exists and has one of these versions. */
-  readonly ifMatch?: VersionMatch | undefined;
-  /** The mutation applies only if the entry does not exist (`any`) or has none of these versions. */
-  readonly ifNoneMatch?: VersionMatch | undefined;
-  /**
-   * The mutation applies only if the entry does not exist, or was last modified in this second or earlier. Milliseconds
-   * since the Unix epoch.
-   */
-  readonly ifUnmodifiedSinceMs?: number | undefined;
-  /** The mutation applies only if the entry exists and has exactly this value. */
-  readonly ifValue?: Uint8Array | undefined;
-  /**
-   * The caller's own version of the value, stored with the value. The mutation applies only if the entry has no such
-   * version, or a lower one.
-   */
-  readonly sourceVersion?: number | undefined;
-}
 
 /**
  * Makes retries safe: the outcome of the first application is remembered under (key, id), and returned to each
@@ -45,21 +21,6 @@ export interface MutationHeader extends Conditions {
   readonly idempotency?: Idempotency | undefined;
   /** Id of the caller's token, whose share of the shard's tables this uses (shares.ts). Absent: an administrator. */
   readonly owner?: string | undefined;
-}
-
-/**
- * Lifetime of an entry, counted from the batch's stamp. Without any field the entry never expires. After the time in
- * which the entry is fresh come the two windows of RFC 5861: during them it exists and is stale.
- */
-export interface Lifetime {
-  /** Milliseconds for which the value is fresh. */
-  readonly ttlMs?: number | undefined;
-  /** End of the fresh time in milliseconds since the Unix epoch. Ignored if `ttlMs` is present. */
-  readonly expiresAtMs?: number | undefined;
-  readonly staleWhileRevalidateMs?: number | undefined;
-  readonly staleIfErrorMs?: number | undefined;
-  /** Lifetime in milliseconds that starts again with each read. Cannot be combined with the other fields. */
-  readonly slidingMs?: number | undefined;
 }
 
 /** Refers to a large value whose parts were stored before (`stage`). */

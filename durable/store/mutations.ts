@@ -4,16 +4,23 @@
 //   [number of the kind, slot, key, header, …fields]      on a key
 //   [number of the kind, …fields]                         of the shard itself
 
+import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../common/keys/keyspace.ts";
+import { RECLAIM_ROWS_MAX } from "../../common/keys/limits.ts";
+import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, optional, Row } from "./codec/fields.ts";
+import {
+  asArray,
+  asCount,
+  asString,
+  MalformedBytesError,
+  UnknownCodecVersionError,
+  type Wire,
+} from "./codec/framing.ts";
+import { keyLengthProblem, owner, requestId, tagField } from "./codec/header.ts";
+import { isSlotKind, RECORDS, slotMutationFromWire, slotMutationToWire } from "./codec/move-codec.ts";
 import type { ForgetOutcomesMutation, ForgetPurgesMutation, Mutation, PurgeMutation, PurgeScope } from "./command.ts";
 import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire, unknownKindProblem } from "./commands/command.ts";
 import type { ReclaimMutation } from "./commands/reclaim.ts";
 import { COMMANDS, commandOf, type KeyMutation } from "./commands/table.ts";
-import { boolean, count, type Field, flag, isObject, isText, keyText, listOf, optional, Row } from "./fields.ts";
-import { asArray, asCount, asString, MalformedBytesError, UnknownCodecVersionError, type Wire } from "./framing.ts";
-import { keyLengthProblem, owner, requestId, tagField } from "./header.ts";
-import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "./keyspace.ts";
-import { RECLAIM_ROWS_MAX } from "./limits.ts";
-import { isSlotKind, RECORDS, slotMutationFromWire, slotMutationToWire } from "./move-codec.ts";
 import { entryBytes, idempotencyRecordBytes, MUTATION_OVERHEAD_BYTES, removalBytes } from "./sizes.ts";
 import { STEPS } from "./transactions/steps.ts";
 

@@ -1,11 +1,11 @@
-// Pure. A shard's slots across a recovery: what its copy claims, and how it adopts the owners that routing/recovery.ts has
+// Pure. A shard's slots across a recovery: what its copy claims, and how it adopts the owners that routing/topology/recovery.ts has
 // chosen from the claims of all shards.
 
-import type { SlotClaim } from "../../routing/recovery.ts";
 import { SLOT_COUNT, slotOf } from "../../routing/slots.ts";
+import type { SlotClaim } from "../../routing/topology/recovery.ts";
 import { blankSlot } from "./commands/moves.ts";
 import type { Mark } from "./entry.ts";
-import { isOfSlots, type SlotMark, SlotTable, slotBitmap } from "./slots.ts";
+import { isOfSlots, type SlotMark, SlotTable, slotBitmap } from "./slots/slots.ts";
 
 /** `firstSlots`: the slots that the cluster's first topology gave the shard. They count until it takes part in a move. */
 export function slotClaims(marks: readonly Mark[], firstSlots: readonly number[]): readonly SlotClaim[] {

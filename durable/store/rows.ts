@@ -1,8 +1,8 @@
 // Pure. Lists rows without their values, in the order of slots and keys. Merges the table's rows with those that are
 // not written yet.
 
+import { compareKeys, type KeyRange, rangesOf } from "../../common/keys/keyspace.ts";
 import type { CheckpointReader, Entry, EntryHead, RowPosition } from "./entry.ts";
-import { compareKeys, type KeyRange, rangesOf } from "./keyspace.ts";
 import type { Store } from "./store.ts";
 
 /**

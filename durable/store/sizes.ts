@@ -2,9 +2,9 @@
 // all replicas must compute the same number. The same holds for `outcomeBytes` and `intentBytes`. The other functions
 // estimate memory, rather too high than too low, and do not affect the state.
 
+import { isPinnedKey } from "../../common/keys/keyspace.ts";
+import { utf8Length } from "./codec/fields.ts";
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, Mark } from "./entry.ts";
-import { utf8Length } from "./fields.ts";
-import { isPinnedKey } from "./keyspace.ts";
 import type { Outcome, ReturnedValue } from "./mutation.ts";
 
 /**

@@ -8,8 +8,12 @@
 // still in the table. An expired entry counts as absent.
 
 import { LRUCache } from "lru-cache";
+import { storedKey } from "../../common/keys/keyspace.ts";
+import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import { hash32, hashBytes } from "../../routing/hash.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { encodeMark } from "./codec/entry-codec.ts";
+import { rowChecksum } from "./codec/row-checksum.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
 import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
@@ -24,16 +28,12 @@ import type {
   StoredRow,
   StoreState,
 } from "./entry.ts";
-import { encodeMark } from "./entry-codec.ts";
-import { storedKey } from "./keyspace.ts";
-import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "./limits.ts";
+import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
+import { RememberedOutcomes } from "./idempotency/remembered-outcomes.ts";
 import { Marks, mayConcern } from "./marks.ts";
-import { groupOfOwner, OutcomeQueues } from "./outcome-queues.ts";
-import { RangeHashes } from "./range-hashes.ts";
-import { RememberedOutcomes } from "./remembered-outcomes.ts";
-import { rowChecksum } from "./row-checksum.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
-import type { ImportMutation } from "./slot-mutation.ts";
+import { RangeHashes } from "./slots/range-hashes.ts";
+import type { ImportMutation } from "./slots/slot-mutation.ts";
 import { abort, CONFLICT, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
 

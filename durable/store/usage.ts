@@ -1,9 +1,9 @@
 // Pure. Counts rows and bytes, in total and by namespace. Dead rows count until a mutation removes them. Parts of large
 // values, locks and rate limits count towards the bytes of their namespace, but not towards its keys.
 
+import { chargedNamespaceOf, isPinnedKey, isSystemKey } from "../../common/keys/keyspace.ts";
+import { NAMESPACES_MAX } from "../../common/keys/limits.ts";
 import type { Entry, StoredRow, StoreState, Usage } from "./entry.ts";
-import { chargedNamespaceOf, isPinnedKey, isSystemKey } from "./keyspace.ts";
-import { NAMESPACES_MAX } from "./limits.ts";
 import { Shares } from "./shares.ts";
 import { accountedBytes } from "./sizes.ts";
 

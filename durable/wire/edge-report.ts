@@ -1,8 +1,8 @@
 // Pure. What an edge says about itself. It travels with an ordinary request every few seconds, so it costs no call.
 
-import type { ClusterConfig } from "../../routing/cluster-config.ts";
-import type { Topology } from "../../routing/topology.ts";
-import type { CallsByOrigin } from "../../routing/traffic.ts";
+import type { CallsByOrigin } from "../../routing/regions/traffic.ts";
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
 
 /** The regions from which the first topology follows. */
 export type Founded = Pick<ClusterConfig, "regions" | "leadsFromFirst">;

@@ -4,14 +4,14 @@
 // During a rolling deploy the edge and the replicas of one group run different releases. So every request has a version
 // `v`, later releases only add fields, and a receiver ignores fields that it does not know.
 
-import type { Region } from "../../routing/region.ts";
-import type { Topology } from "../../routing/topology.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
 import type { OperationMutation } from "../store/commands/operations.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras, RowPosition } from "../store/entry.ts";
 import type { GetOperation, LogPlace, Outcome, PurgeAttempt, PurgeScope } from "../store/mutation.ts";
-import type { ImportMutation, MoveMutation } from "../store/slot-mutation.ts";
-import type { ConsistencyLevel } from "./consistency-level.ts";
+import type { ImportMutation, MoveMutation } from "../store/slots/slot-mutation.ts";
 import type { EdgeReport } from "./edge-report.ts";
 import type { ReplicaRole } from "./status.ts";
 

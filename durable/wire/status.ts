@@ -1,11 +1,11 @@
 // Pure. Messages about the state of a replica: its own report, and an edge's suspicion that it is dead.
 
-import type { SlotClaim } from "../../routing/recovery.ts";
-import type { Topology } from "../../routing/topology.ts";
-import type { Traffic } from "../../routing/traffic.ts";
-import type { HitCounts } from "../replica/hit-counts.ts";
-import type { HotKey } from "../replica/hot-keys.ts";
-import type { HistogramReading } from "../telemetry/histogram.ts";
+import type { HistogramReading } from "../../common/telemetry/histogram.ts";
+import type { Traffic } from "../../routing/regions/traffic.ts";
+import type { SlotClaim } from "../../routing/topology/recovery.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import type { HotKey } from "../shard/reads/hot-keys.ts";
+import type { HitCounts } from "./hit-counts.ts";
 
 export type ReplicaRole = "leader" | "follower" | "candidate" | "learner";
 

@@ -2,10 +2,10 @@
 // example starts a cluster of its own, because it needs machines to kill.
 
 import { Halo, json } from "../../client/index.ts";
-import { leaderOf, readStatus } from "../../cluster/status.ts";
-import { startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
+import { leaderOf, readStatus } from "../../tools/local/status.ts";
+import { startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 
 const cluster = await startRegionCluster({ regions: ["weur", "weur", "weur"], shards: 2, token: newToken() });
 const halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000, retry: { attemptsMax: 20 } });

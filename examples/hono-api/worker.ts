@@ -1,7 +1,7 @@
 // A Hono API whose responses are cached for a minute. A new price purges every response that shows prices.
 
 import { type Context, Hono } from "hono";
-import { cache } from "../../adapters/hono.ts";
+import { cache } from "../../client/adapters/hono.ts";
 import { Halo, type HaloBinding } from "../../client/index.ts";
 
 interface Api {

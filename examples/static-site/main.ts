@@ -1,7 +1,7 @@
 // Halo in front of a static site. The cluster needs no code, only the setting HALO_ORIGIN. This program plays the site
 // at that address, and its visitors.
 
-import { startOrigin } from "../../cluster/origin.ts";
+import { startOrigin } from "../../tools/local/origin.ts";
 import { visit } from "../visit.ts";
 
 const { HALO_URL: proxy, HALO_ORIGIN: address = "" } = process.env;

@@ -2,9 +2,9 @@
 // process for the edge of each region.
 
 import { Halo } from "../../client/index.ts";
-import { startOrigin } from "../../cluster/origin.ts";
-import { startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
+import { startOrigin } from "../../tools/local/origin.ts";
+import { startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { visit } from "../visit.ts";
 
 let price = 250;

@@ -3,10 +3,10 @@
 
 import type { Browser } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { leaderOf, readStatus } from "../../cluster/status.ts";
-import { type RegionCluster, startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
+import { leaderOf, readStatus } from "../../tools/local/status.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 import { launchChromium } from "./support/chromium.ts";
 import {
   type ConsolePage,

@@ -5,10 +5,10 @@ import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { readStatus } from "../../cluster/status.ts";
-import { type RegionCluster, startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
+import { readStatus } from "../../tools/local/status.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { type ConsolePage, openConsole, openSignedIn, showView, signIn, VIEWS } from "./support/console-page.ts";
 

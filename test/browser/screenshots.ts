@@ -1,14 +1,14 @@
-// `npm run screenshots [-- <name> …]`: the pictures of the console in docs/operate/images/, or those that are named, of a real cluster under
+// `npx node test/browser/screenshots.ts [<name> …]`: the pictures of the console in docs/operate/images/, or those that are named, of a real cluster under
 // load, so that they can be made anew whenever the console changes. WebP, which Chromium writes itself.
 
 import { mkdir, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
-import { readCities, storeRecords } from "../../cluster/failover/data-set.ts";
-import { projectRoot } from "../../cluster/project.ts";
-import { type RegionCluster, startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { pause, until } from "../../cluster/until.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { pause, until } from "../../tools/local/until.ts";
+import { readCities, storeRecords } from "../chaos/failover/data-set.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openKey, openSignedIn, searchKeys, showView } from "./support/console-page.ts";
 

@@ -4,9 +4,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { buildWorker } from "../../cluster/build.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { Runtime } from "../../cluster/runtime.ts";
+import { buildWorker } from "../../tools/local/build.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { Runtime } from "../../tools/local/runtime/runtime.ts";
 
 const SUPPORT = "test/cluster/support/binding";
 const COMPATIBILITY_DATE = "2026-11-01";

@@ -6,15 +6,15 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { type ClientOperation, parseHistory } from "../../checkers/client-operation.ts";
-import { judge } from "../../checkers/judge.ts";
-import { Recorder } from "../../cluster/chaos/recorder.ts";
-import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../../cluster/chaos/report.ts";
-import { CHAOS_VARS, type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../../cluster/chaos/run.ts";
-import type { FaultKind } from "../../cluster/chaos/schedule.ts";
-import { startDistantCluster } from "../../cluster/distant-cluster.ts";
-import { describeCluster } from "../../cluster/status.ts";
-import type { RegionCluster } from "../../cluster/supervisor.ts";
+import { type ClientOperation, parseHistory } from "../../tools/checkers/client-operation.ts";
+import { judge } from "../../tools/checkers/judge.ts";
+import { describeCluster } from "../../tools/local/status.ts";
+import type { RegionCluster } from "../../tools/local/supervisor.ts";
+import { startDistantCluster } from "../chaos/distant-cluster.ts";
+import { Recorder } from "../chaos/recorder.ts";
+import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../chaos/report.ts";
+import { CHAOS_VARS, type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../chaos/run.ts";
+import type { FaultKind } from "../chaos/schedule.ts";
 import { Command } from "./support/command.ts";
 
 /** Its first seconds have eight kinds of fault, among them a machine that is cut from its peers and goes on answering. */
@@ -40,7 +40,7 @@ afterAll(async () => {
 test("the bank keeps its sum and no intent after all machines were killed", async ({ onTestFinished }) => {
   const options = ["--workload", "bank", "--minutes", "0.01", "--seed", `${BANK_SEED}`, "--clients", "4"];
   const command = new Command(process.execPath, [
-    "cluster/chaos/main.ts",
+    "test/chaos/main.ts",
     ...options,
     "--history",
     path.join(directory, "bank.jsonl"),
@@ -205,7 +205,7 @@ describe("the command", () => {
   test("that is ended by Ctrl-C in the middle of a fault leaves nothing behind", async () => {
     const history = path.join(directory, "ended.jsonl");
     const options = ["--minutes", "5", "--seed", String(EARLY_SEED), "--history", history];
-    started = new Command(process.execPath, ["cluster/chaos/main.ts", ...options]);
+    started = new Command(process.execPath, ["test/chaos/main.ts", ...options]);
     await started.untilOutput(/ s {2}kill_all/);
     const [, url = "", runDir = ""] = /edge at (\S+), logs in (\S+)/.exec(started.output) ?? [];
     expect(existsSync(runDir)).toBe(true);
@@ -219,7 +219,7 @@ describe("the command", () => {
   });
 
   test("stops with one clear line at a time that is none", async () => {
-    started = new Command(process.execPath, ["cluster/chaos/main.ts", "--minutes", "0"]);
+    started = new Command(process.execPath, ["test/chaos/main.ts", "--minutes", "0"]);
     expect(await started.untilEnd()).toBe(1);
     expect(started.output).toBe('halo: --minutes is "0": expected a number above 0, up to 1440\n');
   });
@@ -233,7 +233,7 @@ describe("the command", () => {
 });
 
 async function checkHistory(file: string): Promise<{ status: number | NodeJS.Signals | null; output: string }> {
-  const command = new Command(process.execPath, ["cluster/chaos/check-history.ts", file]);
+  const command = new Command(process.execPath, ["test/chaos/check-history.ts", file]);
   const status = await command.untilEnd();
   return { status, output: command.output };
 }

@@ -6,14 +6,14 @@ import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { EXIT } from "../../cli/exit.ts";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { freePort } from "../../cluster/ports.ts";
-import { projectRoot } from "../../cluster/project.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
 import { readSetting } from "../../settings/read.ts";
-import type { ClusterView, KeyView } from "../../worker/api/admin-schemas.ts";
+import { EXIT } from "../../tools/cli/exit.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { freePort } from "../../tools/local/ports.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import type { ClusterView, KeyView } from "../../worker/admin/admin-schemas.ts";
 import { type HaloOptions, type Ran, runHalo } from "./support/halo-command.ts";
 
 const START_TIMEOUT_MS = 60_000;
@@ -51,7 +51,7 @@ describe("halo", () => {
 
   /** A user's project with Halo alone. Returns its configuration. */
   async function copyTemplate(name: string): Promise<string> {
-    await cp(path.join(projectRoot, "template"), path.join(directory, name), { recursive: true });
+    await cp(path.join(projectRoot, "examples/template"), path.join(directory, name), { recursive: true });
     return path.join(directory, name, "wrangler.jsonc");
   }
 
@@ -403,7 +403,7 @@ describe("halo", () => {
   test("a reader that has seen enough is no error", async () => {
     for (let at = 0; at < 3; at++) await halo(["set", `pipe/${at}`, "x"]);
     const env = { ...process.env, HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
-    const line = `"${process.execPath}" cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
+    const line = `"${process.execPath}" tools/cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
     const { stdout, stderr } = spawnSync("bash", ["-c", line], { env, encoding: "utf8" });
     expect([stdout, stderr]).toEqual(["0\n", ""]);
   });

@@ -15,9 +15,9 @@ import {
   op,
   text,
 } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { contractSuite } from "../support/client-contract.ts";
 
 let directory: string;

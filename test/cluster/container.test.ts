@@ -8,8 +8,8 @@ import path from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Halo, text } from "../../client/index.ts";
-import { startOrigin } from "../../cluster/origin.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
+import { startOrigin } from "../../tools/local/origin.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Command } from "./support/command.ts";
 import { MOVED_SETTINGS, moveOutAndBack } from "./support/moving.ts";
 import { beginUpload } from "./support/slow-upload.ts";
@@ -46,7 +46,7 @@ function raw(...lines: string[]): Promise<string> {
 }
 
 beforeAll(async () => {
-  const build = new Command(process.execPath, ["container/build.ts", directory]);
+  const build = new Command(process.execPath, ["tools/container/build.ts", directory]);
   expect(await build.untilEnd(), build.output).toBe(0);
   vi.stubEnv("PATH", `${path.join(directory, "bin")}${path.delimiter}${process.env.PATH}`);
   await start("first", MOVED_SETTINGS);

@@ -5,8 +5,8 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
-import { projectRoot } from "../../cluster/project.ts";
-import { buildConsole } from "../../console/build.ts";
+import { buildConsole } from "../../tools/console/build.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 import { Command } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;
@@ -60,7 +60,7 @@ async function run(program: string, ...args: string[]): Promise<string> {
   return command.output;
 }
 
-const init = (...args: string[]) => run("cli/halo.js", "init", ...args);
+const init = (...args: string[]) => run("tools/cli/halo.js", "init", ...args);
 const wrangler = (...args: string[]) => run("node_modules/wrangler/bin/wrangler.js", ...args);
 
 async function deploy(...args: string[]): Promise<string> {
@@ -99,7 +99,7 @@ test(
 test(
   "the template deploys as it is, and after init with its secrets",
   async () => {
-    await cp(path.join(projectRoot, "template"), directory, { recursive: true });
+    await cp(path.join(projectRoot, "examples/template"), directory, { recursive: true });
     await deploy();
     expect(await init("--name", "my-cache")).toContain("--secrets-file .halo/secrets.json");
     expect(await deploy("--secrets-file", ".halo/secrets.json")).toContain("env.HALO_SHARDS");

@@ -5,12 +5,12 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { buildWorker } from "../../cluster/build.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { Runtime } from "../../cluster/runtime.ts";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
-import { FIRST_READ_REPLICA, readReplicaPlacedIn } from "../../routing/read-replicas.ts";
-import { placeIn } from "../../routing/region-distance.ts";
+import { FIRST_READ_REPLICA, readReplicaPlacedIn } from "../../routing/regions/read-replicas.ts";
+import { placeIn } from "../../routing/regions/region-distance.ts";
+import { buildWorker } from "../../tools/local/build.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { Runtime } from "../../tools/local/runtime/runtime.ts";
+import { readWorkerConfig } from "../../tools/local/worker-config.ts";
 import { parseServedBy } from "../../worker/http/served-by.ts";
 
 const SUPPORT = "test/cluster/support/entrypoint";

@@ -2,15 +2,15 @@
 // and every kind of failure once. What the run saw is asserted promise by promise.
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { startDistantCluster } from "../../cluster/distant-cluster.ts";
-import { readCities } from "../../cluster/failover/data-set.ts";
-import { isClearRefusal } from "../../cluster/failover/minority.ts";
-import { type FailoverFigures, type FailoverRun, faultsOf, figuresOf, LIMITS } from "../../cluster/failover/report.ts";
-import type { Failure } from "../../cluster/failover/rounds.ts";
-import { runFailover } from "../../cluster/failover/run.ts";
-import { describeCluster } from "../../cluster/status.ts";
-import type { RegionCluster } from "../../cluster/supervisor.ts";
-import { measuredRoundTripMs } from "../../routing/measured-round-trips.ts";
+import { measuredRoundTripMs } from "../../routing/regions/measured-round-trips.ts";
+import { describeCluster } from "../../tools/local/status.ts";
+import type { RegionCluster } from "../../tools/local/supervisor.ts";
+import { startDistantCluster } from "../chaos/distant-cluster.ts";
+import { readCities } from "../chaos/failover/data-set.ts";
+import { isClearRefusal } from "../chaos/failover/minority.ts";
+import { type FailoverFigures, type FailoverRun, faultsOf, figuresOf, LIMITS } from "../chaos/failover/report.ts";
+import type { Failure } from "../chaos/failover/rounds.ts";
+import { runFailover } from "../chaos/failover/run.ts";
 
 const FAILURES: readonly Failure[] = ["kill", "kill", "freeze", "workerd"];
 const RECORDS = 1_000;

@@ -5,9 +5,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { leaderOf, readStatus, untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { leaderOf, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
 
 const KEYS = Array.from({ length: 120 }, (_, number) => `gathered/${number}`);
 const textOf = (key: string) => `the value of ${key}`;

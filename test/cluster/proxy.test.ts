@@ -10,12 +10,12 @@ import path from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { checkProxy } from "../../cli/doctor/proxy.ts";
 import { Halo, op } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { type Origin, startOrigin } from "../../cluster/origin.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
+import { checkProxy } from "../../tools/cli/doctor/proxy.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { type Origin, startOrigin } from "../../tools/local/origin.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
 
 import { MISSES_MIN } from "../../worker/proxy/miss-report.ts";
 

@@ -6,9 +6,9 @@ import http from "node:http";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
 
 /** Longer than the largest value, and than what connections hold on the way. */
 const BODY = Buffer.alloc(20_000_000, "x");

@@ -5,12 +5,12 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { EXIT } from "../../cli/exit.ts";
 import { Halo, text } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
-import type { ClusterView } from "../../worker/api/admin-schemas.ts";
+import { EXIT } from "../../tools/cli/exit.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { runHalo } from "./support/halo-command.ts";
 
 const START_TIMEOUT_MS = 60_000;

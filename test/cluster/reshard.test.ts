@@ -2,12 +2,12 @@
 // most of its slots return to where they came from. What the run saw is asserted promise by promise; how long anything took is not.
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { readCities } from "../../cluster/failover/data-set.ts";
-import { LIMITS, type ReshardFigures, type ReshardRun, reshardFigures } from "../../cluster/reshard/report.ts";
-import { runReshard } from "../../cluster/reshard/run.ts";
-import { describeCluster } from "../../cluster/status.ts";
-import { type RegionCluster, startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
+import { describeCluster } from "../../tools/local/status.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { readCities } from "../chaos/failover/data-set.ts";
+import { LIMITS, type ReshardFigures, type ReshardRun, reshardFigures } from "../chaos/reshard/report.ts";
+import { runReshard } from "../chaos/reshard/run.ts";
 
 const RECORDS = 500;
 const SHARDS = 2;

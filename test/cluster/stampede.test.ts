@@ -8,12 +8,12 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { buildWorker } from "../../cluster/build.ts";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
-import { readWorkerConfig } from "../../cluster/worker-config.ts";
+import { buildWorker } from "../../tools/local/build.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { readWorkerConfig } from "../../tools/local/worker-config.ts";
 
 const WORKERS = 4;
 const MISSES = 1_000;

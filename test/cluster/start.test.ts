@@ -5,9 +5,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { buildWorker } from "../../cluster/build.ts";
-import { freePort, LOOPBACK } from "../../cluster/ports.ts";
-import { Runtime } from "../../cluster/runtime.ts";
+import { buildWorker } from "../../tools/local/build.ts";
+import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import { Command, pasteIntoShell } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;
@@ -172,7 +172,7 @@ describe("npm start", () => {
     test(
       `stops with one clear line at ${[...options, ...Object.keys(variables)].join(" ")}`,
       async () => {
-        started = new Command(process.execPath, ["cluster/start.ts", "--data", directory, ...options], variables);
+        started = new Command(process.execPath, ["tools/local/start.ts", "--data", directory, ...options], variables);
         expect(await started.untilEnd()).toBe(1);
         expect(started.output.trim().split("\n")).toEqual([expect.stringMatching(problem)]);
       },

@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { isAlive, killNow } from "../../cluster/processes.ts";
-import { answeringReplicas, readStatus, untilAllAnswer } from "../../cluster/status.ts";
-import { type RegionCluster, startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
+import { isAlive, killNow } from "../../tools/local/runtime/processes.ts";
+import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 import { Command } from "./support/command.ts";
 
 const START_TIMEOUT_MS = 90_000;

@@ -6,10 +6,10 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { freePort } from "../../cluster/ports.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
-import { TOKEN_VARIABLE } from "../../cluster/worker-config.ts";
+import { freePort } from "../../tools/local/ports.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
+import { TOKEN_VARIABLE } from "../../tools/local/worker-config.ts";
 import { Command } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;

@@ -4,7 +4,7 @@
 import { spawn } from "node:child_process";
 import { mkdir, rm, symlink } from "node:fs/promises";
 import path from "node:path";
-import { projectRoot } from "../../cluster/project.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 
 const BASE = "localhost/base";
 /** The base with this machine's Node and npm. */
@@ -53,7 +53,7 @@ export class Images {
         ? []
         : ["--volume", `${certificates}:/run/ca.crt:ro`, "--build-arg", "NODE_EXTRA_CA_CERTS=/run/ca.crt"];
     const bases = ["--build-arg", `BASE=${BASE}`, "--build-arg", `BUILDER=${BUILDER}`];
-    const file = ["--file", "container/Containerfile", "--tag", NAME];
+    const file = ["--file", "tools/container/Containerfile", "--tag", NAME];
     await this.#buildah("bud", "--isolation", "chroot", ...bases, ...extra, ...file, ".");
   }
 

@@ -4,8 +4,8 @@
 
 import { describe, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
-import { readReplicaIn } from "../../routing/read-replicas.ts";
-import { copiesSchema } from "../../worker/api/admin-schemas.ts";
+import { readReplicaIn } from "../../routing/regions/read-replicas.ts";
+import { copiesSchema } from "../../worker/admin/admin-schemas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { CrashPoint } from "../support/platform/object-host.ts";
 

@@ -3,9 +3,9 @@
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/replica/upkeep/checkpoint-limits.ts";
-import { readReplicaIn } from "../../routing/read-replicas.ts";
-import type { Region } from "../../routing/region.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
+import { readReplicaIn } from "../../routing/regions/read-replicas.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { CONTRACT_NAMESPACES, contractSuite } from "../support/client-contract.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { copiesSchema } from "../../worker/api/admin-schemas.ts";
+import { copiesSchema } from "../../worker/admin/admin-schemas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam" };

@@ -3,8 +3,8 @@
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
-import { CHUNK_ITEMS_MAX } from "../../durable/replica/moves/copy-limits.ts";
-import { SCAN_ROWS_MAX } from "../../durable/replica/requests/scan-path.ts";
+import { CHUNK_ITEMS_MAX } from "../../durable/shard/migration/copy-limits.ts";
+import { SCAN_ROWS_MAX } from "../../durable/shard/reads/scan-path.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 
 /** Several chunks of one slot, and more rows in all than a page of a scan reads. */

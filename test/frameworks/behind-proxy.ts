@@ -5,9 +5,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Browser } from "playwright-core";
-import { type LocalCluster, startLocal } from "../../cluster/local.ts";
-import { untilAllAnswer } from "../../cluster/status.ts";
-import { newToken } from "../../cluster/token.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { launchChromium } from "../browser/support/chromium.ts";
 
 const TIMEOUT_MS = 60_000;

@@ -3,7 +3,7 @@
 import { strict as assert } from "node:assert";
 import { globSync, readFileSync } from "node:fs";
 import type { Halo } from "../../client/index.ts";
-import { until } from "../../cluster/until.ts";
+import { until } from "../../tools/local/until.ts";
 import type { Served } from "../package/project.ts";
 
 export const PATIENCE = { timeoutMs: 60_000, everyMs: 250 };

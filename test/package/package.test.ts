@@ -7,8 +7,8 @@ import path from "node:path";
 import { parseEnv } from "node:util";
 import { publint } from "publint";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { projectRoot } from "../../cluster/project.ts";
-import { newToken } from "../../cluster/token.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { newToken } from "../../tools/local/token.ts";
 import { packInto, UserProject } from "./project.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 

@@ -4,15 +4,15 @@
 import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { freePort } from "../../cluster/ports.ts";
-import { projectRoot } from "../../cluster/project.ts";
+import { freePort } from "../../tools/local/ports.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 import { Command } from "../cluster/support/command.ts";
 
 const modules = path.join(projectRoot, "node_modules");
 
 /** Builds the package and packs it. Returns the path of the tarball. */
 export async function packInto(directory: string): Promise<string> {
-  await run(projectRoot, {}, process.execPath, "scripts/build-package.ts");
+  await run(projectRoot, {}, process.execPath, "tools/scripts/build-package.ts");
   await run(projectRoot, {}, "npm", "pack", "--ignore-scripts", "--pack-destination", directory);
   const tarball = (await readdir(directory)).find((name) => name.endsWith(".tgz"));
   if (tarball === undefined) throw new Error("npm pack wrote no tarball");

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
-import { projectRoot } from "../../cluster/project.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 
 const SECTIONS = readFileSync(path.join(projectRoot, "docs/use/start.md"), "utf8").split(/^## /m);
 

@@ -6,7 +6,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "upload-swept-while-it-runs",
     mistake: "parts that no value names yet are swept after seconds, not minutes",
-    file: "durable/replica/upkeep/housekeeper.ts",
+    file: "durable/shard/maintenance/housekeeper.ts",
     find: "export const ORPHAN_GRACE_MS = 10 * 60_000;",
     replace: "export const ORPHAN_GRACE_MS = 10 * 600;",
     workload: "ages",
@@ -14,7 +14,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "orphans-counted-anew",
     mistake: "each pass counts anew for how long a part has belonged to no value: it is never swept",
-    file: "durable/replica/upkeep/housekeeper.ts",
+    file: "durable/shard/maintenance/housekeeper.ts",
     find: "this.#noteOrphan(row.key, sinceMs, accountedBytes(row));",
     replace: "this.#noteOrphan(row.key, clockMs, accountedBytes(row));",
     workload: "ages",
@@ -22,7 +22,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "expired-rows-stay",
     mistake: "a pass over the rows begins only where something was written, not where something has expired",
-    file: "durable/replica/upkeep/housekeeper.ts",
+    file: "durable/shard/maintenance/housekeeper.ts",
     find: "if (this.#clockMs(nowMs) >= rest.nextExpiryMs) return true;",
     replace: "",
     workload: "ages",
@@ -30,7 +30,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "outcomes-kept-for-a-minute",
     mistake: "the outcomes of idempotent writes expire after a day in seconds, taken for milliseconds",
-    file: "durable/store/limits.ts",
+    file: "common/keys/limits.ts",
     find: "export const IDEMPOTENCY_RETENTION_MS = 24 * 60 * 60 * 1000;",
     replace: "export const IDEMPOTENCY_RETENTION_MS = 24 * 60 * 60;",
     workload: "ages",
@@ -38,7 +38,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "outcomes-kept-for-ever",
     mistake: "an outcome that has expired is told for as long as its row is there",
-    file: "durable/store/outcome-queues.ts",
+    file: "durable/store/idempotency/outcome-queues.ts",
     find: "return expiresMs <= clockMs || ",
     replace: "return ",
     workload: "ages",
@@ -46,7 +46,7 @@ const AGES: readonly Mutant[] = [
   {
     name: "doubts-never-expire",
     mistake: "the Directory believes reports of a replica's health for hours after the last one",
-    file: "durable/control/health-board.ts",
+    file: "durable/directory/health-board.ts",
     find: "export const REPORT_VALID_MS = 60_000;",
     replace: "export const REPORT_VALID_MS = 60_000 * 1_000;",
     workload: "ages",
@@ -65,7 +65,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "characters-taken-for-bytes",
     mistake: "a mutation is counted by its characters, of which some are three bytes",
-    file: "durable/store/fields.ts",
+    file: "durable/store/codec/fields.ts",
     find: "const BYTES_PER_UNIT_MAX = 3;",
     replace: "const BYTES_PER_UNIT_MAX = 1;",
     workload: "tight",
@@ -73,7 +73,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "one-mutation-too-many",
     mistake: "an entry of the log holds one mutation more than it may",
-    file: "durable/replica/requests/write-queue.ts",
+    file: "durable/shard/writes/write-queue.ts",
     find: "count >= batchMutationsMax",
     replace: "count > batchMutationsMax",
     workload: "tight",
@@ -81,7 +81,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "batch-closed-too-late",
     mistake: "an entry is closed by the write after the one that was too much for it",
-    file: "durable/replica/requests/write-queue.ts",
+    file: "durable/shard/writes/write-queue.ts",
     find: "(bytes > batchBytesMax ||",
     replace: "(bytes - write.bytes > batchBytesMax ||",
     workload: "tight",
@@ -89,7 +89,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "append-closed-too-late",
     mistake: "a message to a follower holds one entry more than fits into it",
-    file: "durable/replication/log.ts",
+    file: "durable/raft/log/log.ts",
     find: "if (end > start && bytes > bytesMax) break;",
     replace: "if (end > start && bytes - entryBytes(entry) > bytesMax) break;",
     workload: "tight",
@@ -97,7 +97,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "one-outcome-too-many",
     mistake: "a few outcomes are still returned after they were forgotten",
-    file: "durable/store/outcome-queues.ts",
+    file: "durable/store/idempotency/outcome-queues.ts",
     find: "sequence <= (queue?.forgotten ?? 0)",
     replace: "sequence <= (queue?.forgotten ?? 0) - 1_000",
     workload: "tight",
@@ -105,7 +105,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "one-caller-pushes-out-all",
     mistake: "the caller that remembers a new outcome is not the one that forgets: the first group does",
-    file: "durable/store/outcome-queues.ts",
+    file: "durable/store/idempotency/outcome-queues.ts",
     find: "levelOf(own.map(sizeOf), groupBytesMax)",
     replace: "own[0]?.group === 0 ? 0 : levelOf(own.map(sizeOf), groupBytesMax)",
     workload: "tight",
@@ -113,7 +113,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "reply-closed-too-late",
     mistake: "a batch is answered with one value more than fits into the reply",
-    file: "durable/replica/requests/batch-path.ts",
+    file: "durable/shard/writes/batch-path.ts",
     find: "if (bytes + size > bytesMax)",
     replace: "if (bytes > bytesMax)",
     workload: "tight",
@@ -121,7 +121,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "copy-skips-at-chunk-end",
     mistake: "a slot that moves loses the row at which a chunk is full",
-    file: "durable/replica/moves/slot-copy.ts",
+    file: "durable/shard/migration/slot-copy.ts",
     find: "      if (chunk.isFull) return;\n      this.#nextKey = after(key);",
     replace: "      this.#nextKey = after(key);\n      if (chunk.isFull) return;",
     workload: "reshard",
@@ -129,7 +129,7 @@ const SIZES: readonly Mutant[] = [
   {
     name: "copy-of-one-page-of-outcomes",
     mistake: "a slot that moves takes only the first page of its remembered outcomes along",
-    file: "durable/replica/moves/slot-copy.ts",
+    file: "durable/shard/migration/slot-copy.ts",
     find: "if (records.length < this.#limits.lookRows) this.#nextRecord = undefined;",
     replace: "this.#nextRecord = undefined;",
     workload: "reshard",
@@ -140,14 +140,14 @@ const WAITING: readonly Mutant[] = [
   {
     name: "parked-bytes-stay",
     mistake: "the bytes of writes that have waited for a leader count for ever, until there is no room for others",
-    file: "durable/replica/requests/write-path.ts",
+    file: "durable/shard/writes/write-path.ts",
     find: "    this.#parkedBytes -= bytes;\n",
     replace: "",
   },
   {
     name: "bytes-of-waiters-stay",
     mistake: "the bytes of writes that have waited for a move count for ever",
-    file: "durable/replica/moves/move-waiters.ts",
+    file: "durable/shard/migration/move-waiters.ts",
     find: "      this.bytes -= write.bytes;\n",
     replace: "",
     workload: "reshard",
@@ -155,14 +155,14 @@ const WAITING: readonly Mutant[] = [
   {
     name: "broken-calls-stay",
     mistake: "calls to another replica that broke count as open, until none may be made any more",
-    file: "durable/replica/peer-calls.ts",
+    file: "durable/shard/peer-calls.ts",
     find: "        calls.delete(open);\n        if (!open.givenUp) onLost();",
     replace: "        if (!open.givenUp) onLost();",
   },
   {
     name: "stream-never-ends",
     mistake: "a snapshot that was sent goes on holding checkpoints up",
-    file: "durable/replica/upkeep/checkpoints.ts",
+    file: "durable/shard/maintenance/checkpoints.ts",
     find: "        this.#streams--;\n",
     replace: "",
     workload: "snapshots",
@@ -170,7 +170,7 @@ const WAITING: readonly Mutant[] = [
   {
     name: "watchers-stay",
     mistake: "callers that have waited for a key still count as waiting, until no caller may wait any more",
-    file: "durable/replica/requests/key-watch.ts",
+    file: "durable/shard/reads/key-watch.ts",
     find: "        this.size--;\n",
     replace: "",
     workload: "tight",
@@ -178,7 +178,7 @@ const WAITING: readonly Mutant[] = [
   {
     name: "moves-of-a-past-leadership",
     mistake: "a leader that is elected again believes that the moves of its last leadership are still under way",
-    file: "durable/replica/moves/slot-mover.ts",
+    file: "durable/shard/migration/slot-mover.ts",
     find: "for (const clear of [this.#running, this.#copies,",
     replace: "for (const clear of [this.#copies,",
     workload: "reshard",
@@ -186,28 +186,28 @@ const WAITING: readonly Mutant[] = [
   {
     name: "breaker-without-a-longest-time",
     mistake: "each failure doubles the time in which an edge does not ask a replica, without an end",
-    file: "routing/circuit-breaker.ts",
+    file: "routing/health/circuit-breaker.ts",
     find: "this.#openMs = Math.min(this.#openMs * 2, OPEN_MS_MAX);",
     replace: "this.#openMs *= 2;",
   },
   {
     name: "overtaken-calls-stay",
     mistake: "calls that a hedge has overtaken count as in flight",
-    file: "worker/clients/shard-call.ts",
+    file: "worker/shards/call/shard-call.ts",
     find: "meter.abandon(member.address.name, startedMs, nowMs);",
     replace: "if (nowMs < startedMs) meter.abandon(member.address.name, startedMs, nowMs);",
   },
   {
     name: "unwritten-bytes-stay",
     mistake: "outcomes that a checkpoint has written count as unwritten: checkpoints follow each other without an end",
-    file: "durable/store/remembered-outcomes.ts",
+    file: "durable/store/idempotency/remembered-outcomes.ts",
     find: "    this.#bytes -= idempotencyRecordBytes(record);\n",
     replace: "",
   },
   {
     name: "uncommitted-bytes-stay",
     mistake: "the bytes of committed entries count as uncommitted, until the leader takes no more",
-    file: "durable/replication/leader-state.ts",
+    file: "durable/raft/leader-state.ts",
     find: "this.uncommittedBytes -= this.#uncommitted.shift()?.bytes ?? 0;",
     replace: "this.#uncommitted.shift();",
   },

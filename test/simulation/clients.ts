@@ -1,13 +1,13 @@
 // The workload: clients that read and write a few keys at all levels, each with a session of its own, one operation at a
 // time. Every value is written once, so that a read says which write it saw.
 
+import { BOUND_MS_MAX } from "../../common/http/consistency.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
-import type { ConsistencyLevel } from "../../durable/wire/consistency-level.ts";
 import type { Provenance } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
-import type { ReadResult, WriteResult } from "../../worker/clients/operations.ts";
 import { advanceFrom, type Bookmark, withEpoch } from "../../worker/http/bookmark.ts";
-import { BOUND_MS_MAX } from "../../worker/http/consistency.ts";
+import type { ReadResult, WriteResult } from "../../worker/shards/operations.ts";
 import type { Edge } from "./edge.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type Seen, type WriteOperation } from "./history.ts";
 import { type Answer, isSafeToRepeat, orGone } from "./patience.ts";
@@ -221,7 +221,7 @@ export class Client {
     return this.#world.view.ownerOf(slotOf(key)).shard;
   }
 
-  /** As the edge's reply to it says (worker/routes/kv-context.ts). */
+  /** As the edge's reply to it says (worker/v1/kv/kv-context.ts). */
   #advance(from: Provenance): void {
     this.#bookmark = advanceFrom(withEpoch(this.#bookmark, this.#edge.topology.view.epoch), from);
   }

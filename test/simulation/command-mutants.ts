@@ -5,8 +5,8 @@ import type { Mutant } from "./mutate.ts";
 const PUT = "durable/store/commands/put.ts";
 const STORE = "durable/store/store.ts";
 const MARKS = "durable/store/marks.ts";
-const LIMIT_PATH = "durable/replica/requests/limit-path.ts";
-const SHARD_REQUESTS = "worker/clients/shard-requests.ts";
+const LIMIT_PATH = "durable/shard/writes/limit-path.ts";
+const SHARD_REQUESTS = "worker/shards/shard-requests.ts";
 
 export const COMMANDS: readonly Mutant[] = [
   {
@@ -47,7 +47,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "purges-forgotten-too-early",
     mistake: "the housekeeper lets purges go that rows are left of",
-    file: "durable/replica/upkeep/housekeeper.ts",
+    file: "durable/shard/maintenance/housekeeper.ts",
     find: '[{ kind: "forget_purges", revision: upTo }]',
     replace: '[{ kind: "forget_purges", revision }]',
   },
@@ -70,7 +70,7 @@ export const COMMANDS: readonly Mutant[] = [
     name: "refused-batch-told-as-failed",
     mistake:
       "of a batch that is sent again the last attempt's refusals are told, whatever an earlier one may have done",
-    file: "worker/clients/shard-call.ts",
+    file: "worker/shards/call/shard-call.ts",
     find: "this.#finish(this.#mayBeDone ? (this.#plan.doubted?.(reply) ?? reply) : reply);",
     replace: "this.#finish(reply);",
     workload: "full",
@@ -152,7 +152,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "part-told-as-gone-by-anyone",
     mistake: "a replica that has not got a part yet says that it is gone",
-    file: "durable/replica/requests/read-path.ts",
+    file: "durable/shard/reads/read-path.ts",
     find: "if (found.bytes !== undefined) return found;",
     replace: "return found;",
     workload: "laggards",
@@ -160,7 +160,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "scan-skips-at-page-end",
     mistake: "a page's cursor is the row behind it, which no page shows",
-    file: "durable/replica/requests/scan-path.ts",
+    file: "durable/shard/reads/scan-path.ts",
     find: "if (items.length >= limit || rows >= SCAN_ROWS_MAX) return finish(seen);",
     replace: "if (items.length >= limit || rows >= SCAN_ROWS_MAX) return finish({ slot: head.slot, key: head.key });",
   },

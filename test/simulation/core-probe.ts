@@ -1,7 +1,7 @@
 // Gives the checkers sight of what the production classes keep private: the replication core of a ShardReplica, and each
 // batch that a store applies. The classes run unchanged; only the way into them is watched.
 
-import { Replica } from "../../durable/replication/replica.ts";
+import { Replica } from "../../durable/raft/replica.ts";
 import type { Batch, Outcome } from "../../durable/store/command.ts";
 import { Store } from "../../durable/store/store.ts";
 

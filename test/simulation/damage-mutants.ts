@@ -9,7 +9,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "log-row-not-checked",
     mistake: "a row of the log is taken for what was written, whatever its checksum says",
-    file: "durable/replication/log-row.ts",
+    file: "durable/raft/log/log-row.ts",
     find: "return logRowChecksum(entry, commitIndex) === checksum ? entry : undefined;",
     replace: "return entry;",
     workload,
@@ -17,7 +17,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "votes-for-less-than-it-lost",
     mistake: "a replica that has lost acknowledged entries votes for a candidate that has only what it has left",
-    file: "durable/replication/log.ts",
+    file: "durable/raft/log/log.ts",
     find: "if (!this.#reachesLost(lastIndex, lastTerm)) return false;",
     replace: "",
     workload,
@@ -25,7 +25,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "leads-without-what-it-lost",
     mistake: "a replica that has lost acknowledged entries stands for election",
-    file: "durable/replication/election.ts",
+    file: "durable/raft/election.ts",
     find: "if (replica.log.lost !== undefined) {",
     replace: "if (replica.nowMs < 0) {",
     workload,

@@ -1,21 +1,21 @@
 // What a replica has stored: the content as plain data, and the writes on it as functions, so that one write can be applied
 // twice: at once to what the running instance sees, and later, when it is flushed, to what a crash leaves behind.
 
-import type { LogEntry } from "../../durable/replication/entry.ts";
-import { invariant } from "../../durable/replication/invariant.ts";
-import type { HardState } from "../../durable/replication/log-reader.ts";
-import { logRowChecksum, type Recovery } from "../../durable/replication/log-row.ts";
-import type { Membership } from "../../durable/replication/membership.ts";
-import type { SnapshotMeta } from "../../durable/replication/message.ts";
+import { compareKeys } from "../../common/keys/keyspace.ts";
+import { invariant } from "../../durable/raft/invariant.ts";
+import type { LogEntry } from "../../durable/raft/log/entry.ts";
+import type { HardState } from "../../durable/raft/log/log-reader.ts";
+import { logRowChecksum, type Recovery } from "../../durable/raft/log/log-row.ts";
+import type { Membership } from "../../durable/raft/membership/membership.ts";
+import type { SnapshotMeta } from "../../durable/raft/message.ts";
+import { encodeMark } from "../../durable/store/codec/entry-codec.ts";
+import { encodeFrame } from "../../durable/store/codec/framing.ts";
+import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
+import { recordToWire } from "../../durable/store/codec/row-codec.ts";
+import type { SnapshotChunk } from "../../durable/store/codec/snapshot-codec.ts";
 import type { CheckpointRows, Entry, IdempotencyRecord, Mark, StoreState } from "../../durable/store/entry.ts";
-import { encodeMark } from "../../durable/store/entry-codec.ts";
-import { encodeFrame } from "../../durable/store/framing.ts";
-import { compareKeys } from "../../durable/store/keyspace.ts";
-import { OutcomeQueues } from "../../durable/store/outcome-queues.ts";
-import { RangeHashes } from "../../durable/store/range-hashes.ts";
-import { rowChecksum } from "../../durable/store/row-checksum.ts";
-import { recordToWire } from "../../durable/store/row-codec.ts";
-import type { SnapshotChunk } from "../../durable/store/snapshot-codec.ts";
+import { OutcomeQueues } from "../../durable/store/idempotency/outcome-queues.ts";
+import { RangeHashes } from "../../durable/store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../../durable/store/store.ts";
 import { hashBytes } from "../../routing/hash.ts";
 

@@ -1,21 +1,21 @@
 // An edge: the production shard client on simulated ports. It keeps nothing durable, so its output gate is always open.
 
-import { memberId } from "../../durable/replica/replica-context.ts";
+import { memberId } from "../../durable/shard/replica-context.ts";
 import type { ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
-import { type BalancePolicy, Balancers } from "../../routing/balance-policy.ts";
-import type { RegionWeights } from "../../routing/load-balancer.ts";
-import { isReadReplica } from "../../routing/read-replicas.ts";
-import type { Region } from "../../routing/region.ts";
-import { ReplicaLoads } from "../../routing/replica-loads.ts";
-import { Gatherer } from "../../worker/clients/gatherer.ts";
-import type { HealthPorts } from "../../worker/clients/health-watch.ts";
-import type { ShardClient } from "../../worker/clients/operations.ts";
-import type { ReplicaAddress, ReplicaPort, Timers } from "../../worker/clients/ports.ts";
-import { createShardClient } from "../../worker/clients/shard-client.ts";
-import type { TimerPlatform } from "../../worker/clients/shared-timers.ts";
-import { TopologyHolder } from "../../worker/clients/topology-holder.ts";
-import { COPY_MS_MAX } from "../../worker/l1/copy-age.ts";
-import { createNearClient } from "../../worker/l1/near-client.ts";
+import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
+import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
+import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
+import { isReadReplica } from "../../routing/regions/read-replicas.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { COPY_MS_MAX } from "../../settings/near-cache-age.ts";
+import { createNearClient } from "../../worker/near-cache/near-client.ts";
+import type { HealthPorts } from "../../worker/shards/call/health-watch.ts";
+import type { ShardClient } from "../../worker/shards/operations.ts";
+import type { ReplicaAddress, ReplicaPort, Timers } from "../../worker/shards/ports.ts";
+import { Gatherer } from "../../worker/shards/rpc/request-batcher.ts";
+import type { TimerPlatform } from "../../worker/shards/rpc/shared-timers.ts";
+import { createShardClient } from "../../worker/shards/shard-client.ts";
+import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
 import type { Resting } from "./checkers/at-rest.ts";
 import { checkPageSize, checkReplySize } from "./checkers/sizes.ts";
 import type { SimClock } from "./clock.ts";

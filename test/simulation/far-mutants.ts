@@ -2,12 +2,12 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const ANSWER_TIMER = "routing/answer-timer.ts";
-const ELECTION = "durable/replication/election.ts";
-const CALL_ROUND = "worker/clients/call-round.ts";
-const GROUP_WAKER = "durable/replica/group-waker.ts";
-const LEADER_STATE = "durable/replication/leader-state.ts";
-const WITNESS = "durable/replica/leader-witness.ts";
+const ANSWER_TIMER = "routing/health/answer-timer.ts";
+const ELECTION = "durable/raft/election.ts";
+const CALL_ROUND = "worker/shards/call/call-round.ts";
+const GROUP_WAKER = "durable/shard/leadership/group-waker.ts";
+const LEADER_STATE = "durable/raft/leader-state.ts";
+const WITNESS = "durable/shard/leadership/leader-probe.ts";
 
 export const FAR_MUTANTS: readonly Mutant[] = [
   {
@@ -61,7 +61,7 @@ export const FAR_MUTANTS: readonly Mutant[] = [
   {
     name: "silence-is-death",
     mistake: "a follower campaigns because its leader, whom no client needs, has sent nothing for a while",
-    file: "durable/replication/election-timer.ts",
+    file: "durable/raft/election-timer.ts",
     find: "if (replica.leader !== undefined) {",
     replace: "if (replica.leader === replica.id) {",
     workload: "far",

@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const SWEEP = "durable/control/health-sweep.ts";
+const SWEEP = "worker/health-check/health-check.ts";
 
 export const HEALTH_MUTANTS: readonly Mutant[] = [
   {
@@ -22,7 +22,7 @@ export const HEALTH_MUTANTS: readonly Mutant[] = [
   {
     name: "sheds-after-queueing",
     mistake: "a write is told as shed and done all the same",
-    file: "durable/replica/shard-replica.ts",
+    file: "durable/shard/shard-replica.ts",
     find: "if (shed !== undefined) return Promise.resolve(held.hold(this.#writes.firstAnswer(request) ?? shed, shown));\n    const { kind: operation, key } = request.mutation;",
     replace:
       "if (shed !== undefined) return this.#writes.write(ranked).then(() => shed);\n    const { kind: operation, key } = request.mutation;",

@@ -1,6 +1,6 @@
 // What the clients of a simulation did and saw; the material of the checkers that look at a run from outside.
 
-import type { ConsistencyLevel } from "../../durable/wire/consistency-level.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Provenance } from "../../durable/wire/protocol.ts";
 
 export type OperationKind = "read" | "put" | "create" | "cas" | "delete";

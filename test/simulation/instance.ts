@@ -1,19 +1,21 @@
 // One running instance of a replica: the production ShardReplica on simulated ports, with the platform's output gate. What
 // it writes in one event becomes durable together, a little later; whatever it sends after a write waits for that.
 
-import { SqlReplicaStorage } from "../../durable/adapters/sql-storage.ts";
+import { ObjectTimers } from "../../common/time/object-timers.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
-import { DamagedStorageError } from "../../durable/replica/damage.ts";
-import { ObjectTimers } from "../../durable/replica/object-timers.ts";
-import { memberId, Ownership } from "../../durable/replica/ownership.ts";
-import type { MovePort, MovesReply, ReplicaTimers, ReplicaTransport, ShardPort } from "../../durable/replica/ports.ts";
-import { ShardReplica } from "../../durable/replica/shard-replica.ts";
-import type { LogEntry } from "../../durable/replication/entry.ts";
-import type { Message } from "../../durable/replication/message.ts";
-import type { Replica } from "../../durable/replication/replica.ts";
+import type { LogEntry } from "../../durable/raft/log/entry.ts";
+import type { Message } from "../../durable/raft/message.ts";
+import type { Replica } from "../../durable/raft/replica.ts";
+import { DamagedStorageError } from "../../durable/shard/damage.ts";
+import { Ownership } from "../../durable/shard/ownership.ts";
+import type { MovePort, MovesReply, ReplicaTransport, ShardPort } from "../../durable/shard/ports.ts";
+import { ShardReplica } from "../../durable/shard/shard-replica.ts";
+import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import type { Store } from "../../durable/store/store.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
-import type { SlotMove } from "../../routing/topology.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
+import type { SlotMove } from "../../routing/topology/topology.ts";
 import { HeldClock } from "../support/held-clock.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
 import type { SqliteDisk } from "../support/sqlite-disk.ts";

@@ -3,14 +3,14 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const STANDBY = "durable/replication/standby.ts";
-const TAKEOVER = "durable/replica/takeover.ts";
+const STANDBY = "durable/raft/read-replicas/standby.ts";
+const TAKEOVER = "durable/shard/read-replicas/takeover.ts";
 
 export const LOST_HOME_MUTANTS: readonly Mutant[] = [
   {
     name: "standby-visited-for-ever",
     mistake: "a visit that has delivered everything sets the alarm for another one",
-    file: "durable/replica/standby-keeper.ts",
+    file: "durable/shard/read-replicas/standby-keeper.ts",
     find: "return core.standbyIndex >= upTo;",
     replace: "return core.standbyIndex > upTo;",
     workload: "standby",
@@ -18,7 +18,7 @@ export const LOST_HOME_MUTANTS: readonly Mutant[] = [
   {
     name: "recovery-without-a-fence",
     mistake: "an object of a lost home that returns goes on with the topology that it has stored",
-    file: "routing/era.ts",
+    file: "routing/topology/incarnation.ts",
     find: "stored?.cluster === founding.cluster && stored.epoch >= founding.epoch;",
     replace: "stored?.cluster === founding.cluster;",
     workload: "lost_home",
@@ -34,7 +34,7 @@ export const LOST_HOME_MUTANTS: readonly Mutant[] = [
   {
     name: "empty-replicas-begin-an-era",
     mistake: "the replicas of a new home vote before one of them has the copy, and elect a leader without data",
-    file: "durable/replica/ownership.ts",
+    file: "durable/shard/ownership.ts",
     find: "const isFounding = since === createdIn && members.every((member) => placedIn(member) === createdIn);",
     replace: "const isFounding = since >= createdIn;",
     workload: "lost_home",
@@ -42,7 +42,7 @@ export const LOST_HOME_MUTANTS: readonly Mutant[] = [
   {
     name: "standby-stores-later",
     mistake: "the standby says that it has kept what it has only in memory",
-    file: "durable/replica/shard-replica.ts",
+    file: "durable/shard/shard-replica.ts",
     find: 'if (message.kind === "keep") this.#checkpoints.keep(message.entries);',
     replace: "",
     workload: "lost_home",

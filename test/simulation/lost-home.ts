@@ -2,13 +2,14 @@
 // home is gone, a new home begins with the copy, and the old one returns. What may be missing is what the copy says, and
 // nothing else.
 
-import { completeCopy, copyPart, takeOver } from "../../durable/replica/takeover.ts";
+import { completeCopy, copyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
-import { ERA_STRIDE, startingTopology } from "../../routing/era.ts";
-import { recoveredTopology } from "../../routing/recovery.ts";
-import type { Region } from "../../routing/region.ts";
-import { standbyOf } from "../../routing/standby.ts";
-import { buildTopology } from "../../routing/topology.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { standbyOf } from "../../routing/regions/standby.ts";
+import { startingTopology } from "../../routing/topology/bootstrap-topology.ts";
+import { ERA_STRIDE } from "../../routing/topology/incarnation.ts";
+import { recoveredTopology } from "../../routing/topology/recovery.ts";
+import { buildTopology } from "../../routing/topology/topology.ts";
 import { type Host, restarted, ShardGroup, textIn } from "../unit/durable/shard-group.ts";
 import type { GroundTruth } from "./checkers/ground-truth.ts";
 import { isExpiringKey, type Operation } from "./history.ts";

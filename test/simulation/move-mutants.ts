@@ -4,11 +4,11 @@
 import type { Mutant, Snippet } from "./mutate.ts";
 
 const MOVES = "durable/store/commands/moves.ts";
-const COPY = "durable/replica/moves/slot-copy.ts";
-const SLOTS = "durable/store/slots.ts";
-const CONTEXT = "durable/replica/replica-context.ts";
-const HOLDER = "worker/clients/topology-holder.ts";
-const SHARD_REQUESTS = "worker/clients/shard-requests.ts";
+const COPY = "durable/shard/migration/slot-copy.ts";
+const SLOTS = "durable/store/slots/slots.ts";
+const CONTEXT = "durable/shard/replica-context.ts";
+const HOLDER = "worker/shards/topology-holder.ts";
+const SHARD_REQUESTS = "worker/shards/shard-requests.ts";
 const workload = "reshard";
 /** For mistakes that need a follower of a former owner which hears of nothing. */
 const HANDOVER = "handover";
@@ -100,7 +100,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: "drained-shard-still-chosen",
     mistake: "a shard that is drained keeps its slots in the plan, and goes on being chosen for them",
-    file: "routing/rebalance.ts",
+    file: "routing/topology/rebalance.ts",
     find: "const limit = isLevelled ? Math.ceil(share) : (capacities.get(shard) ?? 0);",
     replace: "const limit = weight === 0 ? before : isLevelled ? Math.ceil(share) : (capacities.get(shard) ?? 0);",
     workload,
@@ -141,7 +141,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: "purge-by-who-has-not-heard",
     mistake: "a source takes a purge from an edge that has not heard of its moves, and so has not asked their targets",
-    file: "durable/replica/requests/purge-path.ts",
+    file: "durable/shard/writes/purge-path.ts",
     find: "if (isOutdated) return ownership.wrongOwner();",
     replace: "",
     workload: "slow_purges",

@@ -14,19 +14,19 @@ import { READER_MUTANTS } from "./reader-mutants.ts";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.ts";
 import { TRANSACTION_MUTANTS } from "./transactions/mutants.ts";
 
-const ELECTION = "durable/replication/election.ts";
-const FOLLOWER = "durable/replication/follower.ts";
-const LEADER = "durable/replication/leader.ts";
-const LEADER_STATE = "durable/replication/leader-state.ts";
-const REPLICA = "durable/replication/replica.ts";
-const REPLICA_STATE = "durable/replication/replica-state.ts";
-const DRIVER = "durable/replica/driver.ts";
-const SHARD_REPLICA = "durable/replica/shard-replica.ts";
-const REPLICA_CONTEXT = "durable/replica/replica-context.ts";
-const READ_PATH = "durable/replica/requests/read-path.ts";
-const WRITE_QUEUE = "durable/replica/requests/write-queue.ts";
+const ELECTION = "durable/raft/election.ts";
+const FOLLOWER = "durable/raft/follower.ts";
+const LEADER = "durable/raft/leader.ts";
+const LEADER_STATE = "durable/raft/leader-state.ts";
+const REPLICA = "durable/raft/replica.ts";
+const REPLICA_STATE = "durable/raft/replica-state.ts";
+const DRIVER = "durable/shard/driver.ts";
+const SHARD_REPLICA = "durable/shard/shard-replica.ts";
+const REPLICA_CONTEXT = "durable/shard/replica-context.ts";
+const READ_PATH = "durable/shard/reads/read-path.ts";
+const WRITE_QUEUE = "durable/shard/writes/write-queue.ts";
 const STORE = "durable/store/store.ts";
-const SHARD_CALL = "worker/clients/shard-call.ts";
+const SHARD_CALL = "worker/shards/call/shard-call.ts";
 
 const ELECTIONS: readonly Mutant[] = [
   {
@@ -62,14 +62,14 @@ const ELECTIONS: readonly Mutant[] = [
   {
     name: "votes-for-outdated-log",
     mistake: "every candidate counts as up to date, whatever its log holds (Raft, section 5.4.1)",
-    file: "durable/replication/log.ts",
+    file: "durable/raft/log/log.ts",
     find: "return lastTerm > this.#lastTerm || (lastTerm === this.#lastTerm && lastIndex >= this.#lastIndex);",
     replace: "return lastTerm >= 0 && lastIndex >= 0;",
   },
   {
     name: "longer-log-wins",
     mistake: "the longer log counts as the newer one, whatever its last term (Raft, section 5.4.1)",
-    file: "durable/replication/log.ts",
+    file: "durable/raft/log/log.ts",
     find: "return lastTerm > this.#lastTerm || (lastTerm === this.#lastTerm && lastIndex >= this.#lastIndex);",
     replace: "return lastTerm >= 0 && lastIndex >= this.#lastIndex;",
     workload: "elections",
@@ -115,7 +115,7 @@ const ELECTIONS: readonly Mutant[] = [
   {
     name: "half-is-a-majority",
     mistake: "half of the voters count as a majority",
-    file: "durable/replication/quorum.ts",
+    file: "routing/topology/quorum.ts",
     find: "return Math.floor(voters / 2) + 1;",
     replace: "return Math.max(1, Math.floor(voters / 2));",
   },
@@ -191,7 +191,7 @@ const LOG: readonly Mutant[] = [
   {
     name: "snapshot-parts-in-any-order",
     mistake: "a snapshot's last part completes it, whichever parts came before",
-    file: "durable/replica/upkeep/snapshot-stream.ts",
+    file: "durable/shard/maintenance/snapshot-stream.ts",
     find: 'if (ahead >= PARTS_IN_FLIGHT_MAX || (part.isLast && ahead > 0)) return "out_of_order";',
     replace: "",
     workload: "snapshots",
@@ -199,7 +199,7 @@ const LOG: readonly Mutant[] = [
   {
     name: "snapshot-of-two-states",
     mistake: "a snapshot goes on although a checkpoint has changed the tables under it",
-    file: "durable/replica/upkeep/checkpoints.ts",
+    file: "durable/shard/maintenance/checkpoints.ts",
     find: 'core.term === term && core.role === "leader" && storage.checkpointIndex === index;',
     replace: 'core.term === term && core.role === "leader";',
     workload: "snapshots",
@@ -207,7 +207,7 @@ const LOG: readonly Mutant[] = [
   {
     name: "snapshot-without-idempotency",
     mistake: "a snapshot leaves the outcomes of idempotent writes behind",
-    file: "durable/store/snapshot-codec.ts",
+    file: "durable/store/codec/snapshot-codec.ts",
     find: "chunk.idempotency.map(recordToWire),",
     replace: "[],",
   },
@@ -224,14 +224,14 @@ const LEASES: readonly Mutant[] = [
   {
     name: "trusts-held-back-clock",
     mistake: "after a pause, a call is judged by a clock that an overdue timer holds back",
-    file: "durable/replica/object-timers.ts",
+    file: "common/time/object-timers.ts",
     find: "while (nowMs >= this.#earliestMs) {",
     replace: "while (nowMs < 0) {",
   },
   {
     name: "lease-kept-after-stepping-down",
     mistake: "a leader that steps down keeps its lease",
-    file: "durable/replication/transitions.ts",
+    file: "durable/raft/transitions.ts",
     find: "replica.toldCheck = undefined;\n  replica.leaderState = undefined;",
     replace: "replica.toldCheck = undefined;",
   },
@@ -402,7 +402,7 @@ const CLIENTS: readonly Mutant[] = [
   {
     name: "last-slice-of-a-checkpoint",
     mistake: "a checkpoint in slices is saved before its last slice is written",
-    file: "durable/replica/upkeep/checkpoint-writer.ts",
+    file: "durable/shard/maintenance/checkpoint-writer.ts",
     find: "if (this.#staged < this.#slices.length) return false;",
     replace: "if (this.#staged < this.#slices.length - 1) return false;",
     workload: "tight",
@@ -431,14 +431,14 @@ const CLIENTS: readonly Mutant[] = [
   {
     name: "idempotency-forgotten-on-failover",
     mistake: "idempotency keys do not travel to the followers",
-    file: "durable/store/header.ts",
+    file: "durable/store/codec/header.ts",
     find: "  idempotency: optional(",
     replace: "  idempotency: ((field) => ({ ...field, toWire: () => undefined }))(",
   },
   {
     name: "idempotency-forgotten-at-checkpoint",
     mistake: "outcomes of idempotent writes are forgotten at a checkpoint",
-    file: "durable/store/remembered-outcomes.ts",
+    file: "durable/store/idempotency/remembered-outcomes.ts",
     find: "return this.#unwritten.get(recordKey(key, id)) ?? this.#reader.idempotency(slot, key, id);",
     replace: "return this.#unwritten.get(recordKey(key, id));",
   },
@@ -459,14 +459,14 @@ const CLIENTS: readonly Mutant[] = [
   {
     name: "hedges-unsafe-write",
     mistake: "the edge sends a slow write to a second replica, without an idempotency key",
-    file: "worker/clients/call-round.ts",
+    file: "worker/shards/call/call-round.ts",
     find: "if (!isRepeatable) return NEVER;",
     replace: "",
   },
   {
     name: "broken-taken-for-unsent",
     mistake: "the edge takes a connection that broke for one that was never made, and sends the write again",
-    file: "worker/clients/transport-errors.ts",
+    file: "worker/shards/call/transport-errors.ts",
     find: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: true };',
     replace: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: false };',
   },
@@ -495,14 +495,14 @@ const CLIENTS: readonly Mutant[] = [
   {
     name: "edge-drops-bookmark",
     mistake: "the edge does not pass the session's bookmark on",
-    file: "worker/clients/shard-client.ts",
+    file: "worker/shards/shard-client.ts",
     find: "...(read.after === undefined ? {} : { after: read.after.get(address.shard) }),",
     replace: "",
   },
   {
     name: "answers-for-slots-of-others",
     mistake: "a replica answers for a key that another shard owns",
-    file: "durable/replica/ownership.ts",
+    file: "durable/shard/ownership.ts",
     find: "return this.#view.topology.slots[slot] === shard;",
     replace: "return this.#view.topology.slots[slot] !== undefined || shard < 0;",
     workload: "directory",
@@ -544,7 +544,7 @@ const MEMBERS: readonly Mutant[] = [
   {
     name: "newcomer-founds",
     mistake: "a replica that joins a running group starts with votes of its own",
-    file: "durable/replica/ownership.ts",
+    file: "durable/shard/ownership.ts",
     find: "const isFounding = since === createdIn && members.every((member) => placedIn(member) === createdIn);",
     replace: "const isFounding = since >= 0;",
   },
@@ -554,14 +554,14 @@ const L1: readonly Mutant[] = [
   {
     name: "l1-ignores-bound",
     mistake: "a copy of a hot key answers a bounded read by its age alone",
-    file: "worker/l1/serving.ts",
+    file: "worker/near-cache/serving.ts",
     find: "return staleMs <= (wish.boundMs ?? 0);",
     replace: "return staleMs <= Number.POSITIVE_INFINITY && ageMs <= eventualMs;",
   },
   {
     name: "l1-ignores-bookmark",
     mistake: "a copy of a hot key answers a session that has seen more",
-    file: "worker/l1/serving.ts",
+    file: "worker/near-cache/serving.ts",
     find: "return epochOf(after) <= epoch && copy.index >= (after.get(owner)?.index ?? 0);",
     replace: "return epochOf(after) <= epoch && owner === copy.shard;",
   },

@@ -1,23 +1,23 @@
-// The operator of a cluster, who asks for changes as worker/routes/topology.ts does: the production code plans them, and the
+// The operator of a cluster, who asks for changes as worker/admin/routes/topology.ts does: the production code plans them, and the
 // Directory's own rules decide whether they may follow. Replicas are told over the network, in vain now and then.
 //
 // Slots that no client uses show nothing when they move, and there are a thousand of them: their moves are recorded as done in
 // the moment in which they are planned, as if the log of their source had reported it. So plans are as large as they really
 // are, and a run moves the few slots that matter.
 
+import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import {
   type ChangeConditions,
   publishChange,
   type TellReplica,
   tellSources,
-} from "../../durable/control/topology-changes.ts";
-import type { ChangeReply, PublishReply } from "../../durable/replica/ports.ts";
-import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import { withCompleted } from "../../routing/slot-moves.ts";
-import type { Topology } from "../../routing/topology.ts";
-import { successorProblem, type TopologyChange } from "../../routing/topology-change.ts";
-import { parseTopology } from "../../routing/topology-parser.ts";
-import type { ReplicaView } from "../../routing/topology-view.ts";
+} from "../../durable/wire/stubs/topology-changes.ts";
+import type { ChangeReply, PublishReply } from "../../durable/wire/topology-replies.ts";
+import { withCompleted } from "../../routing/topology/slot-moves.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import { successorProblem, type TopologyChange } from "../../routing/topology/topology-change.ts";
+import { parseTopology } from "../../routing/topology/topology-parser.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { Instance } from "./instance.ts";
 import type { Caller } from "./rpc.ts";
 import { DIRECTORY, type World } from "./world.ts";

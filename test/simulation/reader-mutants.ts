@@ -2,11 +2,11 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const OBSERVERS = "durable/replication/observers.ts";
-const OBSERVING = "durable/replication/observing.ts";
-const READ_LEASES = "durable/replication/read-leases.ts";
-const HELD_REPLIES = "durable/replica/held-replies.ts";
-const OBSERVED_READS = "durable/replica/requests/observed-reads.ts";
+const OBSERVERS = "durable/raft/read-replicas/observers.ts";
+const OBSERVING = "durable/raft/read-replicas/observing.ts";
+const READ_LEASES = "durable/raft/read-replicas/read-leases.ts";
+const HELD_REPLIES = "durable/shard/read-replicas/held-replies.ts";
+const OBSERVED_READS = "durable/shard/read-replicas/observed-reads.ts";
 
 export const READER_MUTANTS: readonly Mutant[] = [
   {

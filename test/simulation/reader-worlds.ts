@@ -1,11 +1,11 @@
 // Worlds with read replicas (`--workload readers`): a group at home, and edges on every continent, each of which has a read
 // replica. These are cut off, frozen, superseded and restarted like any other replica.
 
-import { DEFAULT_TIMING } from "../../durable/replication/config.ts";
-import type { Region } from "../../routing/region.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { DEFAULT_TIMING } from "../../settings/timing.ts";
 import { FAR_REGIONS } from "./far-worlds.ts";
 import type { SeededRandom } from "./random.ts";
-import { type FaultKind, READER_FAULT_KINDS, type SwarmConfig } from "./swarm.ts";
+import type { FaultKind, SwarmConfig } from "./swarm.ts";
 
 /** Of the kinds of faults in one world. */
 const FAULT_SHARE = 0.4;
@@ -57,3 +57,18 @@ export function observed(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     edgesStartStale: false,
   };
 }
+
+/** What happens in worlds with read replicas. */
+export const READER_FAULT_KINDS = [
+  "crash",
+  "evict",
+  "freeze",
+  "partition",
+  "one_way_cut",
+  "zombie",
+  "deploy",
+  "slow",
+  "transfer",
+  "edge_restart",
+  "pause",
+] as const;

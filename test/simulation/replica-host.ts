@@ -2,13 +2,13 @@
 // a crash starts the next instance, as the platform does; an instance that was superseded may run on as a zombie.
 
 import { type RoutedReplica, refusingReplica } from "../../durable/object/refusing-replica.ts";
-import { Ownership } from "../../durable/replica/ownership.ts";
-import type { StandbyDebt } from "../../durable/replica/ports.ts";
-import { memberId } from "../../durable/replica/replica-context.ts";
-import { isReadReplica } from "../../routing/read-replicas.ts";
-import { isRetired } from "../../routing/retired-shards.ts";
-import { FIRST_GENERATION, generationIn, type Topology } from "../../routing/topology.ts";
-import type { ReplicaView, TopologyView } from "../../routing/topology-view.ts";
+import { Ownership } from "../../durable/shard/ownership.ts";
+import type { StandbyDebt } from "../../durable/shard/ports.ts";
+import { memberId } from "../../durable/shard/replica-context.ts";
+import { isReadReplica } from "../../routing/regions/read-replicas.ts";
+import { isRetired } from "../../routing/topology/retired-shards.ts";
+import { FIRST_GENERATION, generationIn, type Topology } from "../../routing/topology/topology.ts";
+import type { ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";
 import { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { SimClock } from "./clock.ts";
 import { DiskContent } from "./disk.ts";

@@ -1,15 +1,15 @@
 // Changes of who the replicas are, as an operator makes them: a new document in the Directory, and a word to the replicas,
 // which may reach all of them, only some, or none. Replicas that are replaced may be dead for good, with their disks.
 
-import { majorityProblem } from "../../durable/control/topology-changes.ts";
-import { memberId } from "../../durable/replica/replica-context.ts";
-import { decodeMembership, type Membership } from "../../durable/replication/membership.ts";
-import { quorumSize } from "../../durable/replication/quorum.ts";
-import type { Region } from "../../routing/region.ts";
-import type { Topology } from "../../routing/topology.ts";
-import { changedTopology, type ReplicaChange } from "../../routing/topology-change.ts";
-import { FORMER_REPLICAS_MAX } from "../../routing/topology-parser.ts";
-import { TopologyView } from "../../routing/topology-view.ts";
+import { decodeMembership, type Membership } from "../../durable/raft/membership/membership.ts";
+import { memberId } from "../../durable/shard/replica-context.ts";
+import { majorityProblem } from "../../durable/wire/stubs/topology-changes.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import { changedTopology, type ReplicaChange } from "../../routing/topology/topology-change.ts";
+import { FORMER_REPLICAS_MAX } from "../../routing/topology/topology-parser.ts";
+import { TopologyView } from "../../routing/topology/topology-view.ts";
 import { OPERATOR } from "./operator.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";

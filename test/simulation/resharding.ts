@@ -2,9 +2,9 @@
 // some off, harder and faster than the Directory would let him. In the others an operator changes the shards: they come, are
 // drained and go, their weights change, and the production code plans the moves. What becomes of it is its business.
 
-import type { ShardChange } from "../../routing/shard-change.ts";
-import { withLists } from "../../routing/slot-moves.ts";
-import type { SlotMove, Topology } from "../../routing/topology.ts";
+import type { ShardChange } from "../../routing/topology/shard-change.ts";
+import { withLists } from "../../routing/topology/slot-moves.ts";
+import type { SlotMove, Topology } from "../../routing/topology/topology.ts";
 import type { Counted } from "./coverage.ts";
 import { Operator } from "./operator.ts";
 import type { SeededRandom } from "./random.ts";

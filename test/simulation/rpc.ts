@@ -1,7 +1,7 @@
 // Calls between machines, as Durable Object RPC makes them: a call leaves when its caller's output gate lets it, arrives at
 // an instance or starts one, is answered when that instance's gate opens, and may get lost, hang or break at every step.
 
-import { IDEMPOTENCY_RETENTION_MS } from "../../durable/store/limits.ts";
+import { IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
 import type { MessageKind, Network } from "./network.ts";
@@ -212,7 +212,7 @@ class Call<T> {
   }
 }
 
-/** Certainly not delivered (see worker/clients/transport-errors.ts). */
+/** Certainly not delivered (see worker/shards/call/transport-errors.ts). */
 function connectionRefused(): Error {
   return Object.assign(new Error("connection refused"), { retryable: true });
 }

@@ -2,13 +2,16 @@
 // whoever flushes it. An instance that has been superseded or has died fails on every access, as on the platform; what the
 // production adapter keeps in memory (hard state, indexes) can still be read, there as here.
 
-import { DamagedStorageError } from "../../durable/replica/damage.ts";
-import type { ReplicaStorage, SnapshotCursor } from "../../durable/replica/ports.ts";
-import { entryBytes, type LogEntry } from "../../durable/replication/entry.ts";
-import type { HardState } from "../../durable/replication/log-reader.ts";
-import { type LogRecord, type Recovery, readRecord, recoveryOf } from "../../durable/replication/log-row.ts";
-import { decodeMembership, type Membership } from "../../durable/replication/membership.ts";
-import type { SnapshotMeta } from "../../durable/replication/message.ts";
+import { compareKeys, type KeyRange } from "../../common/keys/keyspace.ts";
+import { entryBytes, type LogEntry } from "../../durable/raft/log/entry.ts";
+import type { HardState } from "../../durable/raft/log/log-reader.ts";
+import { type LogRecord, type Recovery, readRecord, recoveryOf } from "../../durable/raft/log/log-row.ts";
+import { decodeMembership, type Membership } from "../../durable/raft/membership/membership.ts";
+import type { SnapshotMeta } from "../../durable/raft/message.ts";
+import { DamagedStorageError } from "../../durable/shard/damage.ts";
+import type { ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
+import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
+import { decodeSnapshotChunk, encodeSnapshotChunk } from "../../durable/store/codec/snapshot-codec.ts";
 import type {
   CheckpointRows,
   Entry,
@@ -19,9 +22,6 @@ import type {
   RowPosition,
   StoreState,
 } from "../../durable/store/entry.ts";
-import { compareKeys, type KeyRange } from "../../durable/store/keyspace.ts";
-import { rowChecksum } from "../../durable/store/row-checksum.ts";
-import { decodeSnapshotChunk, encodeSnapshotChunk } from "../../durable/store/snapshot-codec.ts";
 import type { Coverage } from "./coverage.ts";
 import {
   appendLog,

@@ -1,10 +1,10 @@
 // One simulation, whole: a storm in which only safety is asked for, then a calm in which a majority must get on, then all
 // replicas together again, and the judgement of what the clients saw.
 
-import { isMembershipOf } from "../../durable/replication/membership-plan.ts";
-import { quorumSize } from "../../durable/replication/quorum.ts";
-import { SETTLED_AFTER_MS } from "../../durable/replication/read-leases.ts";
+import { isMembershipOf } from "../../durable/raft/membership/membership-plan.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
+import { SETTLED_AFTER_MS } from "../../settings/read-lease.ts";
 import { checkAtRest, type Resting } from "./checkers/at-rest.ts";
 import type { Violation } from "./checkers/report.ts";
 import { Client } from "./clients.ts";

@@ -1,11 +1,13 @@
 // ReplicaStorage of an instance whose world runs the production adapter: SQLite answers, and the stand-in beside it, which the
 // checkers look into, must say the same. What one of them does and the other does not is a violation by itself.
 
-import type { SqlReplicaStorage } from "../../durable/adapters/sql-storage.ts";
-import type { ReplicaStorage, SnapshotCursor } from "../../durable/replica/ports.ts";
-import type { LogEntry } from "../../durable/replication/entry.ts";
-import type { HardState } from "../../durable/replication/log-reader.ts";
-import type { SnapshotMeta } from "../../durable/replication/message.ts";
+import { compareKeys, type KeyRange } from "../../common/keys/keyspace.ts";
+import type { LogEntry } from "../../durable/raft/log/entry.ts";
+import type { HardState } from "../../durable/raft/log/log-reader.ts";
+import type { SnapshotMeta } from "../../durable/raft/message.ts";
+import type { ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
+import type { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
+import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
 import type {
   CheckpointRows,
   Entry,
@@ -17,8 +19,6 @@ import type {
   StoredRow,
   StoreState,
 } from "../../durable/store/entry.ts";
-import { compareKeys, type KeyRange } from "../../durable/store/keyspace.ts";
-import { rowChecksum } from "../../durable/store/row-checksum.ts";
 import type { SimStorage } from "./sim-storage.ts";
 
 export class SqlMirror implements ReplicaStorage {

@@ -3,12 +3,12 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const STORAGE = "durable/adapters/sql-storage.ts";
-const LOG = "durable/adapters/log-table.ts";
-const CHECKPOINT = "durable/adapters/checkpoint.ts";
-const TREE = "durable/store/tree/tree.ts";
-const ROW = "durable/store/tree/row.ts";
-const SEGMENT = "durable/store/tree/segment.ts";
+const STORAGE = "durable/storage/sql-storage.ts";
+const LOG = "durable/storage/log-table.ts";
+const CHECKPOINT = "durable/storage/checkpoint.ts";
+const TREE = "durable/storage/lsm/tree.ts";
+const ROW = "durable/storage/lsm/row.ts";
+const SEGMENT = "durable/storage/lsm/segment.ts";
 const workload = "sqlite";
 
 export const SQLITE_MUTANTS: readonly Mutant[] = [

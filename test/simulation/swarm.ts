@@ -1,16 +1,17 @@
 // What kind of world a seed stands for. Every seed switches whole kinds of faults on and off and draws how strong the others
 // are (swarm testing), because some bugs show only where some faults are absent.
 
-import type { StorageLimits } from "../../durable/adapters/sql-storage.ts";
-import type { CopyLimits } from "../../durable/replica/moves/copy-limits.ts";
-import type { QueueLimits } from "../../durable/replica/requests/write-queue.ts";
-import type { CheckpointLimits } from "../../durable/replica/upkeep/checkpoint-limits.ts";
-import { DEFAULT_TIMING, type ReplicaTiming, type ReplicationLimits } from "../../durable/replication/config.ts";
-import type { ConsistencyLevel } from "../../durable/wire/consistency-level.ts";
-import type { ClusterConfig } from "../../routing/cluster-config.ts";
-import type { Region } from "../../routing/region.ts";
-import type { StandbyRegion } from "../../routing/standby.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { ReplicationLimits } from "../../durable/raft/config.ts";
+import type { CheckpointLimits } from "../../durable/shard/maintenance/checkpoint-limits.ts";
+import type { CopyLimits } from "../../durable/shard/migration/copy-limits.ts";
+import type { QueueLimits } from "../../durable/shard/writes/write-queue.ts";
+import type { StorageLimits } from "../../durable/storage/sql-storage.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import type { StandbyRegion } from "../../routing/regions/standby.ts";
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { ReadReplicaRegions } from "../../settings/cluster.ts";
+import { DEFAULT_TIMING, type ReplicaTiming } from "../../settings/timing.ts";
 import {
   atBoundaries,
   crowding,
@@ -54,20 +55,6 @@ export const FAULT_KINDS = [
 export const MEMBER_FAULT_KINDS = ["scale", "replace"] as const;
 /** Of worlds that are asked for by name. */
 export const HANDOVER_FAULT_KINDS = ["estrange"] as const;
-/** What happens in worlds with read replicas. */
-export const READER_FAULT_KINDS = [
-  "crash",
-  "evict",
-  "freeze",
-  "partition",
-  "one_way_cut",
-  "zombie",
-  "deploy",
-  "slow",
-  "transfer",
-  "edge_restart",
-  "pause",
-] as const;
 export type FaultKind =
   | (typeof FAULT_KINDS)[number]
   | (typeof MEMBER_FAULT_KINDS)[number]

@@ -1,13 +1,14 @@
-// The cron trigger's sweep (durable/control/health-sweep.ts) over simulated calls, and what it is for: replicas that die for good, which
+// The cron trigger's sweep (worker/health-check/health-check.ts) over simulated calls, and what it is for: replicas that die for good, which
 // nobody but the sweep replaces. It runs on a machine of its own, which can be cut off like any, and changes the topology by the
 // operator's path.
 
-import type { SweepRecord } from "../../durable/control/health-protocol.ts";
-import { type Replacement, type SweepPorts, sweep } from "../../durable/control/health-sweep.ts";
-import { replicaName } from "../../routing/replica-name.ts";
-import { withWiped } from "../../routing/retired-shards.ts";
-import type { Topology } from "../../routing/topology.ts";
-import type { ReplicaView } from "../../routing/topology-view.ts";
+import type { SweepRecord } from "../../durable/wire/health-protocol.ts";
+import { replicaName } from "../../routing/topology/replica-name.ts";
+import { withWiped } from "../../routing/topology/retired-shards.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
+import { type SweepPorts, sweep } from "../../worker/health-check/health-check.ts";
+import type { Replacement } from "../../worker/health-check/separation.ts";
 import type { ReplacementChecker } from "./checkers/replacements.ts";
 import type { Instance } from "./instance.ts";
 import { Operator } from "./operator.ts";
@@ -18,7 +19,7 @@ import type { Caller } from "./rpc.ts";
 import type { SweepConfig } from "./swarm.ts";
 import { SWEEPER, type World } from "./world.ts";
 
-/** Shorter than on the platform (sweep-runner.ts), as everything is here. */
+/** Shorter than on the platform (ports.ts), as everything is here. */
 const ANSWER_DEADLINE_MS = 400;
 
 const CALLER: Caller = {

@@ -2,11 +2,11 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { Halo, text } from "../../client/index.ts";
-import type { Machine } from "../../cluster/machines.ts";
-import { leaderOf, readStatus } from "../../cluster/status.ts";
-import { startRegionCluster } from "../../cluster/supervisor.ts";
-import { newToken } from "../../cluster/token.ts";
-import { until } from "../../cluster/until.ts";
+import type { Machine } from "../../tools/local/machines.ts";
+import { leaderOf, readStatus } from "../../tools/local/status.ts";
+import { startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 
 test("an acknowledged write survives the kill of its leader's process, and writes continue", async () => {
   const cluster = await startRegionCluster({ regions: ["weur", "enam", "apac"], shards: 1, token: newToken() });

@@ -2,7 +2,7 @@
 // timer that is pending or running, and timers are set from that clock (workerd, `IoContext::now` and
 // `TimeoutManagerImpl::setTimeoutImpl`).
 
-import type { ReplicaTimers } from "../../durable/replica/ports.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
 
 export interface Machine {
   /** The machine's real time, in whole milliseconds. */

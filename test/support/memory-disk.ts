@@ -1,8 +1,8 @@
 // A replica's disk for unit tests: every write is durable at once, and opening it again cuts the earlier instance off, as
 // the platform does with a superseded one. The simulator's disk is the same content with flushes and crashes around it.
 
-import type { LogEntry } from "../../durable/replication/entry.ts";
-import type { Membership } from "../../durable/replication/membership.ts";
+import type { LogEntry } from "../../durable/raft/log/entry.ts";
+import type { Membership } from "../../durable/raft/membership/membership.ts";
 import { DiskContent } from "../simulation/disk.ts";
 import { SimStorage } from "../simulation/sim-storage.ts";
 

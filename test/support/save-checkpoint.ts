@@ -1,4 +1,4 @@
-import type { ReplicaStorage } from "../../durable/replica/ports.ts";
+import type { ReplicaStorage } from "../../durable/shard/ports.ts";
 import type { CheckpointDelta } from "../../durable/store/entry.ts";
 
 /** Saves a checkpoint in one turn. */

@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { unstable_readConfig } from "wrangler";
-import { projectRoot } from "../../cluster/project.ts";
-import { CONFIG_FILE, readWorkerConfig } from "../../cluster/worker-config.ts";
 import { readSettings } from "../../settings/read.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { CONFIG_FILE, readWorkerConfig } from "../../tools/local/worker-config.ts";
 
 const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8");
 const manifest = JSON.parse(read("package.json")) as {
@@ -56,7 +56,7 @@ describe("the layout for Deploy to Cloudflare", () => {
     expect(text.match(/^storage = "sqlite"$/gm)).toHaveLength(2);
   });
 
-  test("has a lock file that `npm run lock` has written: no address of a registry, no warning of the user's Node", () => {
+  test("has a lock file that `npx node tools/scripts/complete-lock.ts` has written: no address of a registry, no warning of the user's Node", () => {
     const { packages } = JSON.parse(read("package-lock.json")) as { packages: Record<string, object> };
     const { "": _, ...dependencies } = packages;
     expect(Object.keys(dependencies).length).toBeGreaterThan(100);

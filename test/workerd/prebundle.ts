@@ -8,8 +8,8 @@ import { globSync, mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { type BuildOptions, build } from "esbuild";
 import type { Plugin } from "vitest/config";
-import { projectRoot } from "../../cluster/project.ts";
-import { buildConsole } from "../../console/build.ts";
+import { buildConsole } from "../../tools/console/build.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 
 const TESTS = path.join(projectRoot, "test", path.sep);
 /** Vitest does not transform files below node_modules: workerd loads them itself. */

@@ -3,7 +3,7 @@
 // Caches subtract Age from `max-age` (RFC 9111 section 4.2). An entry that never expires is `no-cache`: caches may keep
 // it, but must revalidate it by its ETag, because it can be rewritten at any time.
 
-import type { EntryExtras } from "../../durable/store/entry.ts";
+import type { EntryExtras } from "../../durable/wire/commands.ts";
 
 export interface EntryTimes {
   readonly modifiedMs: number;

@@ -1,8 +1,12 @@
 // Pure. The Halo-Balance header: the policy that chooses among the replicas that may answer. Settings use the same
 // names for the policies of namespaces and of the deployment.
 
-import { type BalancePolicy, balancePolicyOf, EXPECTED_BALANCE_POLICY } from "../../routing/balance-policy.ts";
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import {
+  type BalancePolicy,
+  balancePolicyOf,
+  EXPECTED_BALANCE_POLICY,
+} from "../../routing/balancing/balance-policy.ts";
 
 /** Parses the header. `header` is null if the request has none. */
 export function parseBalance(header: string | null): Parsed<BalancePolicy | undefined> {

@@ -8,10 +8,10 @@
 // Equal bookmarks are equal texts: shards ascend, and numbers have no leading zeros. The cluster tag reveals bookmarks
 // of other clusters, whose positions would mean nothing here.
 
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 import type { LogPosition, Provenance } from "../../durable/wire/protocol.ts";
 import { hash32 } from "../../routing/hash.ts";
-import { SHARD_NUMBER_MAX } from "../../routing/topology-parser.ts";
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { SHARD_NUMBER_MAX } from "../../routing/topology/topology-parser.ts";
 
 /** The highest position that the session has seen, by shard. */
 export type Bookmark = ReadonlyMap<number, LogPosition>;

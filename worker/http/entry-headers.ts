@@ -1,11 +1,11 @@
 // Pure. The headers that describe the entry in a reply, for the client and for caches on the way.
 
-import { metadataField } from "../../durable/store/metadata.ts";
-import type { ConsistencyLevel } from "../../durable/wire/consistency-level.ts";
+import { entityTag } from "../../common/http/entity-tag.ts";
+import { formatHttpDate } from "../../common/http/http-date.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { metadataField } from "../../common/keys/metadata.ts";
 import type { ReadEntry, ReadOk } from "../../durable/wire/protocol.ts";
 import { ageSeconds, replyCacheControl } from "./age.ts";
-import { entityTag } from "./entity-tag.ts";
-import { formatHttpDate } from "./http-date.ts";
 import { SERVED_BY, servedBy } from "./served-by.ts";
 
 /**

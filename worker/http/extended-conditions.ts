@@ -1,7 +1,7 @@
 // Pure. Conditions that Halo adds to those of HTTP: on the value itself, and on the version that its writer gave it.
 
-import { EXPECTED_VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { EXPECTED_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";

@@ -1,6 +1,6 @@
 // Pure. Where a key of a client is stored.
 
-import { storedKey } from "../../durable/store/keyspace.ts";
+import { storedKey } from "../../common/keys/keyspace.ts";
 import { slotOf } from "../../routing/slots.ts";
 
 /** A stored key and its slot. */

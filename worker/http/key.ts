@@ -3,7 +3,7 @@
 // stray "%", or bytes that are not UTF-8. Keys with dot segments ("/../") are refused everywhere. Most clients' URL
 // parsers resolve such segments, and would reach another key.
 
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 
 export const KEY_PATH = "/v1/kv/";
 /**

@@ -1,10 +1,10 @@
 // Pure. How long a written value lives, from the headers Cache-Control, Expires and Halo-Sliding-TTL.
 
-import type { Lifetime } from "../../durable/store/command.ts";
-import { TIME_MS_MAX } from "../../durable/store/limits.ts";
-import { parseStorageDirectives, type StorageDirectives, TTL_SECONDS_MAX } from "./cache-control.ts";
-import { parseHttpDateMs } from "./http-date.ts";
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { parseStorageDirectives, type StorageDirectives, TTL_SECONDS_MAX } from "../../common/http/cache-control.ts";
+import { parseHttpDateMs } from "../../common/http/http-date.ts";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import type { Lifetime } from "../../common/keys/lifetime.ts";
+import { TIME_MS_MAX } from "../../common/keys/limits.ts";
 
 export interface LifetimeHeaders {
   readonly cacheControl: string | null;

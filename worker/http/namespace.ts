@@ -1,7 +1,7 @@
 // Pure. The Halo-Namespace header.
 
-import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../durable/store/keyspace.ts";
-import { type Parsed, parsed, refused } from "./problem.ts";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../common/keys/keyspace.ts";
 
 const DEFAULT: Parsed<string> = parsed(DEFAULT_NAMESPACE);
 

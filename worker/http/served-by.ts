@@ -9,7 +9,7 @@
 //
 // New members may be added, so readers must ignore names that they do not know.
 
-import type { LogPlace } from "../../durable/store/command.ts";
+import type { LogPlace } from "../../durable/wire/commands.ts";
 import type { Provenance, ReplicaRole } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";

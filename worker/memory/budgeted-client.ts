@@ -6,12 +6,12 @@
 //   write        A write cannot be repeated, so it first reserves the most that it can return.
 //   part         A reply holds one part at a time.
 
-import type { KeyMutation } from "../../durable/store/command.ts";
-import { isReadOnly, operationsOf } from "../../durable/store/commands/transaction.ts";
-import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
-import { bytesReturned, shownBytes } from "../../durable/store/sizes.ts";
+import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { SHARE_BYTES_MAX } from "../../common/memory-budget.ts";
+import type { KeyMutation } from "../../durable/wire/commands.ts";
+import { bytesReturned, isReadOnly, operationsOf, shownBytes } from "../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../durable/wire/protocol.ts";
-import { returnsValue } from "../clients/batch-by-shard.ts";
+import { returnsValue } from "../shards/batch-by-shard.ts";
 import {
   type BatchAnswer,
   type BatchOperation,
@@ -22,9 +22,8 @@ import {
   type ShardClient,
   type Wanted,
   type WriteResult,
-} from "../clients/operations.ts";
-import { weakest } from "../clients/shard-answers.ts";
-import { SHARE_BYTES_MAX } from "./budget.ts";
+} from "../shards/operations.ts";
+import { weakest } from "../shards/shard-answers.ts";
 import { CHUNK_BYTES, type RequestMemory } from "./request-memory.ts";
 
 const SHED: FinalRefusal = { status: "overloaded", retryAfterMs: 1_000 };

@@ -6,9 +6,9 @@
 //
 // A waiting request polls with a timer of its own. A queue could grant bytes to a request that no longer exists.
 
-import type { Timers } from "../clients/ports.ts";
-import { type Problem, problem } from "../http/problem.ts";
-import { type Lease, type MemoryBudget, SMALL_BYTES_MAX } from "./budget.ts";
+import { type Problem, problem } from "../../common/http/problem.ts";
+import { type Lease, type MemoryBudget, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
+import type { Timers } from "../shards/ports.ts";
 
 /** Bytes that are read or written at once. A peer that has moved this many has made progress. */
 export const CHUNK_BYTES = 64 * 1024;

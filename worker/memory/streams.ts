@@ -1,7 +1,7 @@
 // The two ways in which bytes cross between a request and its peer. Both move one chunk at a time, and end if the peer
 // stalls (request-memory.ts).
 
-import { type Parsed, type Problem, parsed, problem, refused } from "../http/problem.ts";
+import { type Parsed, type Problem, parsed, problem, refused } from "../../common/http/problem.ts";
 import { CHUNK_BYTES, NO_MEMORY, type RequestMemory } from "./request-memory.ts";
 
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
@@ -86,7 +86,7 @@ export class BodyReader {
     return read;
   }
 
-  /** Leaves the rest of the body to ../middleware/unread-body.ts. A stalled body stays locked, so the reply leaves at once. */
+  /** Leaves the rest of the body to ../router/unread-body.ts. A stalled body stays locked, so the reply leaves at once. */
   leaveRest(): void {
     if (!this.#isFailed) this.#source.unlock();
   }

@@ -2,7 +2,7 @@
 //
 // Invariant: the origin gets no forwarding header that the client has written, except from a trusted proxy.
 
-import { namesIn } from "../../responses/rules/fields.ts";
+import { namesIn } from "../../client/responses/rules/fields.ts";
 import { type AddressRange, isInRanges, parseAddress } from "../../settings/address-range.ts";
 
 /**

@@ -1,6 +1,6 @@
 // Pure. Notices a request header that keeps preventing hits, for `halo doctor`.
 
-import { differingIn } from "../../responses/rules/miss-cause.ts";
+import { differingIn } from "../../client/responses/rules/miss-cause.ts";
 
 /** A header is reported if it has caused this many misses, and there were fewer hits in that time. */
 export const MISSES_MIN = 10;

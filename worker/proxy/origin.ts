@@ -1,8 +1,8 @@
 // Sends the proxy's requests to the origin. Bodies pass in both directions as they are, without decoding.
 
-import { fetchUncached } from "../../responses/exchange.ts";
-import { VERBATIM } from "../../responses/reply.ts";
-import type { OriginRequest } from "../../responses/rules/forwarding.ts";
+import { fetchUncached } from "../../client/responses/exchange.ts";
+import { VERBATIM } from "../../client/responses/reply.ts";
+import type { OriginRequest } from "../../client/responses/rules/forwarding.ts";
 
 /** The least and the most time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
 const UPLOAD_MS_MIN = 300_000;

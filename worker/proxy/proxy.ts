@@ -3,24 +3,24 @@
 // Invariant: the origin's address comes from the setting alone. A request adds only its path and query, and the same text
 // is the key of the response. Redirects are passed on, never followed.
 
-import { bypass, respond } from "../../responses/engine.ts";
-import { type Exchange, inBackground } from "../../responses/exchange.ts";
-import { fieldsOf, ownReply } from "../../responses/reply.ts";
-import { acceptedCodings } from "../../responses/rules/forwarding.ts";
-import { cacheUrl } from "../../responses/rules/query.ts";
-import { wishesOf } from "../../responses/rules/reuse.ts";
-import { SCOPED_TOKEN } from "../access/scoped-tokens.ts";
+import { bypass, respond } from "../../client/responses/engine.ts";
+import { type Exchange, inBackground } from "../../client/responses/exchange.ts";
+import { fieldsOf, ownReply } from "../../client/responses/reply.ts";
+import { acceptedCodings } from "../../client/responses/rules/forwarding.ts";
+import { cacheUrl } from "../../client/responses/rules/query.ts";
+import { wishesOf } from "../../client/responses/rules/reuse.ts";
+import { problem } from "../../common/http/problem.ts";
+import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../../common/http/response-keys.ts";
+import { RESPONSES_CALLER } from "../../common/memory-budget.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
+import { SCOPED_TOKEN } from "../auth/scoped-tokens.ts";
 import { clusterTag } from "../http/bookmark.ts";
-import { problem } from "../http/problem.ts";
-import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../http/response-keys.ts";
-import { RESPONSES_CALLER } from "../memory/budget.ts";
 import { budgetedClient } from "../memory/budgeted-client.ts";
 import { RequestMemory } from "../memory/request-memory.ts";
 import { releasing } from "../memory/streams.ts";
-import type { Authenticator } from "../middleware/authenticator.ts";
-import { replyAfterBody } from "../middleware/unread-body.ts";
-import type { KvDeps, Shared, WaitUntil } from "../routes/kv-context.ts";
-import { problemReply } from "../routes/replies.ts";
+import { problemReply } from "../router/replies.ts";
+import { replyAfterBody } from "../router/unread-body.ts";
+import type { KvDeps, Shared, WaitUntil } from "../v1/kv/kv-context.ts";
 import { type Peer, setForwarded } from "./forwarded.ts";
 import { MissCounter } from "./miss-report.ts";
 import { askOrigin, OriginTimeout } from "./origin.ts";

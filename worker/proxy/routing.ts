@@ -1,6 +1,6 @@
 // Pure. Decides which requests are the origin's, and which rule applies to them.
 
-import { matches } from "../../responses/rules/query.ts";
+import { matches } from "../../client/responses/rules/query.ts";
 import type { ProxyRule } from "../../settings/proxy.ts";
 
 const HALOS_OWN = /^\/(?:(?:v1|admin\/v1)(?:\/|$)|(?:healthz|metrics|openapi\.json)$)/;

@@ -4,21 +4,28 @@
 // once, which answers with the value or with the right to load it. So a miss takes one round trip to the home.
 
 import { LRUCache } from "lru-cache";
+import { type CacheRecord, decodeRecord } from "../../client/responses/record.ts";
+import { wholeSeconds } from "../../client/responses/rules/storing.ts";
+import {
+  type BodyMemory,
+  type Guard,
+  LEASE_MS,
+  type Look,
+  type Retention,
+  type Store,
+} from "../../client/responses/store.ts";
 import type { Bytes } from "../../client/transport.ts";
-import type { KeyMutation, Outcome } from "../../durable/store/command.ts";
-import { PROXY_NAMESPACE } from "../../durable/store/keyspace.ts";
-import { VALUE_BYTES_MAX } from "../../durable/store/limits.ts";
-import { type CacheRecord, decodeRecord } from "../../responses/record.ts";
-import { wholeSeconds } from "../../responses/rules/storing.ts";
-import { type BodyMemory, type Guard, LEASE_MS, type Look, type Retention, type Store } from "../../responses/store.ts";
-import type { ClientRead, ReadResult } from "../clients/operations.ts";
-import { writePatiently } from "../clients/patient-write.ts";
+import type { ByteRange } from "../../common/http/range.ts";
+import { PROXY_BOUND_MS } from "../../common/http/response-keys.ts";
+import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
+import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import type { KeyMutation, Outcome } from "../../durable/wire/commands.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
-import type { ByteRange } from "../http/range.ts";
-import { PROXY_BOUND_MS } from "../http/response-keys.ts";
-import type { KvDeps } from "../routes/kv-context.ts";
-import { DEFAULT_CONTENT_TYPE } from "../routes/kv-write.ts";
-import { streamParts, Upload } from "../routes/large-value.ts";
+import type { ClientRead, ReadResult } from "../shards/operations.ts";
+import { writePatiently } from "../shards/retrying-write.ts";
+import type { KvDeps } from "../v1/kv/kv-context.ts";
+import { DEFAULT_CONTENT_TYPE } from "../v1/kv/kv-write.ts";
+import { streamParts, Upload } from "../v1/kv/large-value.ts";
 
 /** The most memory for keys that were seen fresh, and the estimate for each beside its characters. */
 const SEEN_BYTES_MAX = 8 * 1024 * 1024;

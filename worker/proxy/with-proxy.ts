@@ -1,9 +1,9 @@
 // Puts the proxy in front of Halo's routes if HALO_ORIGIN is set. The first request loads its code.
 
 import type { Hono } from "hono";
-import { isFromInside } from "../access/insiders.ts";
-import type { Authenticator } from "../middleware/authenticator.ts";
-import type { KvDeps, Shared } from "../routes/kv-context.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
+import { isFromInside } from "../auth/binding-callers.ts";
+import type { KvDeps, Shared } from "../v1/kv/kv-context.ts";
 import type { CachingProxy } from "./proxy.ts";
 
 export interface ProxyLoader {

@@ -1,8 +1,8 @@
 // The counts of one isolate. A request only costs `noteRequest`: one look-up and a few additions. The sums by label are
 // computed when the metrics are read.
 
-import { addedReadings, countOf, Histogram, type HistogramReading } from "../../durable/telemetry/histogram.ts";
-import type { BreakerState } from "../../routing/circuit-breaker.ts";
+import { addedReadings, countOf, Histogram, type HistogramReading } from "../../common/telemetry/histogram.ts";
+import type { BreakerState } from "../../routing/health/circuit-breaker.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
 /**

@@ -4,15 +4,15 @@
 // The runtime's clock moves only with I/O. So a latency is the time from the request's arrival to the last answer that
 // it waited for, without the CPU time after that.
 
-import { createTimers } from "../../durable/adapters/timers.ts";
-import { OtlpPush, type OtlpPushDeps } from "../../durable/telemetry/otlp-push.ts";
-import { type SlowEntry, SlowLog } from "../../durable/telemetry/slow-log.ts";
-import { otlpTraces, resourceOf } from "../../durable/telemetry/span-form.ts";
-import type { TelemetryConfig } from "../../durable/telemetry/telemetry-config.ts";
-import { logForm, newId, parseTraceparent, type Span, traceparent } from "../../durable/telemetry/trace-context.ts";
+import type { TelemetryConfig } from "../../common/telemetry/config.ts";
+import { OtlpPush, type OtlpPushDeps } from "../../common/telemetry/otlp-push.ts";
+import { type SlowEntry, SlowLog } from "../../common/telemetry/slow-log.ts";
+import { otlpTraces, resourceOf } from "../../common/telemetry/span-form.ts";
+import { logForm, newId, parseTraceparent, type Span, traceparent } from "../../common/telemetry/trace-context.ts";
+import { createTimers } from "../../common/time/timers.ts";
 import type { ReplicaRole } from "../../durable/wire/protocol.ts";
 import { SERVED_BY } from "../http/served-by.ts";
-import type { RequestNote } from "../routes/kv-context.ts";
+import type { RequestNote } from "../v1/kv/kv-context.ts";
 import { type BreakerView, EdgeMetrics } from "./edge-metrics.ts";
 import { type Family, FamilySet } from "./families.ts";
 import { otlpMetrics } from "./otel-form.ts";

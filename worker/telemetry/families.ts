@@ -1,7 +1,7 @@
 // Pure. The current values of metrics from the edge and the replicas, under the names of the catalogue. otel-form.ts
 // turns them into Prometheus text or an OTLP push.
 
-import type { HistogramReading } from "../../durable/telemetry/histogram.ts";
+import type { HistogramReading } from "../../common/telemetry/histogram.ts";
 import { type LabelsOf, METRICS, type Metric, type MetricName } from "./catalogue.ts";
 
 export interface Point {

@@ -3,7 +3,7 @@
 // Prometheus text, it names families without `_total`, states units, requires a canonical form of `le`, forbids
 // repeated families, and ends with `# EOF`, which reveals truncated text.
 
-import { countOf, type HistogramReading } from "../../durable/telemetry/histogram.ts";
+import { countOf, type HistogramReading } from "../../common/telemetry/histogram.ts";
 import type { Family, Point } from "./families.ts";
 
 export const OPENMETRICS_CONTENT_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";

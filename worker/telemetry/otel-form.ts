@@ -13,8 +13,8 @@ import {
   type MetricData,
   type ResourceMetrics,
 } from "@opentelemetry/sdk-metrics";
-import { countOf, type HistogramReading } from "../../durable/telemetry/histogram.ts";
-import { hrTime, resourceOf } from "../../durable/telemetry/span-form.ts";
+import { countOf, type HistogramReading } from "../../common/telemetry/histogram.ts";
+import { hrTime, resourceOf } from "../../common/telemetry/span-form.ts";
 import type { Family } from "./families.ts";
 
 export const PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";

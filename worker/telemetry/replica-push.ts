@@ -2,13 +2,13 @@
 // replica for its status, without waking sleeping groups, and these statuses are pushed. A scrape of /metrics returns
 // the same metrics at any time.
 
-import { createTimers } from "../../durable/adapters/timers.ts";
-import type { SweepPorts } from "../../durable/control/health-sweep.ts";
-import { OtlpPush, type OtlpPushDeps } from "../../durable/telemetry/otlp-push.ts";
-import { resourceOf } from "../../durable/telemetry/span-form.ts";
-import type { OtlpConfig } from "../../durable/telemetry/telemetry-config.ts";
+import type { OtlpConfig } from "../../common/telemetry/config.ts";
+import { OtlpPush, type OtlpPushDeps } from "../../common/telemetry/otlp-push.ts";
+import { resourceOf } from "../../common/telemetry/span-form.ts";
+import { createTimers } from "../../common/time/timers.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import { TopologyView } from "../../routing/topology-view.ts";
+import { TopologyView } from "../../routing/topology/topology-view.ts";
+import type { SweepPorts } from "../health-check/health-check.ts";
 import { FamilySet } from "./families.ts";
 import { otlpMetrics } from "./otel-form.ts";
 import { addReplicas, type ShardReport } from "./replica-metrics.ts";

@@ -11,13 +11,13 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
-import { projectRoot } from "../../../cluster/project.ts";
-import { bar } from "../../harness/bars.ts";
+import { HttpConnection } from "../../../tools/load/http-connection.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import { cpuSecondsOfThreads } from "../../harness/processes.ts";
 import type { Stage } from "../../harness/stage.ts";
 import { rounded, spread } from "../../harness/statistics.ts";
+import { bar } from "../../harness/targets.ts";
 import { startCpuMs } from "../../harness/worker-start.ts";
-import { HttpConnection } from "../../load/http-connection.ts";
 import type { Part } from "../part.ts";
 
 const CONSTANT = "constant.js";

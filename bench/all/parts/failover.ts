@@ -2,15 +2,15 @@
 
 import { readdirSync } from "node:fs";
 import path from "node:path";
-import { readCities } from "../../../cluster/failover/data-set.ts";
-import { figuresOf } from "../../../cluster/failover/report.ts";
-import type { Failure } from "../../../cluster/failover/rounds.ts";
-import { runFailover } from "../../../cluster/failover/run.ts";
-import { startRegionCluster } from "../../../cluster/supervisor.ts";
-import { newToken } from "../../../cluster/token.ts";
-import { bar } from "../../harness/bars.ts";
+import { readCities } from "../../../test/chaos/failover/data-set.ts";
+import { figuresOf } from "../../../test/chaos/failover/report.ts";
+import type { Failure } from "../../../test/chaos/failover/rounds.ts";
+import { runFailover } from "../../../test/chaos/failover/run.ts";
+import { startRegionCluster } from "../../../tools/local/supervisor.ts";
+import { newToken } from "../../../tools/local/token.ts";
 import type { Stage } from "../../harness/stage.ts";
 import { percentile, spread } from "../../harness/statistics.ts";
+import { bar } from "../../harness/targets.ts";
 import type { Part, Size } from "../part.ts";
 
 /**

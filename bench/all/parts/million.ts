@@ -1,8 +1,8 @@
 // Compares the same path with many keys and with few, in two clusters of one shard each.
 
-import { until } from "../../../cluster/until.ts";
-import { bar, found } from "../../harness/bars.ts";
+import { until } from "../../../tools/local/until.ts";
 import { interleave, p99, rps } from "../../harness/contender.ts";
+import { bar, found } from "../../harness/targets.ts";
 import { ZIPF_GET } from "../../mixes/catalogue.ts";
 import type { Part } from "../part.ts";
 import { FIRST_GET_MS_MAX, firstGetWithFullLogMs, WITHOUT_STANDBY } from "./wake.ts";

@@ -1,8 +1,8 @@
 // Compares Halo with the installed peers in one run: in a closed loop, and in an open loop at fixed rates.
 
-import { bar, type Finding } from "../../harness/bars.ts";
 import { type Contender, cpuUs, type Figure, interleave, p99 } from "../../harness/contender.ts";
 import type { Stage } from "../../harness/stage.ts";
+import { bar, type Finding } from "../../harness/targets.ts";
 import { startEtcd } from "../../peers/etcd.ts";
 import { startNginx, startVarnish } from "../../peers/http-caches.ts";
 import type { Peer } from "../../peers/peer.ts";

@@ -1,10 +1,10 @@
 // Counts the rows that a PUT writes in the long run, and computes the cost of a mix. The counts include rows that a
 // later checkpoint and the deletion of the log will write. So the run may end at any time.
 
-import { bar } from "../../harness/bars.ts";
 import { type Figure, interleave, rps } from "../../harness/contender.ts";
 import { round, spread, sum } from "../../harness/statistics.ts";
 import { REPLICAS } from "../../harness/system.ts";
+import { bar } from "../../harness/targets.ts";
 import { MIX_95_5, type MixSpec, UNIQUE_PUT, ZIPF_PUT } from "../../mixes/catalogue.ts";
 import { kvPerMillion, moneyPerMillion, PRICES } from "../money.ts";
 import type { Part } from "../part.ts";

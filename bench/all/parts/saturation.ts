@@ -1,10 +1,10 @@
 // Finds the knee of each path, which is the highest rate that the path serves in time, by open loops at rising rates.
 // Then compares latencies at half of this rate with those of a Worker that returns a constant.
 
-import { bar, type Finding } from "../../harness/bars.ts";
 import { type Contender, interleave, type Laps, p99, run } from "../../harness/contender.ts";
 import type { Stage } from "../../harness/stage.ts";
 import { round } from "../../harness/statistics.ts";
+import { bar, type Finding } from "../../harness/targets.ts";
 import { findKnee, type Knee } from "../knee.ts";
 import type { Part, Size } from "../part.ts";
 

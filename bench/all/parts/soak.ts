@@ -4,11 +4,11 @@
 // little, because each replica holds thousands of changed keys between two checkpoints. Each measurement first forces a
 // garbage collection through V8's inspector. That pauses the isolate, so nothing is measured during the run itself.
 
-import { pause } from "../../../cluster/until.ts";
-import { bar } from "../../harness/bars.ts";
+import { pause } from "../../../tools/local/until.ts";
 import { run } from "../../harness/contender.ts";
 import { round, rounded, type Spread, spread } from "../../harness/statistics.ts";
 import type { Halo } from "../../harness/system.ts";
+import { bar } from "../../harness/targets.ts";
 import { MIX_95_5 } from "../../mixes/catalogue.ts";
 import { Inspector } from "../../profile/inspector.ts";
 import type { Part } from "../part.ts";

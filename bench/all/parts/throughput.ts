@@ -1,8 +1,8 @@
 // Compares the paths with the bare runtime in a closed loop. Most required values (bars) are here.
 
-import { bar, type Finding } from "../../harness/bars.ts";
 import { type Contender, interleave, type Laps, rps } from "../../harness/contender.ts";
 import { ratioSpread, round, spread } from "../../harness/statistics.ts";
+import { bar, type Finding } from "../../harness/targets.ts";
 import { BATCH_GET, BATCH_KEYS, MIX_95_5, ZIPF_GET, ZIPF_PUT } from "../../mixes/catalogue.ts";
 import type { Part } from "../part.ts";
 

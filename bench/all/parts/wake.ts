@@ -2,12 +2,12 @@
 // leader: a message goes to a majority, and each member stores its vote before it replies. A single PUT needs the same
 // steps, so its duration is the unit of comparison.
 
-import { pause } from "../../../cluster/until.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { bar } from "../../harness/bars.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { HttpConnection } from "../../../tools/load/http-connection.ts";
+import { pause } from "../../../tools/local/until.ts";
 import { median, round, spread, sum } from "../../harness/statistics.ts";
 import type { Halo } from "../../harness/system.ts";
-import { HttpConnection } from "../../load/http-connection.ts";
+import { bar } from "../../harness/targets.ts";
 import type { Part } from "../part.ts";
 
 /**

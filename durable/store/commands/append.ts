@@ -1,10 +1,11 @@
 // Pure. Appends bytes to a value.
 
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { bytes, Row } from "../codec/fields.ts";
+import { contentType, LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import { bytes, Row } from "../fields.ts";
-import { contentType, LIFETIME, lifetimeProblem } from "../header.ts";
-import { VALUE_BYTES_MAX } from "../limits.ts";
-import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
+import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";

@@ -1,10 +1,10 @@
 // Pure. Defines a command: everything that the shard must know about one kind of mutation. table.ts lists all commands.
 
+import { type KeyName, parseKey } from "../../../common/keys/keyspace.ts";
+import { count, Row, shown } from "../codec/fields.ts";
+import { trimmed, type Wire } from "../codec/framing.ts";
+import { HEADER, storedKeyField } from "../codec/header.ts";
 import type { RowPosition } from "../entry.ts";
-import { count, Row, shown } from "../fields.ts";
-import { trimmed, type Wire } from "../framing.ts";
-import { HEADER, storedKeyField } from "../header.ts";
-import { type KeyName, parseKey } from "../keyspace.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
 

@@ -1,6 +1,6 @@
 // Pure. Deletes an entry.
 
-import { flag, Row } from "../fields.ts";
+import { flag, Row } from "../codec/fields.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY, NO_PROBLEM, NONE } from "./command.ts";

@@ -1,10 +1,11 @@
 // Pure. Adds to a number that is stored as decimal text. The number is an exact 64-bit integer, or an IEEE double in
 // JavaScript's shortest form. A value that is not such a number stays unchanged.
 
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { flag, optional, Row, text } from "../codec/fields.ts";
+import { LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import { flag, optional, Row, text } from "../fields.ts";
-import { LIFETIME, lifetimeProblem } from "../header.ts";
-import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
+import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";

@@ -17,10 +17,10 @@
 // that, the whole allowance counts as taken, at the latest possible time. So after a failover, a request may be refused
 // early, but the limit is never exceeded.
 
+import { isPinnedKey, limitKey } from "../../../common/keys/keyspace.ts";
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
+import { bytes, count, oneOf, optional, Row } from "../codec/fields.ts";
 import type { Entry, EntryHead } from "../entry.ts";
-import { bytes, count, oneOf, optional, Row } from "../fields.ts";
-import { isPinnedKey, limitKey } from "../keyspace.ts";
-import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../limits.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";

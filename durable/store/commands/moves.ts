@@ -5,8 +5,8 @@ import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Entry, IdempotencyRecord, StoredRow } from "../entry.ts";
 import type { Outcome } from "../mutation.ts";
-import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slot-mutation.ts";
-import type { SlotMark } from "../slots.ts";
+import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slots/slot-mutation.ts";
+import type { SlotMark } from "../slots/slots.ts";
 import type { Workspace } from "../workspace.ts";
 
 /** Additional operations that only moves need. */

@@ -1,14 +1,15 @@
 // Pure. Stores a value under a key.
 
+import { partKey } from "../../../common/keys/keyspace.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { metadataField } from "../../../common/keys/metadata.ts";
+import { bytes, count, flag, isText, optional, Row, text } from "../codec/fields.ts";
+import { contentType, LIFETIME, lifetimeProblem, PARTS, TAGS } from "../codec/header.ts";
 import type { Entry, StoredRow } from "../entry.ts";
-import { bytes, count, flag, isText, optional, Row, text } from "../fields.ts";
 import { fillRevision } from "../fill-token.ts";
-import { contentType, LIFETIME, lifetimeProblem, PARTS, TAGS } from "../header.ts";
-import { partKey } from "../keyspace.ts";
 import { extrasOf, timesFrom } from "../lifetime.ts";
-import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../limits.ts";
-import { metadataField } from "../metadata.ts";
-import type { Lifetime, MutationHeader, Outcome, Parts } from "../mutation.ts";
+import type { MutationHeader, Outcome, Parts } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY } from "./command.ts";

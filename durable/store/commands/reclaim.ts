@@ -1,7 +1,7 @@
 // Pure. Deletes rows that the leader found dead or worth evicting. Also writes the effect of soft purges into rows.
 
+import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import type { StoredRow } from "../entry.ts";
-import { parsePartKey } from "../keyspace.ts";
 import type { Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
 import { aliveAt } from "./target.ts";

@@ -1,7 +1,7 @@
-// Pure. Gives back the right to load a value before it ends by itself. The leader forgets the right (fill-rights.ts). This
+// Pure. Gives back the right to load a value before it ends by itself. The leader forgets the right (fill-leases.ts). This
 // mutation reaches the log only if its outcome must be remembered, and it changes nothing.
 
-import { count, Row } from "../fields.ts";
+import { count, Row } from "../codec/fields.ts";
 import { fillRevision } from "../fill-token.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";

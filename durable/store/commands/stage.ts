@@ -1,10 +1,10 @@
 // Pure. Stores one part of a large value.
 
+import { partKey } from "../../../common/keys/keyspace.ts";
+import { PART_BYTES_MAX, PARTS_MAX } from "../../../common/keys/limits.ts";
+import { bytes, count, Row } from "../codec/fields.ts";
+import { uploadId } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import { bytes, count, Row } from "../fields.ts";
-import { uploadId } from "../header.ts";
-import { partKey } from "../keyspace.ts";
-import { PART_BYTES_MAX, PARTS_MAX } from "../limits.ts";
 import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";

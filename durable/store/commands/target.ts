@@ -1,9 +1,11 @@
 // Pure. Finds the entry that a command changes, and does what several commands on values have in common.
 
+import type { Conditions } from "../../../common/keys/conditions.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { conditionsHold } from "../conditions.ts";
 import type { Entry, StoredRow } from "../entry.ts";
 import { exists, extrasOf, timesFrom, withoutPurgeRevision } from "../lifetime.ts";
-import type { Conditions, Lifetime, MutationHeader, Outcome, ReturnedValue } from "../mutation.ts";
+import type { MutationHeader, Outcome, ReturnedValue } from "../mutation.ts";
 import { valueSize } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 

@@ -1,10 +1,11 @@
 // Pure. Changes the lifetime of an entry, or marks it stale.
 
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { flag, Row } from "../codec/fields.ts";
+import { LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { StoredRow } from "../entry.ts";
-import { flag, Row } from "../fields.ts";
-import { LIFETIME, lifetimeProblem } from "../header.ts";
 import { isAccessDue, softened, timesFrom, withTimes } from "../lifetime.ts";
-import type { Lifetime, MutationHeader, Outcome } from "../mutation.ts";
+import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_ROW, NONE } from "./command.ts";
 import { refusalOf, type Target, targetOf } from "./target.ts";

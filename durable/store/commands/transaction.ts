@@ -1,17 +1,17 @@
 // Pure. Compares entries, then applies one of two lists of operations. Either all operations of the list are applied
 // or none. In the log, all keys belong to this shard: ../transactions/ has the steps for keys of several shards.
 
-import type { RowPosition } from "../entry.ts";
-import { count, type Field, isObject, listOf, Row, shown } from "../fields.ts";
-import { asArray, MalformedBytesError, UnknownCodecVersionError, type Wire } from "../framing.ts";
-import { CONDITIONS, storedKeyField } from "../header.ts";
 import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_KEYS_MAX,
   TRANSACTION_OPERATIONS_MAX,
   TRANSACTION_READ_BYTES_MAX,
   VALUE_BYTES_MAX,
-} from "../limits.ts";
+} from "../../../common/keys/limits.ts";
+import { count, type Field, isObject, listOf, Row, shown } from "../codec/fields.ts";
+import { asArray, MalformedBytesError, UnknownCodecVersionError, type Wire } from "../codec/framing.ts";
+import { CONDITIONS, storedKeyField } from "../codec/header.ts";
+import type { RowPosition } from "../entry.ts";
 import type { Comparison, GetOperation, MutationHeader, Outcome } from "../mutation.ts";
 import { bytesReturned, MUTATION_OVERHEAD_BYTES } from "../sizes.ts";
 import { Draft, type Workspace } from "../workspace.ts";

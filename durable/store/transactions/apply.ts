@@ -3,7 +3,11 @@
 // Invariants: a key has at most one intent. While it has one, no other mutation changes its value, no purge concerns
 // it, and its slot stays here. An attempt is committed exactly if `decide` has written its record.
 
+import { INTENT_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { utf8Length } from "../codec/fields.ts";
+import { asArray, asString, decodeFrame, encodeFrame } from "../codec/framing.ts";
+import { entryFromWire, entryToWire } from "../codec/row-codec.ts";
 import {
   commitBranch,
   comparisonsHold,
@@ -12,11 +16,7 @@ import {
   runBranch,
   type TransactionOperation,
 } from "../commands/transaction.ts";
-import { utf8Length } from "../fields.ts";
-import { asArray, asString, decodeFrame, encodeFrame } from "../framing.ts";
-import { INTENT_BYTES_MAX } from "../limits.ts";
 import type { Outcome } from "../mutation.ts";
-import { entryFromWire, entryToWire } from "../row-codec.ts";
 import { intentBytes } from "../sizes.ts";
 import { type Changes, Draft, type Workspace } from "../workspace.ts";
 import type { Intent } from "./marks.ts";

@@ -1,8 +1,8 @@
 // Pure. Encodes the marks of transactions.
 
-import { boolean, bytes, count, listOf, oneOf, optional, Row } from "../fields.ts";
-import { owner, requestId, storedKeyField } from "../header.ts";
-import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../limits.ts";
+import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
+import { boolean, bytes, count, listOf, oneOf, optional, Row } from "../codec/fields.ts";
+import { owner, requestId, storedKeyField } from "../codec/header.ts";
 import type { AbortMark, Attempt, CommitRecord, Intent, Participant } from "./marks.ts";
 
 /** Maximum number of bytes of a row of two numbers. */

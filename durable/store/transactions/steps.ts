@@ -3,14 +3,14 @@
 //   coordinator's log               decide ─────────── forget        recovery: abort
 //   each participant's log  prepare ─────── finish
 
+import { COMMIT_RECORDS_MAX, TRANSACTION_OPERATIONS_MAX } from "../../../common/keys/limits.ts";
+import { boolean, count, type Field, isObject, listOf, optional, Row } from "../codec/fields.ts";
+import { asArray } from "../codec/framing.ts";
+import { requestId } from "../codec/header.ts";
+import { outcomeFromWire, outcomeToWire, PLACES } from "../codec/outcome-codec.ts";
 import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "../commands/command.ts";
 import { type PlacedOutcome, type TransactionMutation, transaction } from "../commands/transaction.ts";
-import { boolean, count, type Field, isObject, listOf, optional, Row } from "../fields.ts";
-import { asArray } from "../framing.ts";
-import { requestId } from "../header.ts";
-import { COMMIT_RECORDS_MAX, TRANSACTION_OPERATIONS_MAX } from "../limits.ts";
 import type { LogPlace, Outcome } from "../mutation.ts";
-import { outcomeFromWire, outcomeToWire, PLACES } from "../outcome-codec.ts";
 import { outcomeBytes } from "../sizes.ts";
 import { ATTEMPT, PAIR_BYTES, PARTICIPANTS } from "./mark-fields.ts";
 import type { Attempt, Participant } from "./marks.ts";

@@ -1,7 +1,7 @@
 // Pure. The intents and commit records of one shard, all in memory. Only mutations change them (apply.ts).
 
+import { INTENTS_BYTES_MAX, INTENTS_MAX } from "../../../common/keys/limits.ts";
 import type { Mark } from "../entry.ts";
-import { INTENTS_BYTES_MAX, INTENTS_MAX } from "../limits.ts";
 import { Shares } from "../shares.ts";
 import { intentBytes } from "../sizes.ts";
 import type { AbortMark, CommitRecord, Intent, TransactionMark } from "./marks.ts";

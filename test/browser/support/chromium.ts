@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { promisify } from "node:util";
 import { type Browser, chromium } from "playwright-core";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome-stable", "google-chrome"];
 /** It brings Chromium packed, with the libraries and a font that a bare machine lacks. */

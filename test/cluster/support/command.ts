@@ -3,8 +3,8 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { projectRoot } from "../../../cluster/project.ts";
-import { until } from "../../../cluster/until.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { until } from "../../../tools/local/until.ts";
 
 /** An npm script on a busy machine: npm, Node, Wrangler's parser and workerd start one after the other. */
 const OUTPUT_TIMEOUT_MS = 90_000;

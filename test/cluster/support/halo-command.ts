@@ -2,7 +2,7 @@
 
 import { spawn } from "node:child_process";
 import path from "node:path";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 
 const TIMEOUT_MS = 120_000;
 
@@ -22,7 +22,7 @@ export interface HaloOptions {
 }
 
 export function runHalo(args: readonly string[], options: HaloOptions = {}): Promise<Ran> {
-  const child = spawn(process.execPath, [path.join(projectRoot, "cli/halo.js"), ...args], {
+  const child = spawn(process.execPath, [path.join(projectRoot, "tools/cli/halo.js"), ...args], {
     cwd: options.cwd ?? projectRoot,
     env: { PATH: process.env.PATH ?? "", ...options.environment },
     stdio: ["pipe", "pipe", "pipe"],

@@ -1,9 +1,9 @@
 // Starts a cluster, prints which processes it consists of as one line of JSON, and holds it until it is ended: the
 // program that a test kills with -9. `node hold-cluster.ts local|regions DATA_DIR`
 
-import { startLocal } from "../../../cluster/local.ts";
-import { startRegionCluster } from "../../../cluster/supervisor.ts";
-import { newToken } from "../../../cluster/token.ts";
+import { startLocal } from "../../../tools/local/local.ts";
+import { startRegionCluster } from "../../../tools/local/supervisor.ts";
+import { newToken } from "../../../tools/local/token.ts";
 
 const [kind, dataDir = ""] = process.argv.slice(2);
 if (kind === "local") {

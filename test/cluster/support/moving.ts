@@ -1,4 +1,4 @@
-// Runs the example container/copy-data.sh in both directions, and checks that settings and lifetimes arrive. A local
+// Runs the example tools/container/copy-data.sh in both directions, and checks that settings and lifetimes arrive. A local
 // cluster that starts from the changed wrangler.toml stands in for Cloudflare.
 
 import { strict as assert } from "node:assert";
@@ -8,12 +8,12 @@ import path from "node:path";
 import { createInterface } from "node:readline";
 import { parseEnv, promisify } from "node:util";
 import { Halo, text } from "../../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../../cluster/local.ts";
-import { freePort, LOOPBACK } from "../../../cluster/ports.ts";
-import { projectRoot } from "../../../cluster/project.ts";
-import type { Endpoint } from "../../../cluster/status.ts";
-import { newToken } from "../../../cluster/token.ts";
-import { CONFIG_FILE, readWorkerConfig } from "../../../cluster/worker-config.ts";
+import { type LocalCluster, startLocal } from "../../../tools/local/local.ts";
+import { freePort, LOOPBACK } from "../../../tools/local/ports.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import type { Endpoint } from "../../../tools/local/status.ts";
+import { newToken } from "../../../tools/local/token.ts";
+import { CONFIG_FILE, readWorkerConfig } from "../../../tools/local/worker-config.ts";
 
 /** The settings that the first container must have. */
 export const MOVED_SETTINGS = {
@@ -84,7 +84,7 @@ async function movedEntries({ url, token }: Endpoint): Promise<readonly { readon
 async function copyData(from: Endpoint, to: Endpoint, settings: string, deploy: () => Promise<void>): Promise<void> {
   const env = { ...process.env, FROM_URL: from.url, FROM_TOKEN: from.token, TO_URL: to.url, TO_TOKEN: to.token };
   const args = [settings, "sh", "-c", "echo deploying; read -r answer"];
-  const script = promisify(execFile)("container/copy-data.sh", args, { cwd: projectRoot, env });
+  const script = promisify(execFile)("tools/container/copy-data.sh", args, { cwd: projectRoot, env });
   const { stdin, stdout } = script.child;
   assert.ok(stdin !== null && stdout !== null);
   const asked = new Promise<void>((resolve) => {

@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { get, request } from "node:http";
-import type { Endpoint } from "../../../cluster/status.ts";
+import type { Endpoint } from "../../../tools/local/status.ts";
 
 /** The value that the upload stores. */
 export const UPLOADED = "begun, finished";

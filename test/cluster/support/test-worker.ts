@@ -3,9 +3,9 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { buildWorker } from "../../../cluster/build.ts";
-import { Runtime } from "../../../cluster/runtime.ts";
-import { readWorkerConfig } from "../../../cluster/worker-config.ts";
+import { buildWorker } from "../../../tools/local/build.ts";
+import { Runtime } from "../../../tools/local/runtime/runtime.ts";
+import { readWorkerConfig } from "../../../tools/local/worker-config.ts";
 
 export interface TestWorker {
   readonly url: string;

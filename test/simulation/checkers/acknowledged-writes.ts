@@ -1,9 +1,9 @@
 // No acknowledged write is lost. At the moment an acknowledgement leaves, the entry is durable on a majority; a follower
 // that says "durable here" has it on its disk and is not superseded; and at the end every acknowledged write is in the log.
 
-import type { Membership } from "../../../durable/replication/membership.ts";
-import type { Message } from "../../../durable/replication/message.ts";
-import { quorumSize } from "../../../durable/replication/quorum.ts";
+import type { Membership } from "../../../durable/raft/membership/membership.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";

@@ -2,10 +2,9 @@
 // time, whole or not at all. A register, a counter, a list and the transactions over them are the same model; it shares no code
 // with the store. Cells have no lifetime here: keys that expire have checkers of their own.
 
-import type { Model } from "../../../checkers/wing-gong-lowe.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
 import type {
   Comparison,
-  Conditions,
   GetOperation,
   IncrementMutation,
   Outcome,
@@ -13,6 +12,7 @@ import type {
   TransactionMutation,
   TransactionOperation,
 } from "../../../durable/store/command.ts";
+import type { Model } from "../../../tools/checkers/wing-gong-lowe.ts";
 import { textOf } from "../values.ts";
 
 export interface Cell {

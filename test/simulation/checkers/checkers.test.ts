@@ -2,13 +2,13 @@
 // a checker that cannot fail proves nothing. Instances and machines are cut down to what a checker looks at.
 
 import { describe, expect, it } from "vitest";
-import { type LogEntry, withChecksum } from "../../../durable/replication/entry.ts";
-import { logRowChecksum } from "../../../durable/replication/log-row.ts";
-import type { Message } from "../../../durable/replication/message.ts";
-import { encodeBatch } from "../../../durable/store/codec.ts";
+import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
+import { logRowChecksum } from "../../../durable/raft/log/log-row.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import { encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { buildTopology } from "../../../routing/topology.ts";
+import { buildTopology } from "../../../routing/topology/topology.ts";
 import { SimClock } from "../clock.ts";
 import { DiskContent } from "../disk.ts";
 import type { ReadOperation, WriteOperation } from "../history.ts";

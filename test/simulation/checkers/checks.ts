@@ -1,14 +1,14 @@
 // All checkers of a simulation, and the moments at which each of them looks.
 
-import { placedIn } from "../../../durable/replica/ownership.ts";
-import { DEFAULT_LIMITS } from "../../../durable/replication/config.ts";
-import type { LogEntry } from "../../../durable/replication/entry.ts";
-import { decodeMembership, isMember } from "../../../durable/replication/membership.ts";
-import type { Message } from "../../../durable/replication/message.ts";
+import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
+import type { LogEntry } from "../../../durable/raft/log/entry.ts";
+import { decodeMembership, isMember } from "../../../durable/raft/membership/membership.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import { placedIn } from "../../../durable/shard/ownership.ts";
 import type { GetOperation, KeyMutation } from "../../../durable/store/command.ts";
-import type { SlotTable } from "../../../durable/store/slots.ts";
+import type { SlotTable } from "../../../durable/store/slots/slots.ts";
 import type { Provenance, ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../../durable/wire/protocol.ts";
-import type { Topology } from "../../../routing/topology.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";

@@ -1,9 +1,9 @@
 // The checkers of the data model's workload on histories that are known to be good and known to be bad.
 
 import { describe, expect, it } from "vitest";
-import { checkLinearizability } from "../../../checkers/wing-gong-lowe.ts";
 import type { KeyMutation, Mutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { checkLinearizability } from "../../../tools/checkers/wing-gong-lowe.ts";
 import { bytesOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
 import { CELLS_MODEL, type CellCommand, type CellOperation, type Cells, EVICTABLE_CELL_MODEL } from "./cells-model.ts";

@@ -2,8 +2,8 @@
 // acknowledged never shows after it. Judged by what clients were told and when; a value that was loaded counts as old as the
 // moment at which its loader was told to begin.
 
+import { userKey } from "../../../common/keys/keyspace.ts";
 import type { PurgeScope, PutMutation } from "../../../durable/store/command.ts";
-import { userKey } from "../../../durable/store/keyspace.ts";
 import { textOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
 import type { Report } from "./report.ts";

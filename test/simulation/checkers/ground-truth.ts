@@ -1,11 +1,11 @@
 // What really happened to one shard: the committed log as the first replica to apply an entry had it, and from it the
 // history of every key. Nothing in the system sees this; the checkers compare what replicas and clients saw with it.
 
-import type { LogEntry } from "../../../durable/replication/entry.ts";
-import { decodeBatch } from "../../../durable/store/codec.ts";
+import type { LogEntry } from "../../../durable/raft/log/entry.ts";
+import { decodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Mutation, Outcome } from "../../../durable/store/command.ts";
 import type { CheckpointReader } from "../../../durable/store/entry.ts";
-import type { SlotTable } from "../../../durable/store/slots.ts";
+import type { SlotTable } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { applyUnseen } from "../core-probe.ts";

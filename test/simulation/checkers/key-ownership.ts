@@ -1,7 +1,7 @@
 // Every key has exactly one owner: whoever answers for it is a replica of the shard that the topology names for its slot,
 // and no two shards have ever answered for the same slot in the same epoch.
 
-import type { Topology } from "../../../routing/topology.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Report } from "./report.ts";
 
 export class KeyOwnershipChecker {

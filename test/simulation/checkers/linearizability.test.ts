@@ -1,8 +1,8 @@
 // The linearizability checker on histories that are known to be good and known to be bad.
 
 import { describe, expect, it } from "vitest";
-import { registerModel } from "../../../checkers/register-model.ts";
-import { checkLinearizability, type Model, type TimedOperation } from "../../../checkers/wing-gong-lowe.ts";
+import { registerModel } from "../../../tools/checkers/register-model.ts";
+import { checkLinearizability, type Model, type TimedOperation } from "../../../tools/checkers/wing-gong-lowe.ts";
 import type { Operation, Seen } from "../history.ts";
 
 const OPEN = Number.POSITIVE_INFINITY;

@@ -2,8 +2,8 @@
 // call and its return. A write whose fate was told as open may have taken effect at any later time, or never; one that was
 // refused must never take effect.
 
-import { registerModel } from "../../../checkers/register-model.ts";
-import { checkLinearizability } from "../../../checkers/wing-gong-lowe.ts";
+import { registerModel } from "../../../tools/checkers/register-model.ts";
+import { checkLinearizability } from "../../../tools/checkers/wing-gong-lowe.ts";
 import { describe, isExpiringKey, type Operation } from "../history.ts";
 import type { Report } from "./report.ts";
 

@@ -1,7 +1,7 @@
 // Raft's log matching: entries with the same index and term are the same in all logs, and so are all entries before them.
 // Checked by induction: the first log to hold (index, term) says what the entry is and what term comes before it.
 
-import type { LogEntry } from "../../../durable/replication/entry.ts";
+import type { LogEntry } from "../../../durable/raft/log/entry.ts";
 import type { Instance } from "../instance.ts";
 import type { Report } from "./report.ts";
 

@@ -1,8 +1,8 @@
 // What the log of one shard means, told by the naive model of the store (test/unit/store/model.ts), which shares no code with
 // it: the outcome of every command, and the state of every key of the workload after every entry.
 
+import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import type { Batch, GetOperation, KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
-import { parsePartKey } from "../../../durable/store/keyspace.ts";
 import { StoreModel } from "../../unit/store/model.ts";
 import { textOf } from "../values.ts";
 import type { Report } from "./report.ts";

@@ -4,7 +4,7 @@
 // promises as in bookmarks.ts, sessions.ts and staleness.ts, which know of one log. That no deletion is undone follows: an
 // answer shows what is at its index, and a session's is never before what it has seen.
 
-import { CLOCK_DRIFT_MAX } from "../../../durable/replication/config.ts";
+import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
 import { describe, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
 import type { GroundTruth } from "./ground-truth.ts";
 import { isBefore, KeyTimeline, type Place, type TimelineState } from "./key-timeline.ts";

@@ -2,12 +2,12 @@
 // v1 and v2 and gives the slot away; shard 1 goes on with v3.
 
 import { describe, expect, it } from "vitest";
-import { withChecksum } from "../../../durable/replication/entry.ts";
-import { encodeBatch } from "../../../durable/store/codec.ts";
+import { withChecksum } from "../../../durable/raft/log/entry.ts";
+import { encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
-import { slotBitmap } from "../../../durable/store/slots.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import { bytesOf } from "../values.ts";
 import { GroundTruth, type SharedTruth } from "./ground-truth.ts";

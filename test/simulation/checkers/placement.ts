@@ -1,7 +1,7 @@
 // What an operator's changes come to. A shard that is drained gets nothing any more, and gives away all that it has; every move is
 // planned from the slot's owner to another shard that there is.
 
-import type { Topology } from "../../../routing/topology.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Report } from "./report.ts";
 
 export class PlacementChecker {

@@ -1,10 +1,10 @@
 // Checks the sizes of log entries, of messages to followers and of replies. An entry that is too large fits into no row of the log, and the
 // replica that has to store it fails at each start.
 
-import type { QueueLimits } from "../../../durable/replica/requests/write-queue.ts";
-import { entryBytes, type LogEntry } from "../../../durable/replication/entry.ts";
-import type { Message } from "../../../durable/replication/message.ts";
-import { decodeBatch } from "../../../durable/store/codec.ts";
+import { entryBytes, type LogEntry } from "../../../durable/raft/log/entry.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import type { QueueLimits } from "../../../durable/shard/writes/write-queue.ts";
+import { decodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import type { BatchReply, ScanReply } from "../../../durable/wire/protocol.ts";
 import type { Report } from "./report.ts";

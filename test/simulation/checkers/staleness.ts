@@ -1,9 +1,9 @@
 // A bounded read is never staler than asked: it sees every write that was acknowledged longer ago than the bound. Every
 // read of a read replica has a bound.
 
-import { OBSERVED_AGE_MS_MAX } from "../../../durable/replica/requests/observed-reads.ts";
-import { CLOCK_DRIFT_MAX } from "../../../durable/replication/config.ts";
-import { isReadReplica } from "../../../routing/read-replicas.ts";
+import { OBSERVED_AGE_MS_MAX } from "../../../durable/shard/read-replicas/observed-reads.ts";
+import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
+import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
 import type { ReadOperation } from "../history.ts";
 import type { GroundTruth, KeyState } from "./ground-truth.ts";
 import type { Report } from "./report.ts";

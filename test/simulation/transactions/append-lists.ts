@@ -1,12 +1,12 @@
 // Lists on all shards, to which transactions and single writes append: the history that Elle's method needs.
 
+import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import type { Comparison, TransactionOperation } from "../../../durable/store/command.ts";
+import { slotOf } from "../../../routing/slots.ts";
 import {
   checkStrictSerializability,
   type ListTransaction,
-} from "../../../checkers/transactions/strict-serializability.ts";
-import type { Comparison, TransactionOperation } from "../../../durable/store/command.ts";
-import { INTENT_PATIENCE_MS } from "../../../durable/store/limits.ts";
-import { slotOf } from "../../../routing/slots.ts";
+} from "../../../tools/checkers/transactions/strict-serializability.ts";
 import { advanceFrom, withEpoch } from "../../../worker/http/bookmark.ts";
 import type { Report } from "../checkers/report.ts";
 import { bytesOf, textOf } from "../values.ts";

@@ -6,7 +6,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "decides-before-all-are-prepared",
     mistake: "a coordinator commits although a participant has not voted",
-    file: "durable/replica/transactions/attempt.ts",
+    file: "durable/shard/transactions/attempt.ts",
     find: " || this.#ballots.length < others.length",
     replace: "",
     workload: "transactions",
@@ -22,7 +22,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "recovery-aborts-what-was-decided",
     mistake: "a participant drops its old intent although the record says commit",
-    file: "durable/replica/transactions/resolver.ts",
+    file: "durable/shard/transactions/resolver.ts",
     find: "id: attempt.id, slot, commit }",
     replace: "id: attempt.id, slot }",
     workload: "transactions",
@@ -38,7 +38,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "retry-commits-twice",
     mistake: "the decision does not carry the idempotency key",
-    file: "durable/replica/transactions/parts.ts",
+    file: "durable/shard/transactions/parts.ts",
     find: "at === 0 ? whole.idempotency : undefined",
     replace: "undefined",
     workload: "transactions",
@@ -46,7 +46,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "record-forgotten-early",
     mistake: "the record is deleted before the participants have logged the end",
-    file: "durable/replica/transactions/resolver.ts",
+    file: "durable/shard/transactions/resolver.ts",
     find: "const outcomes = await",
     replace: "void this.#forget(id);\n    const outcomes = await",
     workload: "transactions",
@@ -62,7 +62,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "read-passes-intent",
     mistake: "strong reads return the value under an intent",
-    file: "durable/replica/requests/read-path.ts",
+    file: "durable/shard/reads/read-path.ts",
     find: "if (locks.isIdle || locks.isFree(claim))",
     replace: 'if (claim.mode === "fresh" || locks.isFree(claim))',
     workload: "transactions",
@@ -70,7 +70,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "bookmark-without-participants",
     mistake: "the bookmark of a transaction names only the coordinator's shard",
-    file: "durable/replica/transactions/parts.ts",
+    file: "durable/shard/transactions/parts.ts",
     find: ", ...outcome.places]",
     replace: "]",
     workload: "transactions",
@@ -78,7 +78,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "one-vote-is-enough",
     mistake: "comparisons count as holding if they hold in one participant",
-    file: "durable/replica/transactions/parts.ts",
+    file: "durable/shard/transactions/parts.ts",
     find: "ballots.every(({ vote }) => vote.holds)",
     replace: "ballots.length === 0 || ballots.some(({ vote }) => vote.holds)",
     workload: "transactions",

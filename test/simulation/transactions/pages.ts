@@ -1,8 +1,8 @@
 // A set of pages that transactions replace as a whole, and purges of their tag or prefix. A transaction never reads pages
 // of two editions. A purge removes every edition that was visible before it, even where that was still an intent.
 
-import type { Attempt } from "../../../checkers/transactions/attempt.ts";
 import type { PurgeScope } from "../../../durable/store/command.ts";
+import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
 import type { Report } from "../checkers/report.ts";
 import { bytesOf, textOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "../workload/actor.ts";

@@ -1,11 +1,11 @@
 // How the clients of these worlds send transactions, and what they know about them afterwards.
 
-import type { Attempt } from "../../../checkers/transactions/attempt.ts";
-import type { Violation } from "../../../checkers/violation.ts";
 import type { GetOperation, Outcome, TransactionMutation } from "../../../durable/store/command.ts";
 import type { Provenance } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { WriteResult } from "../../../worker/clients/operations.ts";
+import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
+import type { Violation } from "../../../tools/checkers/violation.ts";
+import type { WriteResult } from "../../../worker/shards/operations.ts";
 import type { Report } from "../checkers/report.ts";
 import type { Answer } from "../patience.ts";
 import type { Actor } from "../workload/actor.ts";

@@ -1,7 +1,7 @@
 // Faults between two steps of a transaction. A transaction takes milliseconds, so faults at random times would seldom
 // meet one. These follow a message instead: a client's transaction, a call between two shards, or the reply to either.
 
-import { INTENT_PATIENCE_MS } from "../../../durable/store/limits.ts";
+import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
 import type { Edge } from "../edge.ts";
 import type { CutMode } from "../network.ts";
 import type { SeededRandom } from "../random.ts";

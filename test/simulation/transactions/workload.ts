@@ -1,7 +1,7 @@
 // What the clients of a world of transactions work on, and what must be true once they have stopped.
 
 import { slotOf } from "../../../routing/slots.ts";
-import type { TopologyView } from "../../../routing/topology-view.ts";
+import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { Edge } from "../edge.ts";
 import { SeededRandom } from "../random.ts";
 import type { WorkloadObject } from "../workload/actor.ts";

@@ -1,10 +1,10 @@
 // One client of the data model's workload: sends commands through the production edge client, one after the other, and writes
 // down what it was told. What it sends is the objects' business (cells.ts, locks.ts, …).
 
+import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { GetOperation, KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
-import type { ConsistencyLevel } from "../../../durable/wire/consistency-level.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { BatchOperation, WriteResult } from "../../../worker/clients/operations.ts";
+import type { BatchOperation, WriteResult } from "../../../worker/shards/operations.ts";
 import type { Report } from "../checkers/report.ts";
 import type { Edge } from "../edge.ts";
 import { type Answer, isSafeToRepeat, orGone } from "../patience.ts";

@@ -2,8 +2,9 @@
 // and every read, and the replicas' states are compared as always. The tables list every option of their command, so a
 // new option fails the type check until it has values here. Values stay far below VALUE_BYTES_MAX, to keep runs fast.
 
-import type { Conditions, KeyMutation, Lifetime, MutationHeader } from "../../../durable/store/command.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import {
   CONDITION_VERSIONS_MAX,
   CONTENT_TYPE_BYTES_MAX,
@@ -17,7 +18,8 @@ import {
   TAGS_MAX,
   TIME_MS_MAX,
   TTL_MS_MAX,
-} from "../../../durable/store/limits.ts";
+} from "../../../common/keys/limits.ts";
+import type { KeyMutation, MutationHeader } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Report } from "../checkers/report.ts";
 import type { SeededRandom } from "../random.ts";

@@ -1,9 +1,9 @@
 // A namespace as a cache is used: values with tags that are loaded under leases, slowly, late or never, written, deleted and
 // purged by tag, prefix and whole, hard and soft.
 
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import type { PurgeScope, PutMutation } from "../../../durable/store/command.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
-import { FILL_LEASE_MS_MAX } from "../../../durable/store/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";

@@ -1,11 +1,7 @@
 // A register, a counter and a list in one slot, with transactions and batches over them: what the cells' model judges.
 
-import type {
-  Conditions,
-  KeyMutation,
-  TransactionMutation,
-  TransactionOperation,
-} from "../../../durable/store/command.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
+import type { KeyMutation, TransactionMutation, TransactionOperation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { getOf } from "../checkers/cells-model.ts";
 import { bytesOf, textOf } from "../values.ts";

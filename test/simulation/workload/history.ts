@@ -1,8 +1,8 @@
 // What the workload of the data model did and was told: the material of the checkers that know one kind of object each.
 
+import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { GetOperation, KeyMutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
 import type { RowPosition } from "../../../durable/store/entry.ts";
-import type { ConsistencyLevel } from "../../../durable/wire/consistency-level.ts";
 import type { Provenance, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
 import { textOf } from "../values.ts";
 

@@ -1,8 +1,8 @@
 // The judgement of the data model's workload at the end of a run: each object by the checkers of its kind, and every read
 // against the log.
 
-import { checkLinearizability, type Model } from "../../../checkers/wing-gong-lowe.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { checkLinearizability, type Model } from "../../../tools/checkers/wing-gong-lowe.ts";
 import {
   CELLS_MODEL,
   type CellCommand,

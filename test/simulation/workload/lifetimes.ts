@@ -1,9 +1,10 @@
 // Entries of all kinds of lifetime, with metadata: plain ones, with windows in which a stale value is served, sliding ones, whose
-// accesses the readers write down as worker/routes/kv.ts does, and some without any in a namespace that gives them one. Touches
+// accesses the readers write down as worker/v1/kv/kv.ts does, and some without any in a namespace that gives them one. Touches
 // make some of them stale, or give them another life.
 
-import type { KeyMutation, Lifetime } from "../../../durable/store/command.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import type { KeyMutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";

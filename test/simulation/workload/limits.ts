@@ -1,9 +1,9 @@
 // Two rate limits under one name, as an address has them, that several clients run into.
 
+import { systemKey } from "../../../common/keys/keyspace.ts";
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
 import { GRAINS_MAX } from "../../../durable/store/commands/limit.ts";
-import { systemKey } from "../../../durable/store/keyspace.ts";
-import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../durable/store/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";

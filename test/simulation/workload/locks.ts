@@ -1,7 +1,7 @@
-// A lock, made of commands as worker/routes/locks.ts makes it: whoever creates the entry holds it until it expires or is
+// A lock, made of commands as worker/v1/locks.ts makes it: whoever creates the entry holds it until it expires or is
 // deleted, and the entry's version is the fencing token.
 
-import { systemKey } from "../../../durable/store/keyspace.ts";
+import { systemKey } from "../../../common/keys/keyspace.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
 

@@ -1,9 +1,9 @@
 // A namespace that is scanned page by page while some of its keys come and go and others stay.
 
-import { SCAN_LIMIT_MAX } from "../../../durable/replica/requests/scan-path.ts";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import { SCAN_LIMIT_MAX } from "../../../durable/shard/reads/scan-path.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import type { RowPosition } from "../../../durable/store/entry.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";

@@ -1,4 +1,4 @@
-// A value that is written and read in parts, as worker/routes/large-value.ts does it, with uploads that forget a part.
+// A value that is written and read in parts, as worker/v1/kv/large-value.ts does it, with uploads that forget a part.
 
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf, textOf } from "../values.ts";

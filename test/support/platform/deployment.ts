@@ -3,9 +3,9 @@
 
 import type { UnderlyingSource } from "node:stream/web";
 import { Halo } from "../../../client/index.ts";
-import type { ClientOptions } from "../../../client/options.ts";
-import type { Region } from "../../../routing/region.ts";
-import { placeIn, regionRoundTripMs } from "../../../routing/region-distance.ts";
+import type { ClientOptions } from "../../../client/options/options.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { placeIn, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { type ClassName, Scope, type ScopePorts } from "./isolate.ts";
 import { type Caller, type Commit, type CrashPoint, ObjectHost } from "./object-host.ts";
 import type { VirtualTime } from "./virtual-time.ts";

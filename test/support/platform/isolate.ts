@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { compileFunction } from "node:vm";
 import { build } from "esbuild";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 export type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;

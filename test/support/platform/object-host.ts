@@ -1,6 +1,6 @@
 // One Durable Object with the platform's rules: a cold start, the output gate, hibernation, the alarm, and crashes.
 
-import type { Region } from "../../../routing/region.ts";
+import type { Region } from "../../../routing/regions/region.ts";
 import { SqliteDisk } from "../sqlite-disk.ts";
 import { type ClassName, type Methods, Scope, type ScopePorts } from "./isolate.ts";
 import { ALARM_KEY, createPlatformTables, objectStorage, readKey, tablesOf } from "./object-storage.ts";

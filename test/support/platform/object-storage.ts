@@ -2,8 +2,8 @@
 // they commit together with the tables.
 
 import { deserialize, serialize } from "node:v8";
-import { blob } from "../../../durable/adapters/schema.ts";
-import type { SqlPort } from "../../../durable/adapters/sql-port.ts";
+import { blob } from "../../../durable/storage/schema.ts";
+import type { SqlPort } from "../../../durable/storage/sql-port.ts";
 
 export const ALARM_KEY = "alarm";
 

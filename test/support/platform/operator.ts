@@ -1,11 +1,11 @@
 // What an operator does to a simulated deployment, through the administrative API as the command line does.
 
-import { Admin, type ChangeRequest } from "../../../cli/admin.ts";
-import { variablesFor } from "../../../cli/recover.ts";
-import { createCore } from "../../../client/options.ts";
+import { createCore } from "../../../client/options/options.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
-import type { Region } from "../../../routing/region.ts";
-import { copiesSchema, type ShardView } from "../../../worker/api/admin-schemas.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { Admin, type ChangeRequest } from "../../../tools/cli/admin.ts";
+import { variablesFor } from "../../../tools/cli/recover.ts";
+import { copiesSchema, type ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { type Deployment, ORIGIN, TOKEN } from "./deployment.ts";
 import type { ObjectHost } from "./object-host.ts";
 

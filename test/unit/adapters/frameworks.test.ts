@@ -4,11 +4,11 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { haloSessionDriver } from "../../../adapters/astro.ts";
-import { haloIncrementalCache, haloTagCache } from "../../../adapters/opennext.ts";
-import { haloSessionStorage, type SessionStrategy } from "../../../adapters/react-router.ts";
+import { haloSessionDriver } from "../../../client/adapters/astro.ts";
+import { haloIncrementalCache, haloTagCache } from "../../../client/adapters/opennext.ts";
+import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import { Halo, HaloUnavailableError, text } from "../../../client/index.ts";
-import { createTestHalo } from "../../../testing/index.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 
 let halo: ReturnType<typeof createTestHalo>;
 const requests = new AsyncLocalStorage<object>();

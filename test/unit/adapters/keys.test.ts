@@ -6,12 +6,12 @@ import { Keyv } from "keyv";
 import { Keyv as Keyv6 } from "keyv-6";
 import { createStorage } from "unstorage";
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { HaloDriver } from "../../../adapters/bentocache.ts";
-import { haloCache } from "../../../adapters/cachified.ts";
-import { headOf, keyOf } from "../../../adapters/keys.ts";
-import { KeyvHalo } from "../../../adapters/keyv.ts";
-import unstorageDriver from "../../../adapters/unstorage.ts";
-import { createTestHalo } from "../../../testing/index.ts";
+import { HaloDriver } from "../../../client/adapters/bentocache.ts";
+import { haloCache } from "../../../client/adapters/cachified.ts";
+import { headOf, keyOf } from "../../../client/adapters/keys.ts";
+import { KeyvHalo } from "../../../client/adapters/keyv.ts";
+import unstorageDriver from "../../../client/adapters/unstorage.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 import { checkKey } from "../../../worker/http/key.ts";
 
 const halo = createTestHalo();

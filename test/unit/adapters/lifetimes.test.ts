@@ -1,14 +1,14 @@
 // The lifetimes that libraries give in their own units.
 
 import { expect, test } from "vitest";
-import { haloSessionDriver } from "../../../adapters/astro.ts";
-import { HaloDriver } from "../../../adapters/bentocache.ts";
-import { haloCache } from "../../../adapters/cachified.ts";
-import { KeyvHalo } from "../../../adapters/keyv.ts";
-import { haloSessionStorage, type SessionStrategy } from "../../../adapters/react-router.ts";
-import unstorage from "../../../adapters/unstorage.ts";
+import { haloSessionDriver } from "../../../client/adapters/astro.ts";
+import { HaloDriver } from "../../../client/adapters/bentocache.ts";
+import { haloCache } from "../../../client/adapters/cachified.ts";
+import { KeyvHalo } from "../../../client/adapters/keyv.ts";
+import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
+import unstorage from "../../../client/adapters/unstorage.ts";
 import type { Halo } from "../../../client/index.ts";
-import { createTestHalo } from "../../../testing/index.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 
 const YEAR_MS = 365 * 24 * 3_600_000;
 

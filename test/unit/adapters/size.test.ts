@@ -3,13 +3,13 @@
 import path from "node:path";
 import { build } from "esbuild";
 import { expect, test } from "vitest";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 
 /** Minified, with the mapping of keys. The client has five times as many. */
 const BYTES_MAX = 5_000;
 
 test.each(["keyv", "unstorage", "bentocache", "cachified"])("%s adds almost nothing to a bundle", async (name) => {
-  const entryPoints = [path.join(projectRoot, `adapters/${name}.ts`)];
+  const entryPoints = [path.join(projectRoot, `client/adapters/${name}.ts`)];
   const { outputFiles } = await build({ entryPoints, bundle: true, minify: true, format: "esm", write: false });
   expect(outputFiles[0]?.contents.length).toBeLessThan(BYTES_MAX);
 });

@@ -7,10 +7,10 @@ import { plots } from "../../../bench/all/plots.ts";
 import { BARS, isGood, jsonOf, type PartReport, parseReports, verdictsOf } from "../../../bench/all/results.ts";
 import { tableMarkdown } from "../../../bench/all/table.ts";
 import tried from "../../../bench/all/tried.json" with { type: "json" };
-import { judge, verdictLine } from "../../../bench/harness/bars.ts";
 import { parse, selected } from "../../../bench/harness/command.ts";
 import { type Contender, Laps, rps } from "../../../bench/harness/contender.ts";
-import type { LoadResult } from "../../../bench/load/workload.ts";
+import { judge, verdictLine } from "../../../bench/harness/targets.ts";
+import type { LoadResult } from "../../../tools/load/workload.ts";
 
 const single = (value: number) => ({ median: value, min: value, max: value });
 

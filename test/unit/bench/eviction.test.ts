@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { haloCache } from "../../../bench/eviction/halo-cache.ts";
 import { lruCache, optimalCache } from "../../../bench/eviction/main.ts";
-import { SeededRandom } from "../../../bench/seeded-random.ts";
+import { SeededRandom } from "../../../tools/load/seeded-random.ts";
 
 test("LRU and the optimum match results that were computed by hand", () => {
   const requests = Uint32Array.from([1, 2, 1, 3, 1, 2]);

@@ -1,7 +1,6 @@
 import { CommanderError } from "commander";
 import { describe, expect, it } from "vitest";
 import { figuresOf, judgeRatios, OPTIONS, summarize, tableOf } from "../../../bench/compare.ts";
-import { verdictLine } from "../../../bench/harness/bars.ts";
 import { amount, command, flag, parse, text, whole } from "../../../bench/harness/command.ts";
 import { Laps } from "../../../bench/harness/contender.ts";
 import { assertRealDisk } from "../../../bench/harness/environment.ts";
@@ -9,10 +8,11 @@ import { selectPaths } from "../../../bench/harness/paths.ts";
 import { cpuSecondsFrom, cpuSecondsOf, cpuSecondsOfThreads } from "../../../bench/harness/processes.ts";
 import { align, median, percentile, ratioSpread, spread } from "../../../bench/harness/statistics.ts";
 import { workOf, workSince } from "../../../bench/harness/system.ts";
-import type { LoadResult } from "../../../bench/load/workload.ts";
+import { verdictLine } from "../../../bench/harness/targets.ts";
 import { DATA } from "../../../bench/mixes/catalogue.ts";
 import { KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Mix } from "../../../bench/mixes/mix.ts";
+import type { LoadResult } from "../../../tools/load/workload.ts";
 import { httpServer } from "./servers.ts";
 
 function loadOf(rps: number): LoadResult {

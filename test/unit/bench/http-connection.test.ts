@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import { HttpConnection } from "../../../bench/load/http-connection.ts";
-import type { LoadTarget } from "../../../bench/load/workload.ts";
+import { HttpConnection } from "../../../tools/load/http-connection.ts";
+import type { LoadTarget } from "../../../tools/load/workload.ts";
 import { httpServer, refusingTarget, tcpServer } from "./servers.ts";
 
 const GET = { method: "GET", path: "/" };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { type LoadClock, SYSTEM_CLOCK } from "../../../bench/load/clock.ts";
-import { runClosedLoop, runOpenLoop } from "../../../bench/load/loops.ts";
-import type { LoadRequest, Workload } from "../../../bench/load/workload.ts";
+import { type LoadClock, SYSTEM_CLOCK } from "../../../tools/load/clock.ts";
+import { runClosedLoop, runOpenLoop } from "../../../tools/load/loops.ts";
+import type { LoadRequest, Workload } from "../../../tools/load/workload.ts";
 import { httpServer, refusingTarget } from "./servers.ts";
 
 /** Time advances only through waits, which end at once, and through `advance`. */

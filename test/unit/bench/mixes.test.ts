@@ -1,7 +1,5 @@
 import { describe, expect, it } from "vitest";
 import { CONSTANT_TEXT, sequenceOf, startValue, VALUE_BYTES, valueText } from "../../../bench/data-set.ts";
-import { HttpReply } from "../../../bench/load/http-reply.ts";
-import type { LoadRequest, Workload } from "../../../bench/load/workload.ts";
 import {
   BATCH_GET,
   CATALOGUE,
@@ -14,7 +12,9 @@ import {
 import { constantGets, KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Ledger } from "../../../bench/mixes/ledger.ts";
 import { Mix } from "../../../bench/mixes/mix.ts";
-import { SeededRandom, zipf } from "../../../bench/seeded-random.ts";
+import { HttpReply } from "../../../tools/load/http-reply.ts";
+import { SeededRandom, zipf } from "../../../tools/load/seeded-random.ts";
+import type { LoadRequest, Workload } from "../../../tools/load/workload.ts";
 import { httpServer } from "./servers.ts";
 
 const ALL = [ZIPF_GET, ZIPF_PUT, UNIQUE_PUT, MIX_95_5, BATCH_GET, ...CATALOGUE];

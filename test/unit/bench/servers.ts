@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { onTestFinished } from "vitest";
-import type { LoadTarget } from "../../../bench/load/workload.ts";
+import type { LoadTarget } from "../../../tools/load/workload.ts";
 
 const LOOPBACK = "127.0.0.1";
 

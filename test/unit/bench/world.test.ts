@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it } from "vitest";
-import { judge } from "../../../bench/harness/bars.ts";
-import { BARS, type Figures, findingsOf } from "../../../bench/world/bars.ts";
+import { judge } from "../../../bench/harness/targets.ts";
 import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../../bench/world/map.ts";
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
 import { latencyOf } from "../../../bench/world/scenarios.ts";
+import { BARS, type Figures, findingsOf } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
-import type { Region } from "../../../routing/region.ts";
+import type { Region } from "../../../routing/regions/region.ts";
 
 describe("the map", () => {
   it("finds the nearest place with objects: from São Paulo it is the east of North America", () => {

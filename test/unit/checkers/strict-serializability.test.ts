@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import {
   checkStrictSerializability,
   type ListTransaction,
-} from "../../../checkers/transactions/strict-serializability.ts";
+} from "../../../tools/checkers/transactions/strict-serializability.ts";
 
 /** `x=ab` reads the list a, b from x. `x+c` appends c. Without times, all transactions are concurrent. */
 function tx(steps: string, more: Partial<ListTransaction> = {}): ListTransaction {

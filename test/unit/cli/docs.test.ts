@@ -4,9 +4,9 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
-import { EXIT } from "../../../cli/exit.ts";
-import { readWithWrangler } from "../../../cli/project/wrangler.ts";
-import { projectRoot } from "../../../cluster/project.ts";
+import { EXIT } from "../../../tools/cli/exit.ts";
+import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 
 describe("docs/operate/cli.md", () => {
   let text: string;

@@ -1,9 +1,9 @@
 // How commands end: with an exit code and one clear line, without secrets.
 
 import { describe, expect, test } from "vitest";
-import { CliError, EXIT, endingOf } from "../../../cli/exit.ts";
-import { usageLine } from "../../../cli/run.ts";
 import { errorOf } from "../../../client/errors.ts";
+import { CliError, EXIT, endingOf } from "../../../tools/cli/exit.ts";
+import { usageLine } from "../../../tools/cli/run.ts";
 
 describe("an error", () => {
   const CODES = [

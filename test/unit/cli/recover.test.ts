@@ -5,16 +5,16 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { parseNumber } from "../../../cli/commands/shard.ts";
-import { checkEra, checkStandby } from "../../../cli/doctor/standby.ts";
-import { editedText } from "../../../cli/project/configuration.ts";
-import { parseToml } from "../../../cli/project/toml.ts";
-import { deployWithWrangler } from "../../../cli/project/wrangler.ts";
-import { changesFor, lossText, recover, refuseWithoutCopies, variablesFor } from "../../../cli/recover.ts";
-import { Output } from "../../../cli/terminal/output.ts";
-import { ERAS_MAX, firstEpochOf } from "../../../routing/era.ts";
+import { ERAS_MAX, firstEpochOf } from "../../../routing/topology/incarnation.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
+import { checkEra, checkStandby } from "../../../tools/cli/doctor/standby.ts";
+import { editedText } from "../../../tools/cli/project/configuration.ts";
+import { parseToml } from "../../../tools/cli/project/toml.ts";
+import { deployWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { changesFor, lossText, recover, refuseWithoutCopies, variablesFor } from "../../../tools/cli/recover.ts";
+import { parseNumber } from "../../../tools/cli/shard-arguments.ts";
+import { Output } from "../../../tools/cli/terminal/output.ts";
 
 const NOW_MS = 1_800_000_000_000;
 const copy = (shard: number, index: number, agoMs: number) => ({

@@ -1,8 +1,8 @@
 // What `halo doctor` says about regions.
 
 import { describe, expect, test } from "vitest";
-import { checkRegions } from "../../../cli/doctor/regions.ts";
-import type { RegionsView } from "../../../worker/api/admin-schemas.ts";
+import { checkRegions } from "../../../tools/cli/doctor/regions.ts";
+import type { RegionsView } from "../../../worker/admin/admin-schemas.ts";
 
 const HOUR_MS = 3_600_000;
 const AT_MS = Date.UTC(2026, 0, 1, 12);

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import type { ClusterView } from "../../../worker/api/admin-schemas.ts";
+import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import { halo } from "./support.ts";
 import { clusterView } from "./view.ts";
 

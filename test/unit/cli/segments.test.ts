@@ -2,10 +2,10 @@
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
-import { BLOCK_BYTES_MAX, receivedSegment, surveySegments } from "../../../cli/shared/segments.ts";
-import { ALL_NAMESPACES, storedKey } from "../../../durable/store/keyspace.ts";
-import { exportSegment, readExportPage } from "../../../worker/transfer/exporter.ts";
-import { IMPORT_BLOCK_BYTES_MAX } from "../../../worker/transfer/format.ts";
+import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
+import { BLOCK_BYTES_MAX, receivedSegment, surveySegments } from "../../../tools/cli/shared/segments.ts";
+import { exportSegment, readExportPage } from "../../../worker/admin/backup/exporter.ts";
+import { IMPORT_BLOCK_BYTES_MAX } from "../../../worker/admin/backup/format.ts";
 import { MemoryClient, NOW_MS } from "../worker/transfer/memory-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES };

@@ -15,7 +15,7 @@ process.on("exit", () => console.error(JSON.stringify(urls)));`;
 
 async function loadedBy(...args: string[]): Promise<readonly string[]> {
   const watch = `data:text/javascript,${encodeURIComponent(WATCH)}`;
-  const halo = path.join(root, "cli/halo.js");
+  const halo = path.join(root, "tools/cli/halo.js");
   const environment = { ...process.env, XDG_CONFIG_HOME: path.join(root, "test/none"), HALO_URL: "", HALO_TOKEN: "" };
   const found = await promisify(execFile)(process.execPath, ["--import", watch, halo, ...args], {
     cwd: root,
@@ -29,8 +29,7 @@ test.each(["--version", "help status", "token root", "completion bash"])(
   async (line) => {
     const urls = await loadedBy(...line.split(" "));
     expect(urls.some((url) => url.endsWith("/cli/program.ts"))).toBe(true);
-    const heavy =
-      /node_modules\/(zod|@msgpack|jose|hono|miniflare|wrangler)\/|\/worker\/(api\/.*schemas|clients|routes)/;
+    const heavy = /node_modules\/(zod|@msgpack|jose|hono|miniflare|wrangler)\/|\/worker\/(.*schemas|shards|v1\/kv)/;
     expect(urls.filter((url) => heavy.test(url))).toEqual([]);
   },
 );

@@ -1,17 +1,17 @@
-// The folder `template/` has what `npm create cloudflare` and "Deploy to Cloudflare" take from it, and is complete.
+// The folder `examples/template/` has what `npm create cloudflare` and "Deploy to Cloudflare" take from it, and is complete.
 
 import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { parseEnv } from "node:util";
 import { describe, expect, test } from "vitest";
-import { CLASSES, DATE_TESTED, missingParts, problemsOf, variablesOf } from "../../../cli/init/requirements.ts";
-import { findConfiguration } from "../../../cli/project/configuration.ts";
-import { readEntry } from "../../../cli/project/entry.ts";
-import { projectRoot } from "../../../cluster/project.ts";
-import { readWorkerConfig } from "../../../cluster/worker-config.ts";
 import { readSettings } from "../../../settings/read.ts";
+import { CLASSES, DATE_TESTED, missingParts, problemsOf, variablesOf } from "../../../tools/cli/init/requirements.ts";
+import { findConfiguration } from "../../../tools/cli/project/configuration.ts";
+import { readEntry } from "../../../tools/cli/project/entry.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { readWorkerConfig } from "../../../tools/local/worker-config.ts";
 
-const template = path.join(projectRoot, "template");
+const template = path.join(projectRoot, "examples/template");
 const read = (file: string) => readFileSync(path.join(template, file), "utf8");
 const manifest = JSON.parse(read("package.json"));
 const found = await findConfiguration(path.join(template, "wrangler.jsonc"));

@@ -1,6 +1,6 @@
 // Builds views of a cluster for the CLI's tests. By default, the cluster is healthy.
 
-import type { ClusterView, ReplicaView, ShardView } from "../../../worker/api/admin-schemas.ts";
+import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 
 export function replicaView(changed: Partial<ReplicaView> = {}): ReplicaView {
   const { shard = 0, replica = 0, generation = 1 } = changed;

@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type HaloBinding, httpTransport } from "../../../client/transport.ts";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import { connect, URL_OF_TESTS, type User } from "./connect.ts";
 import { type Surroundings, snippets } from "./docs-snippets.ts";
 

@@ -10,7 +10,7 @@ import path from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { httpTransport } from "../../../client/transport.ts";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import { URL_OF_TESTS } from "./connect.ts";
 import { FakeEdge } from "./fake-edge.ts";
 

@@ -12,7 +12,7 @@ import {
   HaloUnknownOutcomeError,
   text,
 } from "../../../client/index.ts";
-import { parseStorageDirectives } from "../../../worker/http/cache-control.ts";
+import { parseStorageDirectives } from "../../../common/http/cache-control.ts";
 
 const MIB = 1_048_576;
 const VALUE_BYTES_MAX = 16 * MIB;

@@ -6,13 +6,13 @@ import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { beforeAll, expect, test } from "vitest";
 import { op } from "../../../client/index.ts";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import { connect } from "./connect.ts";
 
 /** The limit for the client, minified and compressed, without what it loads later. */
 const GZIP_BYTES_MAX = 10_920;
 /** The code for whole responses, which the client loads at its first use. */
-const RESPONSES = "../responses/client.ts";
+const RESPONSES = "./responses/client.ts";
 
 let inputs: readonly string[];
 let code: string;

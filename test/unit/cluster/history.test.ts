@@ -1,7 +1,7 @@
 // The history judges failover runs. So these tests show that it detects lost writes, stale reads and gaps.
 
 import { expect, test } from "vitest";
-import { History, TrackedKey } from "../../../cluster/failover/history.ts";
+import { History, TrackedKey } from "../../chaos/failover/history.ts";
 
 function keyWith(ackedAt: readonly number[]): TrackedKey {
   const key = new TrackedKey("key", 0);

@@ -1,9 +1,9 @@
 // Which process has which replica. Two replicas of a shard never share a machine, whatever their region.
 
 import { describe, expect, test } from "vitest";
-import { machineOf, machinesIn } from "../../../cluster/machines.ts";
-import { bindingsOf, sitesOf } from "../../../cluster/region-plans.ts";
-import type { Region } from "../../../routing/region.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { machineOf, machinesIn } from "../../../tools/local/machines.ts";
+import { bindingsOf, sitesOf } from "../../../tools/local/runtime/region-plans.ts";
 
 const HOME: readonly Region[] = ["weur", "weur", "weur"];
 const SPREAD: readonly Region[] = ["weur", "apac-ne", "enam"];

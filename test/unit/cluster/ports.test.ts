@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { expect, test } from "vitest";
-import { freePort, freePortFrom, isFree, LOOPBACK } from "../../../cluster/ports.ts";
+import { freePort, freePortFrom, isFree, LOOPBACK } from "../../../tools/local/ports.ts";
 
 /** Linux uses ports from here on for outgoing connections. Other systems start higher. */
 const OUTGOING_FIRST = 32_768;

@@ -1,10 +1,10 @@
 // The verdict on a failover run: every single broken promise must make it fail.
 
 import { describe, expect, test } from "vitest";
-import { type BrokenPromises, History } from "../../../cluster/failover/history.ts";
-import { isClearRefusal } from "../../../cluster/failover/minority.ts";
-import { type FailoverRun, faultsOf, figuresOf, LIMITS } from "../../../cluster/failover/report.ts";
-import type { RoundResult } from "../../../cluster/failover/rounds.ts";
+import { type BrokenPromises, History } from "../../chaos/failover/history.ts";
+import { isClearRefusal } from "../../chaos/failover/minority.ts";
+import { type FailoverRun, faultsOf, figuresOf, LIMITS } from "../../chaos/failover/report.ts";
+import type { RoundResult } from "../../chaos/failover/rounds.ts";
 
 function round(changes: Partial<RoundResult> = {}): RoundResult {
   const gaps = {

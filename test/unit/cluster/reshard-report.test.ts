@@ -1,14 +1,14 @@
 // The verdict on a resharding run: every single problem must make it fail.
 
 import { describe, expect, test } from "vitest";
-import { type BrokenPromises, History, TrackedKey } from "../../../cluster/failover/history.ts";
+import { type BrokenPromises, History, TrackedKey } from "../../chaos/failover/history.ts";
 import {
   LIMITS,
   type ReshardRun,
   reshardFaults,
   reshardFigures,
   type ShapeChange,
-} from "../../../cluster/reshard/report.ts";
+} from "../../chaos/reshard/report.ts";
 
 const CHANGE: ShapeChange = {
   title: "4 to 5 shards",

@@ -3,9 +3,9 @@
 import { readFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, test } from "vitest";
-import { buildConsole } from "../../../console/build.ts";
-import type { ConsoleFiles } from "../../../worker/console/console-files.ts";
-import { CONSOLE_PATHS, createConsole } from "../../../worker/console/serve-console.ts";
+import { buildConsole } from "../../../tools/console/build.ts";
+import type { ConsoleFiles } from "../../../worker/admin/console/console-files.ts";
+import { CONSOLE_PATHS, createConsole } from "../../../worker/admin/console/serve-console.ts";
 
 const COMPRESSED_BYTES_MAX = 150_000;
 
@@ -14,7 +14,7 @@ let serve: (request: Request) => Response;
 
 beforeAll(async () => {
   await buildConsole();
-  const text = readFileSync(new URL("../../../console/dist/console.txt", import.meta.url), "utf8");
+  const text = readFileSync(new URL("../../../worker/admin/console/dist/console.txt", import.meta.url), "utf8");
   files = JSON.parse(text) as ConsoleFiles;
   serve = createConsole(text);
 });

@@ -4,8 +4,8 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { DATA_FORMAT, openDataDirectory } from "../../../container/data-directory.ts";
 import { objectSettings } from "../../../settings/read.ts";
+import { DATA_FORMAT, openDataDirectory } from "../../../tools/container/data-directory.ts";
 
 const SHAPE = objectSettings({});
 

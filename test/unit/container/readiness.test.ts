@@ -1,7 +1,7 @@
 // When /readyz says yes, and what a flood of probes costs.
 
 import { beforeEach, expect, test } from "vitest";
-import { type Ask, Readiness } from "../../../container/readiness.ts";
+import { type Ask, Readiness } from "../../../tools/container/readiness.ts";
 import * as proxy from "../../../worker/proxy/proxy.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from } from "../worker/fake-world.ts";

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { variablesOf } from "../../../container/variables.ts";
+import { variablesOf } from "../../../tools/container/variables.ts";
 
 const TOKEN = "token-of-the-container";
 let directory: string;

@@ -5,9 +5,9 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
-import { createProgram } from "../../../cli/program.ts";
-import { projectRoot } from "../../../cluster/project.ts";
-import { TABLES, withTables } from "../../../scripts/reference-tables.ts";
+import { createProgram } from "../../../tools/cli/program.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { TABLES, withTables } from "../../../tools/scripts/reference-tables.ts";
 
 const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8");
 const exists = (file: string) => existsSync(path.join(projectRoot, file));
@@ -97,8 +97,10 @@ test("the code names no page or section that does not exist", () => {
 });
 
 test("pages, messages and scripts call the command line `npx halo-cache`", () => {
-  const others = find("{**/*.{js,sh,jsonc,yml,yaml},template/**/*.md,{.,template}/.dev.vars.example}");
-  const workflows = globSync("{.,template}/.github/workflows/*", { cwd: projectRoot });
+  const others = find(
+    "{**/*.{js,sh,jsonc,yml,yaml},examples/template/**/*.md,{.,examples/template}/.dev.vars.example}",
+  );
+  const workflows = globSync("{.,examples/template}/.github/workflows/*", { cwd: projectRoot });
   const files = [...PAGES, ...SOURCES, ...others, ...workflows];
   expect(files.flatMap((file) => unsafeCommands(read(file)).map((found) => `${file}: ${found}`))).toEqual([]);
 });
@@ -112,14 +114,14 @@ test.each([
   ["// `halo doctor` runs the checks.\nnpx halo-cache doctor", 0],
 ])("%j has %i unsafe commands", (text, count) => expect(unsafeCommands(text)).toHaveLength(count));
 
-test.each(Object.keys(TABLES))("the tables in %s are up to date: `npm run reference` writes them", (page) => {
+test.each(Object.keys(TABLES))("the tables in %s are up to date: `npm run generate` writes them", (page) => {
   expect(read(page)).toBe(withTables(page, read(page)));
 });
 
 test("mistakes are found", () => {
-  const text = "[a](docs/none.md), [b](LICENSE), [c](README.md#none), `cli/none.ts`, `cli/`, docs/none.md";
+  const text = "[a](docs/none.md), [b](LICENSE), [c](README.md#none), `tools/none.ts`, `tools/cli/`, docs/none.md";
   expect(brokenLinks("README.md", text)).toEqual(["docs/none.md", "README.md#none"]);
-  expect(missingFiles(text)).toEqual(["cli/none.ts"]);
+  expect(missingFiles(text)).toEqual(["tools/none.ts"]);
   expect(missingPages(`docs/none${".md"}`)).toHaveLength(1);
   expect(missingPages(`docs/use/api${".md"},\n// "None"`)).toHaveLength(1);
   expect(

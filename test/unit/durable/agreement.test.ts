@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { agreementOf } from "../../../durable/control/agreement.ts";
+import { agreementOf } from "../../../worker/health-check/agreement.ts";
 
 /** `at(7, 1)`: at log index 7, the state has the hash 1. */
 const at = (index: number, hash: number, way = 1) => ({ index, hash, way });

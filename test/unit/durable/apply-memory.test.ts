@@ -1,11 +1,11 @@
 // Small requests on large values, in a whole group: the leader sizes log entries, and no replica accumulates their changes.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { BATCH_REPLY_BYTES_MAX } from "../../../durable/replica/requests/batch-path.ts";
-import { DEFAULT_CHECKPOINT_LIMITS, dirtyBytesMax } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { withChecksum } from "../../../durable/replication/entry.ts";
-import { encodeBatch } from "../../../durable/store/codec.ts";
-import { APPLY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
+import { APPLY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { withChecksum } from "../../../durable/raft/log/entry.ts";
+import { DEFAULT_CHECKPOINT_LIMITS, dirtyBytesMax } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { BATCH_REPLY_BYTES_MAX } from "../../../durable/shard/writes/batch-path.ts";
+import { encodeBatch } from "../../../durable/store/codec/codec.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { type BatchItem, type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";

@@ -1,9 +1,9 @@
 // What a sleeping group stores so that it starts fast and costs little, and what it does if its object is full.
 
 import { expect, test } from "vitest";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { PASS_PAUSE_MS } from "../../../durable/replica/upkeep/housekeeper.ts";
-import { DATABASE_BYTES_MAX } from "../../../durable/store/eviction/budget.ts";
+import { DATABASE_BYTES_MAX } from "../../../common/keys/budget.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
 import { range } from "./housekeeping.ts";
 import { ShardGroup, T, textIn } from "./shard-group.ts";
 

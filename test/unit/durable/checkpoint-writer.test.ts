@@ -3,8 +3,8 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { CheckpointWriter, slicesOf } from "../../../durable/replica/upkeep/checkpoint-writer.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { CheckpointWriter, slicesOf } from "../../../durable/shard/maintenance/checkpoint-writer.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { DiskContent } from "../../simulation/disk.ts";

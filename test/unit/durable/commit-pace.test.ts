@@ -1,7 +1,7 @@
 // When a batch waits for more writes, and when it may leave before the last one is committed.
 
 import { describe, expect, test } from "vitest";
-import { type Commit, CommitPace } from "../../../durable/replica/requests/commit-pace.ts";
+import { type Commit, CommitPace } from "../../../durable/shard/writes/commit-pace.ts";
 
 const NONE = 0;
 /** A round trip. */

@@ -2,10 +2,11 @@
 // ends the instance.
 
 import { describe, expect, test } from "vitest";
-import { Driver, type DriverHooks } from "../../../durable/replica/driver.ts";
-import { DEFAULT_LIMITS, DEFAULT_TIMING } from "../../../durable/replication/config.ts";
-import type { Message } from "../../../durable/replication/message.ts";
-import { Replica } from "../../../durable/replication/replica.ts";
+import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import { Replica } from "../../../durable/raft/replica.ts";
+import { Driver, type DriverHooks } from "../../../durable/shard/driver.ts";
+import { DEFAULT_TIMING } from "../../../settings/timing.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 import { MemoryDisk } from "../../support/memory-disk.ts";
 

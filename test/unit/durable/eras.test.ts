@@ -1,13 +1,13 @@
 // A shard after recoveries: versions, fill tokens, log positions and epochs at the largest values that they can have.
 
 import { expect, test } from "vitest";
-import { completeCopy, copyPart, takeOver } from "../../../durable/replica/takeover.ts";
+import { completeCopy, copyPart, takeOver } from "../../../durable/shard/read-replicas/takeover.ts";
 import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
-import { continuedIn, ERAS_MAX } from "../../../routing/era.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { continuedIn, ERAS_MAX } from "../../../routing/topology/incarnation.ts";
 import { advanceFrom, decodeBookmark, encodeBookmark } from "../../../worker/http/bookmark.ts";
-import { parseFillToken } from "../../../worker/routes/kv-fill.ts";
+import { parseFillToken } from "../../../worker/v1/kv/kv-fill.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
 /** The first and the last recoveries. A skipped era still raises all numbers, so the last one has the largest. */

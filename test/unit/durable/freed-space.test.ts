@@ -1,8 +1,8 @@
 // Rows that no longer count give their space back, on the production adapter and real SQLite.
 
 import { expect, test } from "vitest";
+import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
-import { IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import { range } from "./housekeeping.ts";
 import { put, SqlReplica } from "./sql-replica.ts";
 

@@ -1,10 +1,6 @@
 import { expect, test } from "vitest";
-import { HealthBoard, REPORT_VALID_MS, REPORTERS_MAX } from "../../../durable/control/health-board.ts";
-import {
-  type HealthReport,
-  healthReportSchema,
-  REPORT_REPLICAS_MAX,
-} from "../../../durable/control/health-protocol.ts";
+import { HealthBoard, REPORT_VALID_MS, REPORTERS_MAX } from "../../../durable/directory/health-board.ts";
+import { type HealthReport, healthReportSchema, REPORT_REPLICAS_MAX } from "../../../durable/wire/health-protocol.ts";
 
 const suspect = (name: string, forMs = 0) => ({ name, state: "suspect" as const, forMs });
 const dead = (name: string, forMs = 0) => ({ name, state: "dead" as const, forMs });

@@ -1,8 +1,8 @@
 // The hit ratio by namespace: which reads a replica counts, and as what.
 
 import { expect, test } from "vitest";
-import { addedHits, COUNTED_NAMESPACES_MAX, HIT_WINDOW_MS, HitCounter } from "../../../durable/replica/hit-counts.ts";
-import { storedKey, systemKey } from "../../../durable/store/keyspace.ts";
+import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import { addedHits, COUNTED_NAMESPACES_MAX, HIT_WINDOW_MS, HitCounter } from "../../../durable/wire/hit-counts.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, ShardGroup } from "./shard-group.ts";

@@ -1,13 +1,13 @@
 // Whole replicas in one region, where the leader spares followers and the group sleeps under few requests.
 
 import { describe, expect, test } from "vitest";
-import type { StorageOptions } from "../../../durable/replica/requests/admission.ts";
-import { SLICE_ROWS } from "../../../durable/replica/upkeep/housekeeper.ts";
-import { ANSWER_DUE_MS } from "../../../durable/replication/config.ts";
+import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
+import { SLICE_ROWS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
-import { verifyShard } from "../../../worker/routes/admin/verify.ts";
-import type { StatusDeps } from "../../../worker/routes/status.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
+import type { StatusDeps } from "../../../worker/admin/routes/status.ts";
+import { verifyShard } from "../../../worker/admin/routes/verify.ts";
 import { range } from "./housekeeping.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 

@@ -1,7 +1,7 @@
 // Hot keys through a whole group: what replicas count, which edges they tell, and what they do with too many writes.
 
 import { describe, expect, test } from "vitest";
-import { HOT_WRITE_URGENCY } from "../../../durable/replica/shard-replica.ts";
+import { HOT_WRITE_URGENCY } from "../../../durable/shard/shard-replica.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { batches, type Host, ShardGroup } from "./shard-group.ts";

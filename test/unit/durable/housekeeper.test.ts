@@ -1,6 +1,8 @@
 // What housekeeping removes, what it leaves, and when it pauses.
 
 import { describe, expect, test } from "vitest";
+import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
+import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import {
   ORPHAN_GRACE_FULL_MS,
   ORPHAN_GRACE_MS,
@@ -9,13 +11,11 @@ import {
   PURGES_PASS_PAUSE_MS,
   SLICE_ROWS,
   SOFTEN_BYTES_MAX,
-} from "../../../durable/replica/upkeep/housekeeper.ts";
+} from "../../../durable/shard/maintenance/housekeeper.ts";
 import type { AppendMutation, TransactionOperation } from "../../../durable/store/command.ts";
-import { partKey, storedKey } from "../../../durable/store/keyspace.ts";
-import { PART_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { PURGE_MARKS_MAX, PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
-import type { Namespaces } from "../../../durable/store/namespace-settings.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import type { Namespaces } from "../../../settings/namespace-settings.ts";
 import { Housekeeping, put, range, START_MS } from "./housekeeping.ts";
 
 const TTL_MS = 10_000;

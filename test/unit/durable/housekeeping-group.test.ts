@@ -1,8 +1,8 @@
 // Housekeeping through a whole group: all replicas apply it, the next leader continues it, and the group still sleeps.
 
 import { describe, expect, test } from "vitest";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/replica/upkeep/housekeeper.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/shard/maintenance/housekeeper.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
 import { range } from "./housekeeping.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";

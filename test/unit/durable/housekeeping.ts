@@ -1,12 +1,12 @@
 // A leader's housekeeper with a real store and a table in memory. The test plays the replicated log: proposals wait
 // until the test applies them, so that other things can happen in between.
 
-import { BackgroundPause } from "../../../durable/replica/background-pause.ts";
-import type { ReplicaContext } from "../../../durable/replica/replica-context.ts";
-import { Admission, type StorageOptions } from "../../../durable/replica/requests/admission.ts";
-import { FillRights } from "../../../durable/replica/requests/fill-rights.ts";
-import { Housekeeper, SLICE_INTERVAL_MS } from "../../../durable/replica/upkeep/housekeeper.ts";
-import { decodeBatch } from "../../../durable/store/codec.ts";
+import { BackgroundPause } from "../../../durable/shard/background-pause.ts";
+import { Housekeeper, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import { FillRights } from "../../../durable/shard/reads/fill-leases.ts";
+import type { ReplicaContext } from "../../../durable/shard/replica-context.ts";
+import { Admission, type StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import { decodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Batch, KeyMutation, Mutation, Outcome, PutMutation } from "../../../durable/store/command.ts";
 import { EvictionPolicy } from "../../../durable/store/eviction/policy.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";

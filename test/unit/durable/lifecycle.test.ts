@@ -1,9 +1,9 @@
 // A group over time: sleeping and waking, checkpoints, snapshots, and peers that fail.
 
 import { describe, expect, test, vi } from "vitest";
-import { CALL_DEADLINE_MS, OPEN_CALLS_MAX } from "../../../durable/replica/peer-calls.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { PART_DEADLINE_MS } from "../../../durable/replica/upkeep/snapshot-stream.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { PART_DEADLINE_MS } from "../../../durable/shard/maintenance/snapshot-stream.ts";
+import { CALL_DEADLINE_MS, OPEN_CALLS_MAX } from "../../../durable/shard/peer-calls.ts";
 import { hashBytes } from "../../../routing/hash.ts";
 import { type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 

@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ALLOWANCES_MAX } from "../../../durable/replica/requests/limit-path.ts";
+import { systemKey } from "../../../common/keys/keyspace.ts";
+import { ALLOWANCES_MAX } from "../../../durable/shard/writes/limit-path.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
-import { systemKey } from "../../../durable/store/keyspace.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { batches, type Host, restarted, ShardGroup, T } from "./shard-group.ts";

@@ -1,9 +1,9 @@
 // The keeper of the members on bare cores: what it concludes from which answers, and from when on they count.
 
 import { describe, expect, test } from "vitest";
-import { MembershipKeeper } from "../../../durable/replica/membership-keeper.ts";
-import type { ReplicaContext } from "../../../durable/replica/replica-context.ts";
-import { CoreGroup, T } from "../replication/core-group.ts";
+import { MembershipKeeper } from "../../../durable/shard/leadership/membership-keeper.ts";
+import type { ReplicaContext } from "../../../durable/shard/replica-context.ts";
+import { CoreGroup, T } from "../raft/core-group.ts";
 
 /** Longer than the keeper's own interval, and shorter than the leader's heartbeats. */
 const TURN_MS = 25;

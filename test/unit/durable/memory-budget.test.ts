@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
-import { FILL_RIGHTS_MAX } from "../../../durable/replica/requests/fill-rights.ts";
-import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX } from "../../../durable/replica/requests/write-queue.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
 import {
   CHECKPOINT_STAGGER,
   DEFAULT_CHECKPOINT_LIMITS,
   FAST_CHECKPOINT_FACTOR,
-} from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { DEFAULT_LIMITS } from "../../../durable/replication/config.ts";
+} from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { FILL_RIGHTS_MAX } from "../../../durable/shard/reads/fill-leases.ts";
+import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { PURGE_MARKS_MAX } from "../../../durable/store/marks.ts";
 import { entryBytes } from "../../../durable/store/sizes.ts";
 import { MEMORY_BYTES_MAX, MEMORY_PARTS } from "./memory-budget.ts";

@@ -4,12 +4,12 @@
 // It leaves out what lasts only a call or a turn: the encoding of one RPC or log entry (4 MiB at most), one chunk of a
 // snapshot, and garbage that V8 has not collected yet.
 
-import { QUEUE_BYTES_MAX } from "../../../durable/replica/requests/write-queue.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
-import { DEFAULT_LIMITS } from "../../../durable/replication/config.ts";
+import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
+import { DEFAULT_TREE_LIMITS } from "../../../durable/storage/lsm/tree.ts";
 import { SKETCH_BYTES_MAX } from "../../../durable/store/eviction/frequency-sketch.ts";
 import { CACHE_BYTES_MAX_DEFAULT } from "../../../durable/store/store.ts";
-import { DEFAULT_TREE_LIMITS } from "../../../durable/store/tree/tree.ts";
 
 /** An object shares the 128 MB of its isolate with other objects. */
 export const MEMORY_BYTES_MAX = 32 * 1024 * 1024;

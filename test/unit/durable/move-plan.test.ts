@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { moveTasks } from "../../../durable/replica/moves/move-plan.ts";
-import { type SlotMark, SlotTable, slotBitmap } from "../../../durable/store/slots.ts";
-import { withLists } from "../../../routing/slot-moves.ts";
-import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
+import { moveTasks } from "../../../durable/shard/migration/move-plan.ts";
+import { type SlotMark, SlotTable, slotBitmap } from "../../../durable/store/slots/slots.ts";
+import { withLists } from "../../../routing/topology/slot-moves.ts";
+import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology/topology.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
 
 const FIRST = buildTopology({ cluster: "test", replicas: 1, regions: ["weur"], weights: [1, 1] });
 const OWN = [...FIRST.slots.keys()].filter((slot) => FIRST.slots[slot] === 0);

@@ -2,10 +2,10 @@
 // from before the pause.
 
 import { describe, expect, test } from "vitest";
-import { withTimeout } from "../../../durable/replica/in-time.ts";
-import { ObjectTimers } from "../../../durable/replica/object-timers.ts";
-import type { ReplicaTimers } from "../../../durable/replica/ports.ts";
-import { SETTLED_AFTER_MS } from "../../../durable/replication/read-leases.ts";
+import { withTimeout } from "../../../common/time/in-time.ts";
+import { ObjectTimers } from "../../../common/time/object-timers.ts";
+import type { ReplicaTimers } from "../../../common/time/port.ts";
+import { SETTLED_AFTER_MS } from "../../../settings/read-lease.ts";
 import { HeldClock } from "../../support/held-clock.ts";
 import { ManualClock, settle } from "../../support/manual-clock.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";

@@ -1,7 +1,7 @@
 // Where an object runs. It asks once, only if the deployment names a page to ask, and nothing depends on the answer.
 
 import { describe, expect, test } from "vitest";
-import { coloIn, ObservedColo } from "../../../durable/adapters/observed-colo.ts";
+import { coloIn, ObservedColo } from "../../../durable/object/observed-colo.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 
 const PAGE = "fl=1\nh=example.com\nip=192.0.2.1\ncolo=AMS\nsliver=none\n";

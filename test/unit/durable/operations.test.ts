@@ -2,9 +2,9 @@
 // slot's owner changes during the call.
 
 import { describe, expect, test } from "vitest";
-import { KeyWatch, WATCHERS_MAX } from "../../../durable/replica/requests/key-watch.ts";
-import { SCAN_LIMIT_MAX } from "../../../durable/replica/requests/scan-path.ts";
-import { BATCH_MUTATIONS_MAX } from "../../../durable/replica/requests/write-queue.ts";
+import { KeyWatch, WATCHERS_MAX } from "../../../durable/shard/reads/key-watch.ts";
+import { SCAN_LIMIT_MAX } from "../../../durable/shard/reads/scan-path.ts";
+import { BATCH_MUTATIONS_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { PurgeScope } from "../../../durable/store/command.ts";
 import {
   BATCH_OPERATIONS_MAX,

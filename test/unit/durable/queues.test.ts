@@ -2,21 +2,25 @@
 // snapshots.
 
 import { describe, expect, test } from "vitest";
-import { Leadership } from "../../../durable/replica/leadership.ts";
-import { Ownership } from "../../../durable/replica/ownership.ts";
-import { CALL_DEADLINE_MS, OPEN_CALLS_MAX, PeerCalls } from "../../../durable/replica/peer-calls.ts";
-import type { ReplicaStorage, ReplicaTransport, SnapshotPart } from "../../../durable/replica/ports.ts";
-import { ReadQueue, WAITING_READS_MAX } from "../../../durable/replica/requests/read-queue.ts";
-import { PART_DEADLINE_MS, SnapshotReceiver, streamSnapshot } from "../../../durable/replica/upkeep/snapshot-stream.ts";
-import { becomeFollower } from "../../../durable/replication/transitions.ts";
-import { encodeSnapshotChunk } from "../../../durable/store/snapshot-codec.ts";
+import { becomeFollower } from "../../../durable/raft/transitions.ts";
+import { Leadership } from "../../../durable/shard/leadership/leadership.ts";
+import {
+  PART_DEADLINE_MS,
+  SnapshotReceiver,
+  streamSnapshot,
+} from "../../../durable/shard/maintenance/snapshot-stream.ts";
+import { Ownership } from "../../../durable/shard/ownership.ts";
+import { CALL_DEADLINE_MS, OPEN_CALLS_MAX, PeerCalls } from "../../../durable/shard/peer-calls.ts";
+import type { ReplicaStorage, ReplicaTransport, SnapshotPart } from "../../../durable/shard/ports.ts";
+import { ReadQueue, WAITING_READS_MAX } from "../../../durable/shard/reads/read-queue.ts";
+import { encodeSnapshotChunk } from "../../../durable/store/codec/snapshot-codec.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
 import { hashBytes } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { buildTopology } from "../../../routing/topology.ts";
+import { buildTopology } from "../../../routing/topology/topology.ts";
 import { ManualClock, settle } from "../../support/manual-clock.ts";
 import { MemoryDisk } from "../../support/memory-disk.ts";
-import { CoreGroup, T } from "../replication/core-group.ts";
+import { CoreGroup, T } from "../raft/core-group.ts";
 
 /** The result if the promise has settled, otherwise `pending`. */
 async function stateOf<R>(promise: Promise<R>): Promise<R | "pending"> {

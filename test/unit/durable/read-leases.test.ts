@@ -2,10 +2,10 @@
 // write before every holder of a lease has it.
 
 import { describe, expect, test } from "vitest";
-import { READ_LEASE_MS } from "../../../durable/replication/read-leases.ts";
 import type { PutMutation } from "../../../durable/store/command.ts";
 import { type BatchReply, PROTOCOL_VERSION, type ReadReply, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { READ_LEASE_MS } from "../../../settings/read-lease.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
 const EVERYWHERE = new Map([["", { reads: "everywhere" as const }]]);

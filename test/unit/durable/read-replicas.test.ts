@@ -1,9 +1,9 @@
 // A shard's read replica: it answers reads below `strong` with the guarantees of a follower, without being a member.
 
 import { expect, test } from "vitest";
-import { EARNING_MS, READS_MIN } from "../../../durable/replica/region-reads.ts";
-import { OBSERVED_AGE_MS_MAX } from "../../../durable/replica/requests/observed-reads.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { OBSERVED_AGE_MS_MAX } from "../../../durable/shard/read-replicas/observed-reads.ts";
+import { EARNING_MS, READS_MIN } from "../../../durable/shard/read-replicas/region-reads.ts";
 import type { LogPosition, ReadReply, WriteReply } from "../../../durable/wire/protocol.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
 import { range } from "./housekeeping.ts";

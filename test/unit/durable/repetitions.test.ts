@@ -2,16 +2,16 @@
 // say that nothing was changed, and the client would do it again.
 
 import { describe, expect, test } from "vitest";
-import type { MovePort } from "../../../durable/replica/ports.ts";
-import type { StorageOptions } from "../../../durable/replica/requests/admission.ts";
+import { systemKey } from "../../../common/keys/keyspace.ts";
+import type { MovePort } from "../../../durable/shard/ports.ts";
+import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
 import type { KeyMutation, Outcome } from "../../../durable/store/command.ts";
 import { fillToken } from "../../../durable/store/fill-token.ts";
-import { systemKey } from "../../../durable/store/keyspace.ts";
-import { slotBitmap } from "../../../durable/store/slots.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { type BatchMutation, PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
-import { withLists } from "../../../routing/slot-moves.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { withLists } from "../../../routing/topology/slot-moves.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 

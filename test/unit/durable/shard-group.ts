@@ -1,20 +1,14 @@
 // The replicas of one shard as in production, on memory disks, a memory network and a manual clock.
 
-import { Ownership } from "../../../durable/replica/ownership.ts";
-import type {
-  MovePort,
-  ReplicaTimers,
-  ReplicaTransport,
-  ShardPort,
-  SnapshotPart,
-} from "../../../durable/replica/ports.ts";
-import { memberId, type ShardReplicaOptions } from "../../../durable/replica/replica-context.ts";
-import { ShardReplica } from "../../../durable/replica/shard-replica.ts";
-import { DEFAULT_TIMING } from "../../../durable/replication/config.ts";
-import type { Message } from "../../../durable/replication/message.ts";
+import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
+import type { Span } from "../../../common/telemetry/trace-context.ts";
+import type { ReplicaTimers } from "../../../common/time/port.ts";
+import type { Message } from "../../../durable/raft/message.ts";
+import { Ownership } from "../../../durable/shard/ownership.ts";
+import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/shard/ports.ts";
+import { memberId, type ShardReplicaOptions } from "../../../durable/shard/replica-context.ts";
+import { ShardReplica } from "../../../durable/shard/shard-replica.ts";
 import type { DeleteMutation, PutMutation } from "../../../durable/store/command.ts";
-import type { Span } from "../../../durable/telemetry/trace-context.ts";
-import type { ConsistencyLevel } from "../../../durable/wire/consistency-level.ts";
 import {
   PROTOCOL_VERSION,
   type ReadReply,
@@ -22,12 +16,13 @@ import {
   type WriteReply,
   type WriteRequest,
 } from "../../../durable/wire/protocol.ts";
-import { readReplicaIn } from "../../../routing/read-replicas.ts";
-import type { Region } from "../../../routing/region.ts";
-import { replicaName } from "../../../routing/replica-name.ts";
+import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import type { Region } from "../../../routing/regions/region.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { buildTopology, generationIn } from "../../../routing/topology.ts";
+import { replicaName } from "../../../routing/topology/replica-name.ts";
+import { buildTopology, generationIn } from "../../../routing/topology/topology.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
+import { DEFAULT_TIMING } from "../../../settings/timing.ts";
 import type { SimStorage } from "../../simulation/sim-storage.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 import { MemoryDisk } from "../../support/memory-disk.ts";

@@ -2,20 +2,20 @@
 // simulator tests two whole shards and their failures.
 
 import { describe, expect, test } from "vitest";
-import { PATIENCE_MS } from "../../../durable/replica/moves/move-calls.ts";
+import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import { PATIENCE_MS } from "../../../durable/shard/migration/move-calls.ts";
 import {
   FREEZE_MS_FIRST,
   FREEZE_MS_MAX,
   NO_ROOM_RETRY_MS,
   RETRY_MS,
-} from "../../../durable/replica/moves/slot-mover.ts";
-import type { MovePort } from "../../../durable/replica/ports.ts";
-import { ROUSE_EVERY_MS } from "../../../durable/replica/replica-context.ts";
-import type { StorageOptions } from "../../../durable/replica/requests/admission.ts";
-import { OWNER_WAIT_MS } from "../../../durable/replica/requests/write-path.ts";
-import { PASS_PAUSE_MS } from "../../../durable/replica/upkeep/housekeeper.ts";
-import type { MoveStep } from "../../../durable/store/slot-mutation.ts";
-import { slotBitmap } from "../../../durable/store/slots.ts";
+} from "../../../durable/shard/migration/slot-mover.ts";
+import type { MovePort } from "../../../durable/shard/ports.ts";
+import { ROUSE_EVERY_MS } from "../../../durable/shard/replica-context.ts";
+import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
+import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import {
   type ArrivalSize,
@@ -26,10 +26,10 @@ import {
   type StepReply,
   type TargetStep,
 } from "../../../durable/wire/protocol.ts";
-import { withCompleted, withLists, withSettled } from "../../../routing/slot-moves.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { SlotMove, Topology } from "../../../routing/topology.ts";
-import { SHARD_CLIENT_DEFAULTS } from "../../../worker/clients/shard-client.ts";
+import { withCompleted, withLists, withSettled } from "../../../routing/topology/slot-moves.ts";
+import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
+import { SHARD_CLIENT_DEFAULTS } from "../../../worker/shards/shard-client.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 

@@ -1,9 +1,9 @@
 // The storage side of a replica: the production adapter on SQLite, and a store that applies the log.
 
-import { SqlReplicaStorage } from "../../../durable/adapters/sql-storage.ts";
-import { CheckpointWriter } from "../../../durable/replica/upkeep/checkpoint-writer.ts";
-import { type LogEntry, withChecksum } from "../../../durable/replication/entry.ts";
-import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
+import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
+import { CheckpointWriter } from "../../../durable/shard/maintenance/checkpoint-writer.ts";
+import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Batch, KeyMutation } from "../../../durable/store/command.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { SMALL_STORAGE } from "../../support/small-storage.ts";

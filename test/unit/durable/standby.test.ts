@@ -1,8 +1,8 @@
 // The standby: a copy of the shard outside its home that comes into being and stays by itself.
 
 import { expect, test } from "vitest";
-import { completeCopy } from "../../../durable/replica/takeover.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/replica/upkeep/checkpoint-limits.ts";
+import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { completeCopy } from "../../../durable/shard/read-replicas/takeover.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 

@@ -1,15 +1,15 @@
 // Everything that a caller can store counts towards its namespace and the shard's budget, in a running replica.
 
 import { describe, expect, test } from "vitest";
-import type { StorageOptions } from "../../../durable/replica/requests/admission.ts";
-import { EVICTION_WAITERS_MAX } from "../../../durable/replica/requests/eviction-wait.ts";
-import { PURGES_PASS_PAUSE_MS } from "../../../durable/replica/upkeep/housekeeper.ts";
+import { LOG_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
+import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import { PURGES_PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import { EVICTION_WAITERS_MAX } from "../../../durable/shard/writes/eviction-wait.ts";
 import type { KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
-import { LOG_SHARE, PINNED_SHARE } from "../../../durable/store/eviction/budget.ts";
-import { storedKey, systemKey } from "../../../durable/store/keyspace.ts";
-import type { NamespaceSettings } from "../../../durable/store/namespace-settings.ts";
 import { type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
 import { range } from "./housekeeping.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 

@@ -1,11 +1,11 @@
 // How a change of the topology is published, with scripted replicas: what the Directory gets, and when it gets nothing.
 
 import { describe, expect, test } from "vitest";
-import { type ChangeConditions, publishChange } from "../../../durable/control/topology-changes.ts";
-import type { ChangeReply, PublishReply } from "../../../durable/replica/ports.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
+import { type ChangeConditions, publishChange } from "../../../durable/wire/stubs/topology-changes.ts";
+import type { ChangeReply, PublishReply } from "../../../durable/wire/topology-replies.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
 
 class Cluster {
   document: Topology;

@@ -8,10 +8,10 @@ import {
   TELL_INTERVAL_MS,
   TopologyWatch,
 } from "../../../durable/object/topology-watch.ts";
-import { Ownership, placedIn } from "../../../durable/replica/ownership.ts";
+import { Ownership, placedIn } from "../../../durable/shard/ownership.ts";
 import type { ReadReply } from "../../../durable/wire/protocol.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 import { type Host, ShardGroup } from "./shard-group.ts";
 

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { DEFAULT_NAMESPACE, storedKey } from "../../../durable/store/keyspace.ts";
+import { DEFAULT_NAMESPACE, storedKey } from "../../../common/keys/keyspace.ts";
 import { anyText } from "../../support/unicode.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { shareOf } from "../../../durable/replica/requests/load-gate.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { shareOf } from "../../../durable/shard/writes/load-gate.ts";
 import {
   BATCH_BYTES_MAX,
   BATCH_MUTATIONS_MAX,
@@ -9,9 +10,8 @@ import {
   SMALL_WRITE_BYTES_MAX,
   WriteQueue,
   type WriteResult,
-} from "../../../durable/replica/requests/write-queue.ts";
+} from "../../../durable/shard/writes/write-queue.ts";
 import type { KeyMutation, Outcome } from "../../../durable/store/command.ts";
-import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { mutationBytes } from "../../../durable/store/mutations.ts";
 import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
 

@@ -2,12 +2,8 @@
 // answer.
 
 import { describe, expect, test } from "vitest";
-import {
-  BATCH_BYTES_MAX,
-  QUEUE_BYTES_MAX,
-  QUEUE_MUTATIONS_MAX,
-} from "../../../durable/replica/requests/write-queue.ts";
-import { PART_BYTES_MAX } from "../../../durable/store/limits.ts";
+import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_MUTATIONS_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
 import { settle } from "../../support/manual-clock.ts";
 import { batches, type Host, ShardGroup, T, textIn } from "./shard-group.ts";

@@ -12,7 +12,7 @@ interface Panel {
   readonly targets?: readonly { readonly expr: string; readonly legendFormat: string }[];
 }
 
-const dashboard = JSON.parse(readFileSync("ops/grafana/halo.json", "utf8")) as { readonly panels: readonly Panel[] };
+const dashboard = JSON.parse(readFileSync("tools/grafana/halo.json", "utf8")) as { readonly panels: readonly Panel[] };
 const targets = dashboard.panels.flatMap(({ title, targets: of = [] }) => of.map((target) => ({ title, ...target })));
 const docs = readFileSync("docs/operate/metrics.md", "utf8");
 

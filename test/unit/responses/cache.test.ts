@@ -1,7 +1,7 @@
 // `halo.cache`, as the Cache API defines it.
 
 import { expect, test } from "vitest";
-import { createTestHalo } from "../../../testing/index.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 import { PAGE, stopDate } from "./site.ts";
 
 stopDate();

@@ -2,11 +2,11 @@
 // is about, and the nearest case that it is not about.
 
 import { describe, expect, test } from "vitest";
-import { deltaSeconds } from "../../../responses/rules/directives.ts";
-import type { Fields, Head } from "../../../responses/rules/fields.ts";
-import { mayReplaceFailure, mayReuse, wishesOf } from "../../../responses/rules/reuse.ts";
-import { type Circumstances, judge, type Storable } from "../../../responses/rules/storing.ts";
-import { confirms, isNotModified, merged, rangeOf } from "../../../responses/rules/validation.ts";
+import { deltaSeconds } from "../../../client/responses/rules/directives.ts";
+import type { Fields, Head } from "../../../client/responses/rules/fields.ts";
+import { mayReplaceFailure, mayReuse, wishesOf } from "../../../client/responses/rules/reuse.ts";
+import { type Circumstances, judge, type Storable } from "../../../client/responses/rules/storing.ts";
+import { confirms, isNotModified, merged, rangeOf } from "../../../client/responses/rules/validation.ts";
 
 const NOW = "Thu, 01 Jan 2026 12:00:00 GMT";
 const EARLIER = "Thu, 01 Jan 2026 11:00:00 GMT";

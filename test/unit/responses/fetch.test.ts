@@ -3,11 +3,11 @@
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { text as textCodec } from "../../../client/index.ts";
-import { PASS_SECONDS } from "../../../responses/entry.ts";
-import { INLINE_BYTES_MAX } from "../../../responses/record.ts";
-import { RESERVATION_MS, Recording } from "../../../responses/recording.ts";
-import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../responses/rules/storing.ts";
-import { SHARE_BYTES_MAX } from "../../../worker/memory/budget.ts";
+import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
+import { RESERVATION_MS, Recording } from "../../../client/responses/recording.ts";
+import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
+import { SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();

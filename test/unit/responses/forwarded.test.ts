@@ -1,7 +1,7 @@
 // What the proxy tells the origin about the client, and how it rewrites the origin's address in responses.
 
 import { describe, expect, test } from "vitest";
-import { sharedRequest } from "../../../responses/rules/forwarding.ts";
+import { sharedRequest } from "../../../client/responses/rules/forwarding.ts";
 import { parseAddressRange } from "../../../settings/address-range.ts";
 import { type Peer, setForwarded } from "../../../worker/proxy/forwarded.ts";
 import { REWRITES } from "../../../worker/proxy/rewrite.ts";

@@ -4,8 +4,8 @@ import { type Handler, Hono } from "hono";
 import { cors } from "hono/cors";
 import { stream } from "hono/streaming";
 import { expect, test } from "vitest";
-import { cache } from "../../../adapters/hono.ts";
-import { createTestHalo } from "../../../testing/index.ts";
+import { cache } from "../../../client/adapters/hono.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 import { stopDate } from "./site.ts";
 
 stopDate();

@@ -1,8 +1,8 @@
 // What anonymous visitors of the proxy can make the shards store.
 
 import { afterEach, expect, test, vi } from "vitest";
+import { storedKey } from "../../../common/keys/keyspace.ts";
 import { replicaSettings } from "../../../durable/object/replica-settings.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
 import { objectSettings } from "../../../settings/read.ts";
 import * as proxy from "../../../worker/proxy/proxy.ts";
 import { Housekeeping, put, range } from "../durable/housekeeping.ts";

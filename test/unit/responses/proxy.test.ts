@@ -1,9 +1,9 @@
 // The proxy on scripted replicas: which calls a request costs, and what a late replica or origin cannot cause.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../responses/record.ts";
-import { judge } from "../../../responses/rules/storing.ts";
-import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../worker/http/response-keys.ts";
+import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../client/responses/record.ts";
+import { judge } from "../../../client/responses/rules/storing.ts";
+import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../common/http/response-keys.ts";
 import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
 import * as proxy from "../../../worker/proxy/proxy.ts";
 import { setUp } from "../worker/fake-edge.ts";

@@ -1,9 +1,9 @@
 // Which requests the proxy takes, and under which rule.
 
 import { expect, test } from "vitest";
+import { ADMIN_ROUTES } from "../../../worker/admin/admin-routes.ts";
 import { ownerOf, ruleFor } from "../../../worker/proxy/routing.ts";
-import { ADMIN_ROUTES } from "../../../worker/routes/admin/admin-routes.ts";
-import { CLIENT_ROUTES } from "../../../worker/routes/route-table.ts";
+import { CLIENT_ROUTES } from "../../../worker/v1/route-table.ts";
 
 test("on a shared host, every route stays Halo's, and the console is closed", () => {
   for (const { path } of [...ADMIN_ROUTES, ...CLIENT_ROUTES]) expect(ownerOf("a.test", path, [])).toBe("halo");

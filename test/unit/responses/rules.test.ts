@@ -3,8 +3,8 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-import { projectRoot } from "../../../cluster/project.ts";
-import { markdownTable } from "../../../scripts/markdown-table.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { markdownTable } from "../../../tools/scripts/markdown-table.ts";
 import { Site, stopDate } from "./site.ts";
 
 stopDate();

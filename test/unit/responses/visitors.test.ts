@@ -2,8 +2,8 @@
 
 import { describe, expect, test, vi } from "vitest";
 import type { FetchOptions } from "../../../client/index.ts";
-import { PASS_SECONDS } from "../../../responses/entry.ts";
-import { cacheUrl } from "../../../responses/rules/query.ts";
+import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { cacheUrl } from "../../../client/responses/rules/query.ts";
 import { MISSES_MIN, MissCounter, REPORT_INTERVAL_MS } from "../../../worker/proxy/miss-report.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 

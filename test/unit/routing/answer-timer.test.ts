@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { AnswerTimer, PATIENCE_MS_MAX, RECENT_MS } from "../../../routing/answer-timer.ts";
+import { AnswerTimer, PATIENCE_MS_MAX, RECENT_MS } from "../../../routing/health/answer-timer.ts";
 
 const LEAST_MS = 250;
 

@@ -7,8 +7,8 @@ import {
   PHI_TO_OPEN,
   PROBE_INTERVAL_MS,
   PROBES_TO_CLOSE,
-} from "../../../routing/circuit-breaker.ts";
-import { MEAN_MS_MIN, PAUSE_MS } from "../../../routing/silence-detector.ts";
+} from "../../../routing/health/circuit-breaker.ts";
+import { MEAN_MS_MIN, PAUSE_MS } from "../../../routing/health/silence-detector.ts";
 
 /** Longer than any pause. */
 const SILENT_MS = 1_000;

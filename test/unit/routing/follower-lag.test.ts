@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { FollowerLag, LEARN_EVERY_MS } from "../../../routing/follower-lag.ts";
+import { FollowerLag, LEARN_EVERY_MS } from "../../../routing/balancing/follower-lag.ts";
 
 test("a follower is asked if it is usually fresh enough, at first by a guess", () => {
   const lag = new FollowerLag(0);

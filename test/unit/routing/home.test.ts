@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { homeOf, isSpread, regionsOfShard, relocations } from "../../../routing/home.ts";
-import { REGIONS } from "../../../routing/region.ts";
+import { homeOf, isSpread, regionsOfShard, relocations } from "../../../routing/regions/home.ts";
+import { REGIONS } from "../../../routing/regions/region.ts";
 
 const placed = (...regions: readonly string[]) => regions.map((region, replica) => ({ replica, region }));
 

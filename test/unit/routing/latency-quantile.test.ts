@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { LatencyQuantile, SAMPLES_MIN, SAMPLES_PER_HALVING } from "../../../routing/latency-quantile.ts";
+import { LatencyQuantile, SAMPLES_MIN, SAMPLES_PER_HALVING } from "../../../routing/balancing/latency-quantile.ts";
 
 test("is undefined until there are enough samples", () => {
   const quantile = new LatencyQuantile();

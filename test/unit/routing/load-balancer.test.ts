@@ -9,9 +9,9 @@ import {
   PowerOfTwoChoices,
   RoundRobin,
   SmoothWeightedRoundRobin,
-} from "../../../routing/load-balancer.ts";
-import { REGIONS } from "../../../routing/region.ts";
-import { LATENCY_VALID_MS, ReplicaLoads } from "../../../routing/replica-loads.ts";
+} from "../../../routing/balancing/load-balancer.ts";
+import { LATENCY_VALID_MS, ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
+import { REGIONS } from "../../../routing/regions/region.ts";
 
 const POLICIES: Readonly<Record<string, (loads: ReplicaLoads) => LoadBalancer>> = {
   RoundRobin: () => new RoundRobin(),

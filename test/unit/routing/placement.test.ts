@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { LOAD_FACTOR, placeSlots, slotCapacities, type WeightedShard } from "../../../routing/placement.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
+import { LOAD_FACTOR, placeSlots, slotCapacities, type WeightedShard } from "../../../routing/topology/placement.ts";
 
 /** Each example builds one to three rings. This number of examples finds mistakes and is still fast. */
 const RUNS = { numRuns: 40 };

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { BALANCE_POLICIES, Balancers } from "../../../routing/balance-policy.ts";
-import { RoundRobin } from "../../../routing/load-balancer.ts";
-import { type PreferenceRequest, preferenceList } from "../../../routing/preference-list.ts";
-import { ReplicaLoads } from "../../../routing/replica-loads.ts";
-import type { ShardView } from "../../../routing/topology-view.ts";
+import { BALANCE_POLICIES, Balancers } from "../../../routing/balancing/balance-policy.ts";
+import { RoundRobin } from "../../../routing/balancing/load-balancer.ts";
+import { type PreferenceRequest, preferenceList } from "../../../routing/balancing/preference-list.ts";
+import { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
+import type { ShardView } from "../../../routing/topology/topology-view.ts";
 
 const SHARD: ShardView = {
   shard: 0,

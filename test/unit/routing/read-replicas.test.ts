@@ -1,10 +1,10 @@
 // Which read replicas a shard can have, and for which readers they are worth a detour.
 
 import { describe, expect, test } from "vitest";
-import { Ownership } from "../../../durable/replica/ownership.ts";
-import { firstEpochOf } from "../../../routing/era.ts";
-import { isOfEra, isReadReplica, readRegionFor, readReplicaIn } from "../../../routing/read-replicas.ts";
-import { buildTopology } from "../../../routing/topology.ts";
+import { Ownership } from "../../../durable/shard/ownership.ts";
+import { isOfEra, isReadReplica, readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import { firstEpochOf } from "../../../routing/topology/incarnation.ts";
+import { buildTopology } from "../../../routing/topology/topology.ts";
 
 const TOPOLOGY = buildTopology({ cluster: "c", replicas: 3, regions: ["weur"], weights: [1] });
 const HOME = [{ region: "weur" }] as const;

@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { LOAD_FACTOR, placeSlots, slotCapacities, type WeightedShard } from "../../../routing/placement.ts";
-import { type MovePlan, planMoves } from "../../../routing/rebalance.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
+import { LOAD_FACTOR, placeSlots, slotCapacities, type WeightedShard } from "../../../routing/topology/placement.ts";
+import { type MovePlan, planMoves } from "../../../routing/topology/rebalance.ts";
 
 /** Each example builds one or two rings and walks them from every slot. */
 const RUNS = { numRuns: 25 };

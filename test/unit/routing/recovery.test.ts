@@ -5,10 +5,10 @@ import { blankSlot } from "../../../durable/store/commands/moves.ts";
 import type { Mark } from "../../../durable/store/entry.ts";
 import type { SlotState } from "../../../durable/store/mutation.ts";
 import { slotClaims, withAdoptedSlots } from "../../../durable/store/recovered-slots.ts";
-import { SlotTable } from "../../../durable/store/slots.ts";
-import { recoveredSlots, recoveredTopology } from "../../../routing/recovery.ts";
-import { buildTopology, slotsOfShard } from "../../../routing/topology.ts";
-import { parseTopology } from "../../../routing/topology-parser.ts";
+import { SlotTable } from "../../../durable/store/slots/slots.ts";
+import { recoveredSlots, recoveredTopology } from "../../../routing/topology/recovery.ts";
+import { buildTopology, slotsOfShard } from "../../../routing/topology/topology.ts";
+import { parseTopology } from "../../../routing/topology/topology-parser.ts";
 
 const config = { cluster: "test", replicas: 3, regions: ["weur"], weights: [1, 1] } as const;
 const first = buildTopology(config);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { measuredRoundTripMs } from "../../../routing/measured-round-trips.ts";
-import { REGIONS, type Region } from "../../../routing/region.ts";
-import { placeIn, regionNear, regionRoundTripMs } from "../../../routing/region-distance.ts";
+import { measuredRoundTripMs } from "../../../routing/regions/measured-round-trips.ts";
+import { REGIONS, type Region } from "../../../routing/regions/region.ts";
+import { placeIn, regionNear, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 
 describe("the estimated round trip", () => {
   test("is the same both ways, and shortest at home", () => {

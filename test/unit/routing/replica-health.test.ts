@@ -8,7 +8,7 @@ import {
   HOLD_MS_MAX,
   HOLD_MS_MIN,
   ReplicaHealth,
-} from "../../../routing/replica-health.ts";
+} from "../../../routing/health/replica-health.ts";
 
 /** Observes the replica once a second, beginning at `fromMs`. `isAnswering`: the result of breaker and pings. */
 function watch(health: ReplicaHealth, fromMs: number, untilMs: number, isAnswering: (atMs: number) => boolean) {

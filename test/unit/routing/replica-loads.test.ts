@@ -1,6 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { IN_FLIGHT_PERIOD_MS, LATENCY_VALID_MS, PEAK_DECAY_MS, ReplicaLoads } from "../../../routing/replica-loads.ts";
+import {
+  IN_FLIGHT_PERIOD_MS,
+  LATENCY_VALID_MS,
+  PEAK_DECAY_MS,
+  ReplicaLoads,
+} from "../../../routing/balancing/replica-loads.ts";
 
 describe("in flight", () => {
   test("is the number of requests that have begun and not ended, never below 0", () => {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { RequestBudget } from "../../../routing/request-budget.ts";
+import { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 
 const LIMITS = { share: 0.1, perSecond: 10, reserve: 5 };
 

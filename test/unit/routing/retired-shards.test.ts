@@ -1,11 +1,11 @@
 // The topology document's list of removed shards whose objects are not wiped yet.
 
 import { describe, expect, test } from "vitest";
-import { isRetired, RETIRED_SHARDS_MAX, withWiped } from "../../../routing/retired-shards.ts";
-import { withCompleted } from "../../../routing/slot-moves.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology-change.ts";
-import { parseTopology } from "../../../routing/topology-parser.ts";
+import { isRetired, RETIRED_SHARDS_MAX, withWiped } from "../../../routing/topology/retired-shards.ts";
+import { withCompleted } from "../../../routing/topology/slot-moves.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { parseTopology } from "../../../routing/topology/topology-parser.ts";
 
 const SEED = buildTopology({ cluster: "test", replicas: 3, regions: ["weur", "enam", "apac"], weights: [1, 1, 1] });
 

@@ -2,14 +2,14 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Region } from "../../../routing/region.ts";
-import type { ChangeRefusalCode } from "../../../routing/shard-change.ts";
-import { withCompleted, withSettled } from "../../../routing/slot-moves.ts";
+import type { Region } from "../../../routing/regions/region.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology-change.ts";
-import { parseTopology } from "../../../routing/topology-parser.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
+import type { ChangeRefusalCode } from "../../../routing/topology/shard-change.ts";
+import { withCompleted, withSettled } from "../../../routing/topology/slot-moves.ts";
+import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { parseTopology } from "../../../routing/topology/topology-parser.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
 
 const REGIONS: readonly Region[] = ["weur", "enam", "apac"];
 const SEED = buildTopology({ cluster: "test", replicas: 3, regions: REGIONS, weights: [1, 1, 1, 1] });

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { PHI_TO_OPEN } from "../../../routing/circuit-breaker.ts";
-import { ANSWER_MS_MAX, MEAN_MS_MIN, PAUSE_MS, SilenceDetector } from "../../../routing/silence-detector.ts";
+import { PHI_TO_OPEN } from "../../../routing/health/circuit-breaker.ts";
+import { ANSWER_MS_MAX, MEAN_MS_MIN, PAUSE_MS, SilenceDetector } from "../../../routing/health/silence-detector.ts";
 
 /** φ after this silence if answers usually take `meanMs`. */
 function phiOf(silentMs: number, meanMs = MEAN_MS_MIN): number {

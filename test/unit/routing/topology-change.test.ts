@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Region } from "../../../routing/region.ts";
-import type { ChangeRefusalCode } from "../../../routing/shard-change.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology-change.ts";
-import { FORMER_REPLICAS_MAX, parseTopology } from "../../../routing/topology-parser.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import type { ChangeRefusalCode } from "../../../routing/topology/shard-change.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { FORMER_REPLICAS_MAX, parseTopology } from "../../../routing/topology/topology-parser.ts";
 
 const SEED = buildTopology({ cluster: "test", replicas: 3, regions: ["weur", "enam", "apac"], weights: [1, 1] });
 

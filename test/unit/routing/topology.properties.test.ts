@@ -2,16 +2,16 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Ownership } from "../../../durable/replica/ownership.ts";
-import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../../../routing/cluster-config.ts";
-import { FIRST_READ_REPLICA } from "../../../routing/read-replicas.ts";
-import { REGIONS } from "../../../routing/region.ts";
-import { parseReplicaName, type ReplicaIdentity, replicaName } from "../../../routing/replica-name.ts";
+import { Ownership } from "../../../durable/shard/ownership.ts";
+import { FIRST_READ_REPLICA } from "../../../routing/regions/read-replicas.ts";
+import { REGIONS } from "../../../routing/regions/region.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { parseTopology, REPLICAS_PER_SHARD_MAX, SHARD_NUMBER_MAX } from "../../../routing/topology-parser.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
-import { TopologyHolder } from "../../../worker/clients/topology-holder.ts";
+import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../../../routing/topology/cluster-config.ts";
+import { parseReplicaName, type ReplicaIdentity, replicaName } from "../../../routing/topology/replica-name.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { parseTopology, REPLICAS_PER_SHARD_MAX, SHARD_NUMBER_MAX } from "../../../routing/topology/topology-parser.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
+import { TopologyHolder } from "../../../worker/shards/topology-holder.ts";
 
 const RUNS = { numRuns: 60 };
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { parseReplicaName, replicaName } from "../../../routing/replica-name.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import { buildTopology, preferredLeader, type Topology } from "../../../routing/topology.ts";
-import { parseTopology } from "../../../routing/topology-parser.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
+import { parseReplicaName, replicaName } from "../../../routing/topology/replica-name.ts";
+import { buildTopology, preferredLeader, type Topology } from "../../../routing/topology/topology.ts";
+import { parseTopology } from "../../../routing/topology/topology-parser.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 

@@ -1,7 +1,7 @@
 // Counts of calls by the region that they come from.
 
 import { expect, test } from "vitest";
-import { addedTraffic, agedTraffic, TRAFFIC_MS_MAX, type Traffic } from "../../../routing/traffic.ts";
+import { addedTraffic, agedTraffic, TRAFFIC_MS_MAX, type Traffic } from "../../../routing/regions/traffic.ts";
 
 const count = (calls: number) => ({ calls, timed: calls, ms: 10 * calls });
 

@@ -3,19 +3,19 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-import { projectRoot } from "../../../cluster/project.ts";
-import { readWorkerConfig } from "../../../cluster/worker-config.ts";
-import { bindingDescriptions, settingsPage } from "../../../scripts/settings-page.ts";
 import { SETTING_NAMES } from "../../../settings/read.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { readWorkerConfig } from "../../../tools/local/worker-config.ts";
+import { bindingDescriptions, settingsPage } from "../../../tools/scripts/settings-page.ts";
 
 const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8");
 
-test("docs/operate/settings.md is up to date: `npm run settings` writes it", () => {
+test("docs/operate/settings.md is up to date: `npm run generate` writes it", () => {
   expect(read("docs/operate/settings.md")).toBe(settingsPage());
   for (const name of SETTING_NAMES) expect(settingsPage()).toContain(`| \`${name}\``);
 });
 
-test("the descriptions in package.json are up to date: `npm run settings` writes them", () => {
+test("the descriptions in package.json are up to date: `npm run generate` writes them", () => {
   const { bindings } = JSON.parse(read("package.json")).cloudflare;
   expect(bindings).toEqual(bindingDescriptions(["HALO_TOKEN", ...Object.keys(readWorkerConfig().vars)]));
 });

@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MIN } from "../../../common/keys/budget.ts";
 import { replicaSettings } from "../../../durable/object/replica-settings.ts";
-import { checkConfig, DEFAULT_LIMITS, DEFAULT_TIMING } from "../../../durable/replication/config.ts";
-import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MIN } from "../../../durable/store/eviction/budget.ts";
+import { checkConfig, DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
 import { NAMED_NAMESPACES_MAX } from "../../../settings/namespaces.ts";
 import {
   objectSettings,
@@ -17,6 +17,7 @@ import {
   type Variables,
 } from "../../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../../settings/table.ts";
+import { DEFAULT_TIMING } from "../../../settings/timing.ts";
 import { edgeConfigOf } from "../../../worker/config.ts";
 
 function settingsOf(variables: Variables): Settings {

@@ -2,11 +2,13 @@
 // concern rows, and retries repeat earlier mutations. `mutationProblem` accepts every mutation.
 
 import fc from "fast-check";
+import { DEFAULT_NAMESPACE, partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
 import type {
   Batch,
   Comparison,
   KeyMutation,
-  Lifetime,
   Mutation,
   Parts,
   PurgeScope,
@@ -14,8 +16,6 @@ import type {
 } from "../../../durable/store/command.ts";
 import { encodeTakes } from "../../../durable/store/commands/limit.ts";
 import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
-import { DEFAULT_NAMESPACE, partKey, storedKey, systemKey } from "../../../durable/store/keyspace.ts";
-import { IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import { StoreModel } from "./model.ts";
 
 const NAMESPACES = [DEFAULT_NAMESPACE, "ns"] as const;

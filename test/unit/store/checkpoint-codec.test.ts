@@ -2,9 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Entry, IdempotencyRecord } from "../../../durable/store/entry.ts";
-import { compareKeys } from "../../../durable/store/keyspace.ts";
-import { compareRows } from "../../../durable/store/rows.ts";
+import { compareKeys } from "../../../common/keys/keyspace.ts";
 import {
   BODY_BYTES_MIN,
   ENTRIES,
@@ -14,8 +12,10 @@ import {
   recordKey,
   slotKey,
   toTreeRows,
-} from "../../../durable/store/tree/checkpoint-codec.ts";
-import { compareBytes } from "../../../durable/store/tree/row.ts";
+} from "../../../durable/storage/lsm/checkpoint-codec.ts";
+import { compareBytes } from "../../../durable/storage/lsm/row.ts";
+import type { Entry, IdempotencyRecord } from "../../../durable/store/entry.ts";
+import { compareRows } from "../../../durable/store/rows.ts";
 
 const NO_ROWS = { markUpserts: [], markRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
 

@@ -1,5 +1,12 @@
 // The tables of a shard as maps, in place of SQLite. Applies checkpoint deltas and serves the store's reads.
 
+import { compareKeys, type KeyRange } from "../../../common/keys/keyspace.ts";
+import { rowChecksum } from "../../../durable/store/codec/row-checksum.ts";
+import {
+  decodeSnapshotChunk,
+  encodeSnapshotChunk,
+  type SnapshotChunk,
+} from "../../../durable/store/codec/snapshot-codec.ts";
 import type {
   CheckpointDelta,
   CheckpointReader,
@@ -11,10 +18,7 @@ import type {
   StoredRow,
   StoreState,
 } from "../../../durable/store/entry.ts";
-import { compareKeys, type KeyRange } from "../../../durable/store/keyspace.ts";
-import { RangeHashes } from "../../../durable/store/range-hashes.ts";
-import { rowChecksum } from "../../../durable/store/row-checksum.ts";
-import { decodeSnapshotChunk, encodeSnapshotChunk, type SnapshotChunk } from "../../../durable/store/snapshot-codec.ts";
+import { RangeHashes } from "../../../durable/store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
 import { idempotencyRowKey, Tables } from "../../simulation/disk.ts";
 

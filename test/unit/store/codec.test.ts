@@ -7,10 +7,10 @@ import {
   encodeBatch,
   MalformedBytesError,
   UnknownCodecVersionError,
-} from "../../../durable/store/codec.ts";
+} from "../../../durable/store/codec/codec.ts";
+import { decodeFrame, encodeFrame } from "../../../durable/store/codec/framing.ts";
+import { outcomeFromWire, outcomeToWire } from "../../../durable/store/codec/outcome-codec.ts";
 import type { Batch, Outcome } from "../../../durable/store/command.ts";
-import { decodeFrame, encodeFrame } from "../../../durable/store/framing.ts";
-import { outcomeFromWire, outcomeToWire } from "../../../durable/store/outcome-codec.ts";
 import { anyMutations, logOf, strangeMutations } from "./arbitraries.ts";
 
 const encodeOutcome = (outcome: Outcome) => encodeFrame(CODEC_VERSION, outcomeToWire(outcome));

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Conditions } from "../../../durable/store/command.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
 import { conditionsHold } from "../../../durable/store/conditions.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
 

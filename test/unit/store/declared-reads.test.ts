@@ -2,10 +2,10 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ReadEstimates } from "../../../durable/replica/requests/read-estimates.ts";
+import { APPLY_BYTES_MAX, ENTRY_READ_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { ReadEstimates } from "../../../durable/shard/writes/read-estimates.ts";
 import type { Mutation, TransactionOperation } from "../../../durable/store/command.ts";
 import { COMMANDS } from "../../../durable/store/commands/table.ts";
-import { APPLY_BYTES_MAX, ENTRY_READ_BYTES_MAX, VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
 import { mutationBytes } from "../../../durable/store/mutations.ts";
 import { aimed, anyMutations, logOf } from "./arbitraries.ts";
 import { append, increment, OneShard, put, remove, SLOT, START_MS, touch, transaction } from "./one-shard.ts";

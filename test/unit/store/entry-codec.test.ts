@@ -1,10 +1,10 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec.ts";
+import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
+import { decodeMark, encodeExtras, encodeMark, extrasFromWire } from "../../../durable/store/codec/entry-codec.ts";
+import { decodeFrame } from "../../../durable/store/codec/framing.ts";
 import type { EntryExtras, Mark } from "../../../durable/store/entry.ts";
-import { decodeMark, encodeExtras, encodeMark, extrasFromWire } from "../../../durable/store/entry-codec.ts";
-import { decodeFrame } from "../../../durable/store/framing.ts";
 
 const decodeExtras = (bytes: Uint8Array) => extrasFromWire(decodeFrame("extras", 1, bytes));
 

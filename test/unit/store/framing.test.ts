@@ -13,7 +13,7 @@ import {
   trimmed,
   UnknownCodecVersionError,
   WIRE_ARRAY_LENGTH_MAX,
-} from "../../../durable/store/framing.ts";
+} from "../../../durable/store/codec/framing.ts";
 import { anyString } from "../../support/unicode.ts";
 
 describe("a frame", () => {

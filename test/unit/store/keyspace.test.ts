@@ -15,7 +15,7 @@ import {
   storedKey,
   systemKey,
   userKey,
-} from "../../../durable/store/keyspace.ts";
+} from "../../../common/keys/keyspace.ts";
 
 const namespaces = fc.constantFrom("", "n", "ns", "my.name_space-1");
 /** Marks and their neighbours, surrogates and their neighbours, and anything. */

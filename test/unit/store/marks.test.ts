@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import type { Entry, Mark } from "../../../durable/store/entry.ts";
-import { partKey, storedKey, systemKey } from "../../../durable/store/keyspace.ts";
 import { Marks, PURGE_MARKS_MAX, PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
 import { OneShard, prefix, purge, put, START_MS, tag } from "./one-shard.ts";
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { metadataField, metadataOf } from "../../../durable/store/metadata.ts";
+import { metadataField, metadataOf } from "../../../common/keys/metadata.ts";
 
 describe("metadata in a header", () => {
   test.each([

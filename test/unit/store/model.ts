@@ -1,25 +1,24 @@
 // The state machine in its simplest form: maps and lists, without layers, checkpoints or a cache. Every read goes
 // through a list of all purges. A transaction copies the whole state, and restores it if it fails.
 
+import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
+import { isSystemKey, parseKey, parsePartKey, partKey, storedKey, userKey } from "../../../common/keys/keyspace.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type {
   Batch,
-  Conditions,
   IncrementMutation,
   KeyMutation,
-  Lifetime,
   LimitMutation,
   Mutation,
   Outcome,
   PurgeMutation,
   ReturnedValue,
   TransactionOperation,
-  VersionMatch,
 } from "../../../durable/store/command.ts";
 import type { Entry, EntryExtras, StoreState, Usage } from "../../../durable/store/entry.ts";
 import { fillRevision } from "../../../durable/store/fill-token.ts";
-import { isSystemKey, parseKey, parsePartKey, partKey, storedKey, userKey } from "../../../durable/store/keyspace.ts";
-import { VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
-import { groupOfOwner } from "../../../durable/store/outcome-queues.ts";
+import { groupOfOwner } from "../../../durable/store/idempotency/outcome-queues.ts";
 import { accountedBytes, accountedRecordBytes } from "../../../durable/store/sizes.ts";
 import { TransactionModel } from "./transaction-model.ts";
 

@@ -1,12 +1,12 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
-import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
+import { markFromWire, markToWire } from "../../../durable/store/codec/entry-codec.ts";
+import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
+import { slotMutationFromWire, slotMutationToWire } from "../../../durable/store/codec/move-codec.ts";
 import type { Mark } from "../../../durable/store/entry.ts";
-import { markFromWire, markToWire } from "../../../durable/store/entry-codec.ts";
-import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/framing.ts";
-import { slotMutationFromWire, slotMutationToWire } from "../../../durable/store/move-codec.ts";
-import type { MoveMutation, MoveStep, SlotMutation } from "../../../durable/store/slot-mutation.ts";
-import { slotBitmap } from "../../../durable/store/slots.ts";
+import type { MoveMutation, MoveStep, SlotMutation } from "../../../durable/store/slots/slot-mutation.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 
 const ID = { slot: 5, move: 2, attempt: 3 };
 const BITMAP = slotBitmap([0, 9, 1023]);

@@ -4,13 +4,13 @@
 
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { type Chunk, SlotCopy, type Total } from "../../../durable/replica/moves/slot-copy.ts";
-import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
+import { limitKey } from "../../../common/keys/keyspace.ts";
+import { type Chunk, SlotCopy, type Total } from "../../../durable/shard/migration/slot-copy.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
-import { limitKey } from "../../../durable/store/keyspace.ts";
 import { isStale } from "../../../durable/store/lifetime.ts";
-import type { MoveStep } from "../../../durable/store/slot-mutation.ts";
-import { slotBitmap } from "../../../durable/store/slots.ts";
+import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { append, increment, limit, prefix, purge, put, remove, SLOT, START_MS, tag, touch } from "./one-shard.ts";

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
-import { COMMANDS } from "../../../durable/store/commands/table.ts";
 import {
   decodeFrame,
   encodeFrame,
   MalformedBytesError,
   UnknownCodecVersionError,
-} from "../../../durable/store/framing.ts";
+} from "../../../durable/store/codec/framing.ts";
+import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
+import { COMMANDS } from "../../../durable/store/commands/table.ts";
 import { mutationFromWire, mutationToWire } from "../../../durable/store/mutations.ts";
 import { prefix, purge, put, tag, transaction } from "./one-shard.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { shardQuotaBytes, withDefaultLifetime } from "../../../durable/store/namespace-settings.ts";
+import { shardQuotaBytes, withDefaultLifetime } from "../../../settings/namespace-settings.ts";
 
 test("a shard's part of a quota is its share of the slots", () => {
   expect(shardQuotaBytes({ quotaBytes: 1_000 }, 0.25)).toBe(250);

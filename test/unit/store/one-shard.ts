@@ -1,5 +1,6 @@
 // A store with its table in memory, and short functions that create mutations. Everything is in one slot.
 
+import { systemKey } from "../../../common/keys/keyspace.ts";
 import type {
   AppendMutation,
   DeleteMutation,
@@ -17,7 +18,6 @@ import type {
 } from "../../../durable/store/command.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
 import { fillToken } from "../../../durable/store/fill-token.ts";
-import { systemKey } from "../../../durable/store/keyspace.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { bytesOf } from "./arbitraries.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";

@@ -1,8 +1,8 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
+import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
+import { outcomeFromWire, outcomeToWire } from "../../../durable/store/codec/outcome-codec.ts";
 import type { Outcome } from "../../../durable/store/command.ts";
-import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/framing.ts";
-import { outcomeFromWire, outcomeToWire } from "../../../durable/store/outcome-codec.ts";
 
 const VALUE = { version: 3, value: Uint8Array.of(9), contentType: "a/b" };
 const VALUE_WIRE = [3, Uint8Array.of(9), "a/b"];

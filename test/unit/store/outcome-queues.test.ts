@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
-import { IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import {
   groupOfOwner,
   OUTCOME_EXPIRY_STEP_MS,
   OUTCOME_GROUPS,
   OUTCOME_QUEUES_MAX,
-} from "../../../durable/store/outcome-queues.ts";
+} from "../../../durable/store/idempotency/outcome-queues.ts";
 import { accountedRecordBytes } from "../../../durable/store/sizes.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { increment, OneShard, put, remove, SLOT, START_MS } from "./one-shard.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { storedKey } from "../../../durable/store/keyspace.ts";
-import { NAMESPACES_MAX } from "../../../durable/store/limits.ts";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import { NAMESPACES_MAX } from "../../../common/keys/limits.ts";
 import { PURGE_MARKS_MAX } from "../../../durable/store/marks.ts";
 import { Shares } from "../../../durable/store/shares.ts";
 import { increment, OneShard, prefix, purge, put, remove, tag } from "./one-shard.ts";

@@ -1,9 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { BATCH_BYTES_MAX, BATCH_MUTATIONS_MAX } from "../../../durable/replica/requests/write-queue.ts";
-import { encodeBatch } from "../../../durable/store/codec.ts";
-import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
-import { partKey } from "../../../durable/store/keyspace.ts";
+import { partKey } from "../../../common/keys/keyspace.ts";
 import {
   CONDITION_VERSIONS_MAX,
   CONTENT_TYPE_BYTES_MAX,
@@ -19,7 +16,10 @@ import {
   TRANSACTION_BYTES_MAX,
   UPLOAD_CHARS_MAX,
   VALUE_BYTES_MAX,
-} from "../../../durable/store/limits.ts";
+} from "../../../common/keys/limits.ts";
+import { BATCH_BYTES_MAX, BATCH_MUTATIONS_MAX } from "../../../durable/shard/writes/write-queue.ts";
+import { encodeBatch } from "../../../durable/store/codec/codec.ts";
+import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
 import { mutationBytes, mutationProblem } from "../../../durable/store/mutations.ts";
 import { accountedBytes, bytesReturned } from "../../../durable/store/sizes.ts";
 import { anyMutations, strangeMutations } from "./arbitraries.ts";

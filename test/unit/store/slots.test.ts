@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { LogPlace, Outcome } from "../../../durable/store/command.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import type { MoveStep } from "../../../durable/store/slot-mutation.ts";
-import { PAST_SHARDS_MAX, slotBitmap } from "../../../durable/store/slots.ts";
+import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
+import { PAST_SHARDS_MAX, slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { bytesOf } from "./arbitraries.ts";
 import { increment, OneShard, purge, put, remove, SLOT, START_MS, tag, transaction } from "./one-shard.ts";
 

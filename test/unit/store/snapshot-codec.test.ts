@@ -1,10 +1,7 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec.ts";
-import type { Outcome } from "../../../durable/store/command.ts";
-import type { Entry, IdempotencyRecord, Mark } from "../../../durable/store/entry.ts";
-import { NAMESPACE_CHARS_MAX } from "../../../durable/store/keyspace.ts";
+import { NAMESPACE_CHARS_MAX } from "../../../common/keys/keyspace.ts";
 import {
   CONTENT_TYPE_BYTES_MAX,
   FINGERPRINT_BYTES_MAX,
@@ -17,8 +14,8 @@ import {
   TAGS_MAX,
   TRANSACTION_OPERATIONS_MAX,
   VALUE_BYTES_MAX,
-} from "../../../durable/store/limits.ts";
-import { bytesReturned, entryBytes, idempotencyRecordBytes, markBytes } from "../../../durable/store/sizes.ts";
+} from "../../../common/keys/limits.ts";
+import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
 import {
   decodeSnapshotChunk,
   encodeSnapshotChunk,
@@ -26,7 +23,10 @@ import {
   SNAPSHOT_CHUNK_BYTES_TARGET,
   SNAPSHOT_CODEC_VERSION,
   type SnapshotChunk,
-} from "../../../durable/store/snapshot-codec.ts";
+} from "../../../durable/store/codec/snapshot-codec.ts";
+import type { Outcome } from "../../../durable/store/command.ts";
+import type { Entry, IdempotencyRecord, Mark } from "../../../durable/store/entry.ts";
+import { bytesReturned, entryBytes, idempotencyRecordBytes, markBytes } from "../../../durable/store/sizes.ts";
 import { entries, records } from "./row-arbitraries.ts";
 
 const STATE: SnapshotChunk["state"] = {

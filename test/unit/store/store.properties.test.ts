@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
+import { isSystemKey, parsePartKey, userKey } from "../../../common/keys/keyspace.ts";
+import { TTL_MS_MAX } from "../../../common/keys/limits.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Batch, KeyMutation, Mutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
 import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
-import { isSystemKey, parsePartKey, userKey } from "../../../durable/store/keyspace.ts";
 import { SLIDING_STEPS } from "../../../durable/store/lifetime.ts";
-import { TTL_MS_MAX } from "../../../durable/store/limits.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { aimed, anyMutations, forgettings, KEYS, logOf, mutations, purges, slotOfTestKey } from "./arbitraries.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";

@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Conditions, Mutation, Outcome } from "../../../durable/store/command.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
+import { partKey } from "../../../common/keys/keyspace.ts";
+import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
+import type { Mutation, Outcome } from "../../../durable/store/command.ts";
 import type { CheckpointReader } from "../../../durable/store/entry.ts";
-import { partKey } from "../../../durable/store/keyspace.ts";
-import { IDEMPOTENCY_RETENTION_MS } from "../../../durable/store/limits.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { prefix, purge, put, remove, SLOT, START_MS, stage, tag } from "./one-shard.ts";

@@ -2,12 +2,7 @@
 // fits its limit even if every field is as long as allowed, or if only one field is and the others add no slack.
 
 import { describe, expect, it } from "vitest";
-import { CHUNK_BYTES_TARGET, CHUNK_ITEMS_MAX } from "../../../durable/replica/moves/copy-limits.ts";
-import { encodeBatch } from "../../../durable/store/codec.ts";
-import type { Mutation, Outcome } from "../../../durable/store/command.ts";
-import type { Entry, IdempotencyRecord, StoreState } from "../../../durable/store/entry.ts";
-import { partKey, storedKey } from "../../../durable/store/keyspace.ts";
-import { CHANGE_CELLS } from "../../../durable/store/last-changes.ts";
+import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
 import {
   CONDITION_VERSIONS_MAX,
   CONTENT_TYPE_BYTES_MAX,
@@ -23,11 +18,16 @@ import {
   TRANSACTION_OPERATIONS_MAX,
   UPLOAD_CHARS_MAX,
   VALUE_BYTES_MAX,
-} from "../../../durable/store/limits.ts";
+} from "../../../common/keys/limits.ts";
+import { CHUNK_BYTES_TARGET, CHUNK_ITEMS_MAX } from "../../../durable/shard/migration/copy-limits.ts";
+import { encodeBatch } from "../../../durable/store/codec/codec.ts";
+import { encodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../durable/store/codec/snapshot-codec.ts";
+import type { Mutation, Outcome } from "../../../durable/store/command.ts";
+import type { Entry, IdempotencyRecord, StoreState } from "../../../durable/store/entry.ts";
+import { OUTCOME_GROUPS, OUTCOME_QUEUES_MAX } from "../../../durable/store/idempotency/outcome-queues.ts";
+import { CHANGE_CELLS } from "../../../durable/store/last-changes.ts";
 import { mutationBytes } from "../../../durable/store/mutations.ts";
-import { OUTCOME_GROUPS, OUTCOME_QUEUES_MAX } from "../../../durable/store/outcome-queues.ts";
 import { entryBytes, idempotencyRecordBytes } from "../../../durable/store/sizes.ts";
-import { encodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../durable/store/snapshot-codec.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
 
 /** The platform's limit for one row. */

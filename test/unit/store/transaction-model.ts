@@ -1,5 +1,6 @@
 // Transactions for model.ts. A branch runs on a copy of the whole state. An intent keeps the copies of both branches.
 
+import { userKey } from "../../../common/keys/keyspace.ts";
 import type {
   Comparison,
   Mutation,
@@ -9,7 +10,6 @@ import type {
 } from "../../../durable/store/command.ts";
 import type { PlacedOutcome } from "../../../durable/store/commands/transaction.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import { userKey } from "../../../durable/store/keyspace.ts";
 import type { CommitRecord } from "../../../durable/store/transactions/marks.ts";
 import type {
   DecideMutation,

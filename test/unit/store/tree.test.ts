@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { compareBytes, type Place, type Row } from "../../../durable/store/tree/row.ts";
-import type { BlockStorage } from "../../../durable/store/tree/segment.ts";
-import { type Run, Tree, type TreeLimits } from "../../../durable/store/tree/tree.ts";
+import { compareBytes, type Place, type Row } from "../../../durable/storage/lsm/row.ts";
+import type { BlockStorage } from "../../../durable/storage/lsm/segment.ts";
+import { type Run, Tree, type TreeLimits } from "../../../durable/storage/lsm/tree.ts";
 
 const LIMITS: TreeLimits = {
   blockBytes: 40,

@@ -1,9 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { decodeBatch, encodeBatch } from "../../../durable/store/codec.ts";
-import type { Mutation } from "../../../durable/store/command.ts";
-import { utf8Length } from "../../../durable/store/fields.ts";
-import { partKey, storedKey, systemKey } from "../../../durable/store/keyspace.ts";
+import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import {
   CONDITION_VERSIONS_MAX,
   CONTENT_TYPE_BYTES_MAX,
@@ -26,7 +23,10 @@ import {
   TTL_MS_MAX,
   UPLOAD_CHARS_MAX,
   VALUE_BYTES_MAX,
-} from "../../../durable/store/limits.ts";
+} from "../../../common/keys/limits.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
+import { utf8Length } from "../../../durable/store/codec/fields.ts";
+import type { Mutation } from "../../../durable/store/command.ts";
 import { mutationProblem } from "../../../durable/store/mutations.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { anyMutations, strangeMutations } from "./arbitraries.ts";

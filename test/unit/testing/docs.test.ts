@@ -4,8 +4,8 @@ import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { beforeEach, expect, test, vi } from "vitest";
 import { Halo, type HaloBinding, text } from "../../../client/index.ts";
-import { projectRoot } from "../../../cluster/project.ts";
-import { createTestHalo } from "../../../testing/index.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
 
 const worker = {
   async fetch(_: Request, env: { readonly HALO: HaloBinding }): Promise<Response> {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import type { HealthView } from "../../../durable/control/health-protocol.ts";
-import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../durable/store/limits.ts";
+import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { HealthView } from "../../../durable/wire/health-protocol.ts";
 import type { ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
-import { SHED_RETRIES_MAX } from "../../../worker/clients/patient-write.ts";
+import { STATUS_DEADLINE_MS } from "../../../worker/admin/routes/status.ts";
 import { clusterTag, encodeSingle } from "../../../worker/http/bookmark.ts";
-import { LARGE_BYTES_MIN } from "../../../worker/routes/kv-write.ts";
-import { STATUS_DEADLINE_MS } from "../../../worker/routes/status.ts";
+import { SHED_RETRIES_MAX } from "../../../worker/shards/retrying-write.ts";
+import { LARGE_BYTES_MIN } from "../../../worker/v1/kv/kv-write.ts";
 import { type Body, endlessBody, problemOf, setUp, TAG, TOKEN } from "./fake-edge.ts";
 import { from, readOk, settle, stored } from "./fake-world.ts";
 

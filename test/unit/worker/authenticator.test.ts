@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { ROOT } from "../../../worker/access/principal.ts";
-import { createAuthenticator } from "../../../worker/middleware/authenticator.ts";
+import { ROOT } from "../../../settings/principal.ts";
+import { createAuthenticator } from "../../../worker/auth/authenticator.ts";
 
 describe("the authenticator", () => {
   const authenticate = createAuthenticator(["correct-token", "older"]);

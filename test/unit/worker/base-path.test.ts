@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { urlBelow } from "../../../worker/base-path.ts";
+import { urlBelow } from "../../../worker/router/base-path.ts";
 
 test.each([
   ["/cache/v1/kv/a%2Fb?x=/cache/", "/v1/kv/a%2Fb?x=/cache/"],

@@ -3,7 +3,7 @@
 
 import { build, type StdinOptions } from "esbuild";
 import { expect, test } from "vitest";
-import { projectRoot } from "../../../cluster/project.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 
 test("a Worker that only exports the classes evaluates no package, no object and nothing of the HTTP application", async () => {
   const { evaluated } = await modulesOf("worker/index.ts");
@@ -18,7 +18,7 @@ test("a Worker that only exports the classes evaluates no package, no object and
 test("the bundle of such a Worker has the routes for clients, but neither those for operators nor the console", async () => {
   const classes = `export { HaloReplica, HaloDirectory, HaloEntrypoint } from "./worker/index.ts";`;
   const { bundled } = await modulesOf({ contents: classes, resolveDir: projectRoot });
-  expect(bundled).toContain("worker/routes/batch.ts");
+  expect(bundled).toContain("worker/v1/batch.ts");
   expect(
     bundled.filter((file) =>
       /^worker\/(?:operator|console|proxy\/proxy|transfer|routes\/admin\/admin-routes)/.test(file),
@@ -27,12 +27,12 @@ test("the bundle of such a Worker has the routes for clients, but neither those 
 });
 
 test.for(["worker/edge.ts", "client/index.ts"])("%s evaluates no code for whole responses", async (entry) => {
-  expect((await modulesOf(entry)).evaluated.filter((file) => file.startsWith("responses/"))).toEqual([]);
+  expect((await modulesOf(entry)).evaluated.filter((file) => file.startsWith("client/responses/"))).toEqual([]);
 });
 
 test("the first request evaluates the route of a single key, but no schemas and no other routes", async () => {
   const { evaluated } = await modulesOf("worker/edge.ts");
-  expect(evaluated).toContain("worker/routes/kv.ts");
+  expect(evaluated).toContain("worker/v1/kv/kv.ts");
   expect(
     evaluated.filter((file) =>
       /^worker\/api\/(?:.*schema|operations)|^worker\/(?:other-routes|routes\/route-table|transfer\/format)/.test(file),

@@ -1,6 +1,6 @@
 // The headers in /openapi.json.
 
-import { openApiDocument } from "../../../worker/api/openapi.ts";
+import { openApiDocument } from "../../../worker/admin/openapi.ts";
 
 interface Parameter {
   readonly name: string;

@@ -1,16 +1,16 @@
 // The edge's application on a scripted cluster, with helpers for its replies.
 
 import { expect } from "vitest";
+import { MemoryBudget } from "../../../common/memory-budget.ts";
 import { readSettings } from "../../../settings/read.ts";
-import type { AuditDetail } from "../../../worker/access/audit.ts";
-import type { AuditLog } from "../../../worker/access/audit-log.ts";
 import { type AppDeps, createApp } from "../../../worker/app.ts";
+import type { AuditDetail } from "../../../worker/audit/audit.ts";
+import type { AuditLog } from "../../../worker/audit/audit-log.ts";
 import { edgeConfigOf } from "../../../worker/config.ts";
 import { clusterTag } from "../../../worker/http/bookmark.ts";
-import { MemoryBudget } from "../../../worker/memory/budget.ts";
 // Loaded before the tests. Otherwise the first request would wait for it, and a test with a frozen clock would hang.
-import "../../../worker/other-routes.ts";
-import { operatorRoutes } from "../../../worker/operator-routes.ts";
+import "../../../worker/v1/other-routes.ts";
+import { operatorRoutes } from "../../../worker/admin/operator-routes.ts";
 import { createWorld } from "./fake-world.ts";
 
 export const TOKEN = "a-token-of-the-test";

@@ -1,6 +1,5 @@
 // The environment of an edge under the control of a test: a clock that it moves, and replicas that answer as it says.
 
-import type { ChangeReply } from "../../../durable/replica/ports.ts";
 import type {
   BatchReply,
   BatchRequest,
@@ -22,15 +21,16 @@ import type {
   WriteReply,
   WriteRequest,
 } from "../../../durable/wire/protocol.ts";
-import { type BalancePolicy, Balancers } from "../../../routing/balance-policy.ts";
-import { RoundRobin } from "../../../routing/load-balancer.ts";
-import { ReplicaLoads } from "../../../routing/replica-loads.ts";
-import { buildTopology, type Topology } from "../../../routing/topology.ts";
-import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
-import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../../../worker/clients/ports.ts";
-import { TopologyHolder } from "../../../worker/clients/topology-holder.ts";
-import type { TopologyAdmin } from "../../../worker/routes/admin/topology.ts";
+import type { ChangeReply } from "../../../durable/wire/topology-replies.ts";
+import { type BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
+import { RoundRobin } from "../../../routing/balancing/load-balancer.ts";
+import { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
+import type { TopologyAdmin } from "../../../worker/admin/routes/topology.ts";
+import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../../../worker/shards/ports.ts";
+import { TopologyHolder } from "../../../worker/shards/topology-holder.ts";
 
 export const CLUSTER = { cluster: "test", replicas: 3, regions: ["weur", "enam", "apac"], weights: [1] } as const;
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { readSettings } from "../../../settings/read.ts";
-import { createClosedEdge } from "../../../worker/middleware/misconfigured.ts";
+import { createClosedEdge } from "../../../worker/router/misconfigured.ts";
 import { problemOf, TOKEN } from "./fake-edge.ts";
 
 async function answerTo(token: string | undefined, variables: Record<string, string>): Promise<string> {

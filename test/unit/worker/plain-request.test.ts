@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { answerBinding } from "../../../worker/entrypoint.ts";
-import { ORIGIN, PlainRequest, plainRequest } from "../../../worker/plain-request.ts";
+import { ORIGIN, PlainRequest, plainRequest } from "../../../worker/router/plain-request.ts";
 import { setUp } from "./fake-edge.ts";
 import { from, readOk } from "./fake-world.ts";
 

@@ -2,7 +2,7 @@
 // test/cluster/refusals.test.ts shows that real clients then get it.
 
 import { describe, expect, test, vi } from "vitest";
-import { DISCARDED_BYTES_MAX, DISCARDING_MS_MAX, LARGE_BUFFERS_MAX } from "../../../worker/middleware/unread-body.ts";
+import { DISCARDED_BYTES_MAX, DISCARDING_MS_MAX, LARGE_BUFFERS_MAX } from "../../../worker/router/unread-body.ts";
 import { endlessBody, setUp } from "./fake-edge.ts";
 
 const PIECES_AHEAD = 3 * 65_536;

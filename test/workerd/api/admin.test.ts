@@ -15,7 +15,7 @@ import {
   keyViewSchema,
   slotsViewSchema,
   transferReplySchema,
-} from "../../../worker/api/admin-schemas.ts";
+} from "../../../worker/admin/admin-schemas.ts";
 import { shardOf, stubOf, topologyView, until } from "../replica/cluster.ts";
 import { batch, call, ignore, jsonOf } from "./edge.ts";
 

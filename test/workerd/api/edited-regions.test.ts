@@ -4,12 +4,12 @@
 import { createExecutionContext, reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, expect, test } from "vitest";
-import { READS_MIN } from "../../../durable/replica/region-reads.ts";
+import { READS_MIN } from "../../../durable/shard/read-replicas/region-reads.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import type { EdgeReport, ReportReply } from "../../../durable/wire/edge-report.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
-import { FIRST_READ_REPLICA } from "../../../routing/read-replicas.ts";
-import { placeIn } from "../../../routing/region-distance.ts";
+import { FIRST_READ_REPLICA } from "../../../routing/regions/read-replicas.ts";
+import { placeIn } from "../../../routing/regions/region-distance.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { createHandler } from "../../../worker/handler.ts";
 import { parseServedBy } from "../../../worker/http/served-by.ts";

@@ -2,7 +2,7 @@
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { costSchema, slowLogSchema } from "../../../worker/api/admin-schemas.ts";
+import { costSchema, slowLogSchema } from "../../../worker/admin/admin-schemas.ts";
 import { TOKEN } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 

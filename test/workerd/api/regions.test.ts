@@ -4,11 +4,11 @@ import { evictDurableObject, reset, SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
-import { readReplicaIn } from "../../../routing/read-replicas.ts";
-import { placeIn } from "../../../routing/region-distance.ts";
+import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import { placeIn } from "../../../routing/regions/region-distance.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { costSchema, type RegionsView, regionsSchema } from "../../../worker/api/admin-schemas.ts";
-import { runSweep } from "../../../worker/run-sweep.ts";
+import { costSchema, type RegionsView, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
+import { runSweep } from "../../../worker/health-check/run.ts";
 import { readFrom, shardOf, stubOf, TOKEN, topologyView, until } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { type Packed, pack, unpack } from "../../../durable/wire/codec.ts";
 import type { ReadOk, ReadRequest } from "../../../durable/wire/protocol.ts";
-import { createReplicaPort } from "../../../worker/clients/replica-port.ts";
+import { createReplicaPort } from "../../../worker/shards/rpc/replica-port.ts";
 
 const ADDRESS = { shard: 0, replica: 1, generation: 0, name: "halo:test:s0:r1:g0", region: "weur" } as const;
 const REQUEST: ReadRequest = { v: 1, to: ADDRESS.name, epoch: 0, slot: 3, key: "k", level: "strong" };

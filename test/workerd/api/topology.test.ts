@@ -3,7 +3,7 @@
 
 import { reset, SELF } from "cloudflare:test";
 import { afterAll, describe, expect, test } from "vitest";
-import type { Topology } from "../../../routing/topology.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import { TOKEN, until } from "../replica/cluster.ts";
 
 interface Report {

@@ -2,7 +2,7 @@
 
 import { reset } from "cloudflare:test";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { importReplySchema } from "../../../worker/api/admin-schemas.ts";
+import { importReplySchema } from "../../../worker/admin/admin-schemas.ts";
 import { until } from "../replica/cluster.ts";
 import { batch, call, ignore, jsonOf, read } from "./edge.ts";
 

@@ -4,10 +4,10 @@
 import { evictDurableObject, reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, test } from "vitest";
-import type { Directory } from "../../../durable/control/directory.ts";
-import { createDirectoryClient, directoryName } from "../../../durable/object/directory-client.ts";
-import { directoryNamespace } from "../../../durable/object/namespaces.ts";
-import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology.ts";
+import type { Directory } from "../../../durable/directory/directory.ts";
+import { createDirectoryClient, directoryName } from "../../../durable/wire/stubs/directory-client.ts";
+import { directoryNamespace } from "../../../durable/wire/stubs/namespaces.ts";
+import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology/topology.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 

@@ -3,7 +3,6 @@
 import { SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
-import { replicaNamespace } from "../../../durable/object/namespaces.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import {
   PROTOCOL_VERSION,
@@ -12,9 +11,10 @@ import {
   type ReadRequest,
   type ReplicaStatus,
 } from "../../../durable/wire/protocol.ts";
+import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { buildTopology } from "../../../routing/topology.ts";
-import { type ShardView, TopologyView } from "../../../routing/topology-view.ts";
+import { buildTopology } from "../../../routing/topology/topology.ts";
+import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 import { parseServedBy, SERVED_BY } from "../../../worker/http/served-by.ts";

@@ -1,7 +1,7 @@
 // The alarm that deletes a read replica without readers, within one instance of the object.
 
 import { expect, test } from "vitest";
-import { Disuse, UNREAD_MS } from "../../../durable/object/disuse.ts";
+import { Disuse, UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
 
 function setUp() {
   const stored = { alarmMs: null as number | null, hasData: true };

@@ -3,14 +3,14 @@
 import { evictAllDurableObjects, reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { changeTopology } from "../../../durable/control/topology-admin.ts";
-import { directoryNamespace } from "../../../durable/object/namespaces.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { directoryNamespace } from "../../../durable/wire/stubs/namespaces.ts";
+import { changeTopology } from "../../../durable/wire/stubs/topology-admin.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { Topology } from "../../../routing/topology.ts";
-import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
-import { type ShardView, TopologyView } from "../../../routing/topology-view.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { leaderOf, put, readFrom, servedFrom, shardOf, statusesOf, statusOf, stubOf, text, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };

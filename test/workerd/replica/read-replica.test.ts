@@ -2,10 +2,10 @@
 
 import { evictDurableObject, reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, test } from "vitest";
-import { UNREAD_MS } from "../../../durable/object/disuse.ts";
-import { storedKey } from "../../../durable/store/keyspace.ts";
+import { storedKey } from "../../../common/keys/keyspace.ts";
+import { UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
 import { PROTOCOL_VERSION, type ReadRequest } from "../../../durable/wire/protocol.ts";
-import { readReplicaIn } from "../../../routing/read-replicas.ts";
+import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { put, readFrom, servedFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
 

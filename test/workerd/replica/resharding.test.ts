@@ -3,11 +3,11 @@
 import { reset, runInDurableObject, SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
-import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
-import { withLists } from "../../../routing/slot-moves.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { Topology } from "../../../routing/topology.ts";
-import { type ShardView, TopologyView } from "../../../routing/topology-view.ts";
+import { withLists } from "../../../routing/topology/slot-moves.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { leaderOf, put, servedFrom, statusesOf, stubOf, TOKEN, text, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };

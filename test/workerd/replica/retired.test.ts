@@ -3,14 +3,14 @@
 import { evictAllDurableObjects, reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, describe, expect, test } from "vitest";
-import { sweep } from "../../../durable/control/health-sweep.ts";
-import { sweepPorts } from "../../../durable/control/sweep-runner.ts";
-import { changeTopology, rouseSources } from "../../../durable/control/topology-admin.ts";
 import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
-import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
+import { changeTopology, rouseSources } from "../../../durable/wire/stubs/topology-admin.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { changedTopology, type TopologyChange } from "../../../routing/topology-change.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { sweep } from "../../../worker/health-check/health-check.ts";
+import { sweepPorts } from "../../../worker/health-check/ports.ts";
 import { put, readFrom, shardOf, statusOf, stubOf, text, topologyView, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };

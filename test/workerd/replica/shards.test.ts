@@ -3,11 +3,11 @@
 import { evictAllDurableObjects, reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import { changeTopology } from "../../../durable/control/topology-admin.ts";
-import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
-import type { Topology } from "../../../routing/topology.ts";
-import type { TopologyChange } from "../../../routing/topology-change.ts";
-import { TopologyView } from "../../../routing/topology-view.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
+import { changeTopology } from "../../../durable/wire/stubs/topology-admin.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { statusesOf, stubOf } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };

@@ -4,10 +4,10 @@
 import { evictDurableObject, reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
-import type { HandOverReply } from "../../../durable/object/replica-rpc.ts";
-import { standbyOf } from "../../../routing/standby.ts";
-import { changedTopology } from "../../../routing/topology-change.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
+import type { HandOverReply } from "../../../durable/wire/stubs/replica-rpc.ts";
+import { standbyOf } from "../../../routing/regions/standby.ts";
+import { changedTopology } from "../../../routing/topology/topology-change.ts";
 import { leaderOf, put, shardOf, statusOf, stubOf, topologyView, until } from "./cluster.ts";
 
 const KEY = "kept/elsewhere";

@@ -3,8 +3,8 @@
 import { reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import { createDirectoryClient } from "../../../durable/object/directory-client.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { put, readFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
 

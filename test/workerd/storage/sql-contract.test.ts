@@ -4,7 +4,7 @@
 import { reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import { replicaNamespace } from "../../../durable/object/namespaces.ts";
+import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { EXPECTED, observed } from "../../support/sql-contract.ts";
 
 const REPLICA = replicaNamespace(env, { region: "weur", replica: 0 });

@@ -3,12 +3,12 @@
 import { reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, test } from "vitest";
-import { SqlReplicaStorage } from "../../../durable/adapters/sql-storage.ts";
-import { replicaNamespace } from "../../../durable/object/namespaces.ts";
-import { type LogEntry, withChecksum } from "../../../durable/replication/entry.ts";
-import { encodeMembership } from "../../../durable/replication/membership.ts";
+import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
+import { encodeMembership } from "../../../durable/raft/membership/membership.ts";
+import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { Store } from "../../../durable/store/store.ts";
+import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { saveCheckpoint } from "../../support/save-checkpoint.ts";
 
 const REPLICA = replicaNamespace(env, { region: "weur", replica: 0 });

@@ -3,11 +3,11 @@
 import { reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import { SqlReplicaStorage } from "../../../durable/adapters/sql-storage.ts";
-import { replicaNamespace } from "../../../durable/object/namespaces.ts";
+import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import type { PutMutation } from "../../../durable/store/command.ts";
-import { Sweep } from "../../../durable/store/eviction/sweep.ts";
+import { Sweep } from "../../../durable/store/eviction/eviction-scan.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
+import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { saveCheckpoint } from "../../support/save-checkpoint.ts";
 

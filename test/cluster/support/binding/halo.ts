@@ -2,7 +2,7 @@
 
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { HaloRequest } from "../../../../client/transport.ts";
-import { isFromInside } from "../../../../worker/access/insiders.ts";
+import { isFromInside } from "../../../../worker/auth/binding-callers.ts";
 import { answerBinding } from "../../../../worker/entrypoint.ts";
 
 /** Every reply about a key has these headers. */

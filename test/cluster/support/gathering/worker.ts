@@ -3,7 +3,7 @@
 // Each path has its own gatherer.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
-import { CROWD_MIN, Gatherer } from "../../../../worker/clients/gatherer.ts";
+import { CROWD_MIN, Gatherer } from "../../../../worker/shards/rpc/request-batcher.ts";
 
 interface Env {
   readonly OBJECT: DurableObjectNamespace<Answering>;

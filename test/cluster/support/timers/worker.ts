@@ -3,7 +3,7 @@
 // of the edge, it is for a call in flight that falls silent: the runtime ends a request that has nothing else to wait for.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
-import { SharedTimers, type TimerPlatform } from "../../../../worker/clients/shared-timers.ts";
+import { SharedTimers, type TimerPlatform } from "../../../../worker/shards/rpc/shared-timers.ts";
 
 /** Longer than any wait, and short enough to be over when the test's runtime is stopped. */
 const SILENCE_MS = 2_000;

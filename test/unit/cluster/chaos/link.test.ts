@@ -3,11 +3,11 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { breakOff, Link } from "../../../../cluster/chaos/link.ts";
-import { HELD_BYTES_MAX } from "../../../../cluster/chaos/pipe.ts";
-import { Route } from "../../../../cluster/chaos/route.ts";
-import { LOOPBACK } from "../../../../cluster/ports.ts";
-import { until } from "../../../../cluster/until.ts";
+import { LOOPBACK } from "../../../../tools/local/ports.ts";
+import { until } from "../../../../tools/local/until.ts";
+import { breakOff, Link } from "../../../chaos/link.ts";
+import { HELD_BYTES_MAX } from "../../../chaos/pipe.ts";
+import { Route } from "../../../chaos/route.ts";
 
 const WAIT = { timeoutMs: 5_000, everyMs: 1 };
 

@@ -1,8 +1,8 @@
 // How a client of a chaos run interprets a reply.
 
 import { describe, expect, test } from "vitest";
-import { HttpReply } from "../../../../bench/load/http-reply.ts";
-import { readAnswer } from "../../../../cluster/chaos/reply.ts";
+import { HttpReply } from "../../../../tools/load/http-reply.ts";
+import { readAnswer } from "../../../chaos/reply.ts";
 
 const FROM = "Halo-Consistency: strong\r\nHalo-Served-By: shard=2, replica=0, role=leader, term=3, index=40\r\n";
 

@@ -1,10 +1,10 @@
 // The verdict of a chaos run is good only if no check found a problem.
 
 import { expect, test } from "vitest";
-import { judge } from "../../../../checkers/judge.ts";
-import { figuresOf } from "../../../../cluster/chaos/report.ts";
-import type { ChaosRun } from "../../../../cluster/chaos/run.ts";
-import { planEpisodes } from "../../../../cluster/chaos/schedule.ts";
+import { judge } from "../../../../tools/checkers/judge.ts";
+import { figuresOf } from "../../../chaos/report.ts";
+import type { ChaosRun } from "../../../chaos/run.ts";
+import { planEpisodes } from "../../../chaos/schedule.ts";
 import { read, write } from "../../checkers/histories.ts";
 
 const SEED = 1;

@@ -1,8 +1,8 @@
 // The schedule of a chaos run depends only on the seed, is varied, and never has two faults on one machine at a time.
 
 import { describe, expect, test } from "vitest";
-import { FAULT_KINDS, type FaultKind, planEpisodes, routesOf } from "../../../../cluster/chaos/schedule.ts";
-import { isEdge, type Machine } from "../../../../cluster/machines.ts";
+import { isEdge, type Machine } from "../../../../tools/local/machines.ts";
+import { FAULT_KINDS, type FaultKind, planEpisodes, routesOf } from "../../../chaos/schedule.ts";
 
 const MACHINES = ["weur-0", "weur-1", "weur-2"] as const;
 const EDGES = ["edge", "edge-enam"] as const;

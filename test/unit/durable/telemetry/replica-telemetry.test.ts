@@ -1,17 +1,17 @@
 // Telemetry of replicas in a whole group.
 
 import { describe, expect, test } from "vitest";
-import type { ReplicaTransport } from "../../../../durable/replica/ports.ts";
-import type { Message } from "../../../../durable/replication/message.ts";
-import { ActivityMeter } from "../../../../durable/telemetry/activity.ts";
-import { Histogram } from "../../../../durable/telemetry/histogram.ts";
+import { Histogram } from "../../../../common/telemetry/histogram.ts";
 import {
   SLOW_ENTRIES_MAX,
   SLOW_KEY_CHARS_MAX,
   type SlowEntry,
   SlowLog,
-} from "../../../../durable/telemetry/slow-log.ts";
-import { parseTraceparent, traceparent } from "../../../../durable/telemetry/trace-context.ts";
+} from "../../../../common/telemetry/slow-log.ts";
+import { parseTraceparent, traceparent } from "../../../../common/telemetry/trace-context.ts";
+import type { Message } from "../../../../durable/raft/message.ts";
+import type { ReplicaTransport } from "../../../../durable/shard/ports.ts";
+import { ActivityMeter } from "../../../../durable/shard/telemetry/activity.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
 import { restarted, ShardGroup, T } from "../shard-group.ts";
 

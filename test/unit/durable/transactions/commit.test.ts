@@ -1,9 +1,9 @@
 // Transactions over several groups of replicas: the usual path, contention, failures, and what meets an intent.
 
 import { describe, expect, test } from "vitest";
-import { INTENT_PATIENCE_MS, TRANSACTION_SHARDS_MAX } from "../../../../durable/store/limits.ts";
-import type { NamespaceSettings } from "../../../../durable/store/namespace-settings.ts";
+import { INTENT_PATIENCE_MS, TRANSACTION_SHARDS_MAX } from "../../../../common/keys/limits.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
+import type { NamespaceSettings } from "../../../../settings/namespace-settings.ts";
 import { getOf, target } from "../../../simulation/transactions/requests.ts";
 import { batches, restarted, textIn } from "../shard-group.ts";
 import { add, headerFor, Shards } from "./shards.ts";

@@ -1,8 +1,8 @@
 // A request that does not get its keys is refused by its deadline. An edge reports a later reply as an unknown outcome.
 
 import { expect, test } from "vitest";
+import { TRANSACTION_MS_MAX } from "../../../../common/keys/limits.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
-import { TRANSACTION_MS_MAX } from "../../../../durable/store/limits.ts";
 import { transactionOf } from "../../../simulation/transactions/requests.ts";
 import { add, headerFor, Shards } from "./shards.ts";
 

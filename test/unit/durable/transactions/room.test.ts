@@ -1,17 +1,17 @@
 // Transactions over several shards where room is short: in a quota, and in a row of the database.
 
 import { expect, test } from "vitest";
-import { SqlReplicaStorage } from "../../../../durable/adapters/sql-storage.ts";
-import { DATABASE_BYTES_MAX } from "../../../../durable/store/eviction/budget.ts";
-import { NAMESPACE_CHARS_MAX } from "../../../../durable/store/keyspace.ts";
+import { DATABASE_BYTES_MAX } from "../../../../common/keys/budget.ts";
+import { NAMESPACE_CHARS_MAX } from "../../../../common/keys/keyspace.ts";
 import {
   INTENT_BYTES_MAX,
   INTENT_PATIENCE_MS,
   NAMESPACES_MAX,
   OWNER_CHARS_MAX,
   VALUE_BYTES_MAX,
-} from "../../../../durable/store/limits.ts";
-import { decodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../../durable/store/snapshot-codec.ts";
+} from "../../../../common/keys/limits.ts";
+import { SqlReplicaStorage } from "../../../../durable/storage/sql-storage.ts";
+import { decodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../../durable/store/codec/snapshot-codec.ts";
 import { Store } from "../../../../durable/store/store.ts";
 import { getOf, target, transactionOf } from "../../../simulation/transactions/requests.ts";
 import { SqliteDisk } from "../../../support/sqlite-disk.ts";

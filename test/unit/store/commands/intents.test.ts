@@ -1,12 +1,12 @@
 // The steps of transactions over several shards in one store: late, repeated, and among other mutations.
 
 import { expect, test } from "vitest";
-import { decodeBatch, encodeBatch } from "../../../../durable/store/codec.ts";
+import { INTENTS_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
+import { decodeBatch, encodeBatch } from "../../../../durable/store/codec/codec.ts";
+import { decodeMark, encodeMark } from "../../../../durable/store/codec/entry-codec.ts";
 import type { Mutation, TransactionMutation } from "../../../../durable/store/command.ts";
-import { decodeMark, encodeMark } from "../../../../durable/store/entry-codec.ts";
-import { INTENTS_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
 import { mutationBytes } from "../../../../durable/store/mutations.ts";
-import { slotBitmap } from "../../../../durable/store/slots.ts";
+import { slotBitmap } from "../../../../durable/store/slots/slots.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import {
   increment,

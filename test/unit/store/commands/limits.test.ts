@@ -1,5 +1,7 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
+import { limitKey, systemKey } from "../../../../common/keys/keyspace.ts";
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../../common/keys/limits.ts";
 import type { LimitMutation, Outcome } from "../../../../durable/store/command.ts";
 import {
   ALLOWANCE_MS,
@@ -8,8 +10,6 @@ import {
   GRAINS_MAX,
   measuresOf,
 } from "../../../../durable/store/commands/limit.ts";
-import { limitKey, systemKey } from "../../../../durable/store/keyspace.ts";
-import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../../durable/store/limits.ts";
 import { limit, OneShard } from "../one-shard.ts";
 
 /** The start of a window of a second. */

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
+import { VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import type { GetOperation, Outcome, TransactionOperation } from "../../../../durable/store/command.ts";
-import { VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
 import { append, increment, OneShard, put, remove, SLOT, START_MS, touch, transaction } from "../one-shard.ts";
 
 let shard: OneShard;

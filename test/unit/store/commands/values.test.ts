@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
+import { partKey, storedKey } from "../../../../common/keys/keyspace.ts";
+import { NAMESPACES_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import type { Mutation, Outcome } from "../../../../durable/store/command.ts";
-import { partKey, storedKey } from "../../../../durable/store/keyspace.ts";
-import { NAMESPACES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
 import {
   append,
   increment,

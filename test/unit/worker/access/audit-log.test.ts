@@ -2,8 +2,10 @@
 // write.
 
 import { describe, expect, test } from "vitest";
-import { rangesOf } from "../../../../durable/store/keyspace.ts";
+import { rangesOf } from "../../../../common/keys/keyspace.ts";
 import { slotOf } from "../../../../routing/slots.ts";
+import { ROOT } from "../../../../settings/principal.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import {
   AUDIT_DETAIL_CHARS_MAX,
   AUDIT_ENTRIES_MAX,
@@ -14,11 +16,9 @@ import {
   AUDIT_WAIT_MS,
   auditKey,
   createAuditLog,
-} from "../../../../worker/access/audit-log.ts";
-import type { AuditRecord } from "../../../../worker/access/audit-record.ts";
-import { ROOT } from "../../../../worker/access/principal.ts";
-import { DAY_MS } from "../../../../worker/access/token-limits.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
+} from "../../../../worker/audit/audit-log.ts";
+import type { AuditRecord } from "../../../../worker/audit/audit-record.ts";
+import { DAY_MS } from "../../../../worker/auth/token-limits.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { FakeClock, from, settle } from "../fake-world.ts";
 import { StoreClient } from "./store-client.ts";

@@ -1,7 +1,7 @@
 // What the time of a comparison reveals about a secret. The test counts steps, because measured time is noisy.
 
 import { describe, expect, test } from "vitest";
-import { equalsInConstantTime } from "../../../../worker/access/constant-time.ts";
+import { equalsInConstantTime } from "../../../../worker/auth/constant-time.ts";
 
 /** Counts how often one of its characters is read. */
 class CountedText {

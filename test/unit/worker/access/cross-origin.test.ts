@@ -1,7 +1,7 @@
 // Pages of other origins: which of them may read replies, and that preflights need no token.
 
 import { describe, expect, test } from "vitest";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { documented } from "../documented-headers.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk } from "../fake-world.ts";

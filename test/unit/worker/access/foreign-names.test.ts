@@ -1,8 +1,8 @@
 // A token with limited rights learns no key and no namespace of others, on any route that it may use.
 
 import { describe, expect, test } from "vitest";
-import { partKey, storedKey, systemKey } from "../../../../durable/store/keyspace.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
+import { partKey, storedKey, systemKey } from "../../../../common/keys/keyspace.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { statusOf } from "../api/statuses.ts";
 import { setUp } from "../fake-edge.ts";
 import { from, readOk } from "../fake-world.ts";

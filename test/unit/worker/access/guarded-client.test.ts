@@ -2,12 +2,12 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { systemKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation, TransactionMutation } from "../../../../durable/store/command.ts";
-import { systemKey } from "../../../../durable/store/keyspace.ts";
-import { guardedClient, keyRefusal, purgeRefusal } from "../../../../worker/access/guarded-client.ts";
-import { principalOfKey, principalWith, ROOT, type Scope } from "../../../../worker/access/principal.ts";
-import type { BatchOperation, ShardClient } from "../../../../worker/clients/operations.ts";
+import { principalOfKey, principalWith, ROOT, type Scope } from "../../../../settings/principal.ts";
+import { guardedClient, keyRefusal, purgeRefusal } from "../../../../worker/auth/guarded-client.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
+import type { BatchOperation, ShardClient } from "../../../../worker/shards/operations.ts";
 
 /** Records the keys of the requests that it gets. Its answers have no content. */
 function recorder() {

@@ -1,9 +1,9 @@
 // Tokens with the scope `observe` see the cluster. They change nothing, and read no value.
 
 import { describe, expect, test, vi } from "vitest";
+import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
-import { SCOPES, type Scope } from "../../../../worker/access/principal.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { connectionLost, from, readOk } from "../fake-world.ts";
 import { bearer, exampleOf, scoped, tokensVariable } from "./tokens.ts";

@@ -1,9 +1,9 @@
 // Scoped tokens through the edge: which routes accept them, and what refusals say.
 
 import { describe, expect, test } from "vitest";
+import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
-import { SCOPES, type Scope } from "../../../../worker/access/principal.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
 import { bearer, exampleOf, scoped, tokensVariable } from "./tokens.ts";

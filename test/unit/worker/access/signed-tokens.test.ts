@@ -5,7 +5,7 @@ import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { describe, expect, test } from "vitest";
 import { SIGNING_KEY_CHARS_MIN } from "../../../../settings/access.ts";
 import { readSetting } from "../../../../settings/read.ts";
-import { createSignedTokens, SIGNED_TOKEN_SECONDS_MAX } from "../../../../worker/access/signed-tokens.ts";
+import { createSignedTokens, SIGNED_TOKEN_SECONDS_MAX } from "../../../../worker/auth/signed-tokens.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
 import { bearer, OTHER_SIGNING_KEY, SIGNING_KEY, scoped, signed, tokensVariable } from "./tokens.ts";

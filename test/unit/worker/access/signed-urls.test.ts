@@ -4,7 +4,7 @@ import { createHmac } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { signUrl, type UrlToSign } from "../../../../client/signing.ts";
-import { SIGNED_URL_SECONDS_MAX } from "../../../../worker/access/signed-urls.ts";
+import { SIGNED_URL_SECONDS_MAX } from "../../../../worker/auth/signed-urls.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";

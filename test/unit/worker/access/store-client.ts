@@ -3,7 +3,7 @@
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import { mutationProblem } from "../../../../durable/store/mutations.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../../durable/store/store.ts";
-import type { BatchAnswer, BatchOperation, WriteResult } from "../../../../worker/clients/operations.ts";
+import type { BatchAnswer, BatchOperation, WriteResult } from "../../../../worker/shards/operations.ts";
 import { CheckpointTable } from "../../store/checkpoint-table.ts";
 import { from } from "../fake-world.ts";
 

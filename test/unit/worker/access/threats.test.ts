@@ -4,11 +4,11 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { CONSOLE_PATH } from "../../../../worker/console/serve-console.ts";
-import { operatorRoutes } from "../../../../worker/operator-routes.ts";
-import { createOtherRoutes } from "../../../../worker/other-routes.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
-import type { RouteOperation } from "../../../../worker/routes/route.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
+import { CONSOLE_PATH } from "../../../../worker/admin/console/serve-console.ts";
+import { operatorRoutes } from "../../../../worker/admin/operator-routes.ts";
+import type { RouteOperation } from "../../../../worker/router/route.ts";
+import { createOtherRoutes } from "../../../../worker/v1/other-routes.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
 import { PROOFS } from "./threat-proofs.ts";

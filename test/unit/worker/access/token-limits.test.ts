@@ -1,9 +1,9 @@
 // Rate limits and quotas of single tokens.
 
 import { describe, expect, test } from "vitest";
-import { principalWith } from "../../../../worker/access/principal.ts";
-import type { ScopedToken } from "../../../../worker/access/scoped-tokens.ts";
-import { DAY_MS, LEASE_MAX, TokenLimits, UNMETERED_MS } from "../../../../worker/access/token-limits.ts";
+import { principalWith } from "../../../../settings/principal.ts";
+import type { ScopedToken } from "../../../../worker/auth/scoped-tokens.ts";
+import { DAY_MS, LEASE_MAX, TokenLimits, UNMETERED_MS } from "../../../../worker/auth/token-limits.ts";
 import { setUp } from "../fake-edge.ts";
 import { from, readOk } from "../fake-world.ts";
 import { StoreClient } from "./store-client.ts";

@@ -1,14 +1,14 @@
 // Bad input to the routes for data is refused with the right problem, and no replica is called.
 
 import { describe, expect, test } from "vitest";
-import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../durable/store/limits.ts";
+import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
-import { decodeCursor, encodeCursor } from "../../../../worker/api/cursor.ts";
-import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/api/request-body.ts";
-import { LOCK_TTL_MS_MAX } from "../../../../worker/api/schemas.ts";
-import { bytesOfValue, valueOfBytes } from "../../../../worker/api/values.ts";
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from "../../../../worker/http/json-shape.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
+import { decodeCursor, encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
+import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/v1/schemas/request-body.ts";
+import { LOCK_TTL_MS_MAX } from "../../../../worker/v1/schemas/schemas.ts";
+import { bytesOfValue, valueOfBytes } from "../../../../worker/v1/schemas/values.ts";
 import { type Body, endlessBody, problemOf, setUp } from "../fake-edge.ts";
 
 const json = (body: unknown) => JSON.stringify(body);

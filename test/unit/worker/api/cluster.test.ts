@@ -1,18 +1,18 @@
 // What an operator sees of the cluster: the views, and the stream of them.
 
 import { describe, expect, test } from "vitest";
+import { VERSION } from "../../../../common/version.ts";
 import packageFile from "../../../../package.json" with { type: "json" };
 import { slotsToHex } from "../../../../routing/slots.ts";
-import type { ClusterView } from "../../../../worker/api/admin-schemas.ts";
+import type { ClusterView } from "../../../../worker/admin/admin-schemas.ts";
 import {
   clusterChangeSchema,
   clusterViewSchema,
   eventsEndSchema,
   slotsViewSchema,
-} from "../../../../worker/api/admin-schemas.ts";
-import { HEARTBEAT_MS, STREAM_CALLS_MAX, STREAM_MS_MAX } from "../../../../worker/routes/admin/events.ts";
-import { EVENT_STREAMS } from "../../../../worker/routes/admin/open-streams.ts";
-import { VERSION } from "../../../../worker/version.ts";
+} from "../../../../worker/admin/admin-schemas.ts";
+import { HEARTBEAT_MS, STREAM_CALLS_MAX, STREAM_MS_MAX } from "../../../../worker/admin/routes/events.ts";
+import { EVENT_STREAMS } from "../../../../worker/admin/routes/open-streams.ts";
 import { bearer, scoped, tokensVariable } from "../access/tokens.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { connectionLost, settle } from "../fake-world.ts";

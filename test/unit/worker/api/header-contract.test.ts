@@ -2,16 +2,16 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
-import { templateOf } from "../../../../worker/routes/route.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
+import { templateOf } from "../../../../worker/router/route.ts";
 import { documented, documentedOf } from "../documented-headers.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
 import { settle } from "../fake-world.ts";
 
 const ROOT = new URL("../../../../", import.meta.url);
 /** What serves clients. The console is a page, the proxy serves the origin's paths, and the table is what is compared. */
-const SOURCES = ["worker/"];
-const LEFT_OUT = /^worker\/(console\/|proxy\/|routes\/(route-headers|key-route|route-table)|api\/openapi)/;
+const SOURCES = ["worker/", "common/http/"];
+const LEFT_OUT = /^worker\/(admin\/(console\/|openapi)|proxy\/|router\/route-headers|v1\/(kv\/key-route|route-table))/;
 
 /** OpenAPI says these by other means: security, content, or not at all, since browsers and not clients deal with them. */
 const SAID_OTHERWISE = new Set([

@@ -11,12 +11,12 @@ import {
   TAGS_MAX,
   TRANSACTION_OPERATIONS_MAX,
   TTL_MS_MAX,
-} from "../../../../durable/store/limits.ts";
+} from "../../../../common/keys/limits.ts";
 import type { BatchItem, PurgeReply, WriteReply } from "../../../../durable/wire/protocol.ts";
-import { PURGE_KEYS_MAX } from "../../../../worker/api/schemas.ts";
-import { SHED_RETRIES_MAX } from "../../../../worker/clients/patient-write.ts";
-import { IDEMPOTENCY_KEY_CHARS_MAX } from "../../../../worker/routes/idempotency.ts";
-import { CONTENT_TYPE_CHARS_MAX } from "../../../../worker/routes/kv-write.ts";
+import { SHED_RETRIES_MAX } from "../../../../worker/shards/retrying-write.ts";
+import { IDEMPOTENCY_KEY_CHARS_MAX } from "../../../../worker/v1/kv/idempotency.ts";
+import { CONTENT_TYPE_CHARS_MAX } from "../../../../worker/v1/kv/kv-write.ts";
+import { PURGE_KEYS_MAX } from "../../../../worker/v1/schemas/schemas.ts";
 import { type Body, problemOf, setUp } from "../fake-edge.ts";
 import { from, stored } from "../fake-world.ts";
 

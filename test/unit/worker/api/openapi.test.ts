@@ -2,11 +2,11 @@
 
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, test } from "vitest";
-import { openApiDocument } from "../../../../worker/api/openapi.ts";
-import { SCAN_LIMIT_MAX } from "../../../../worker/api/schemas.ts";
-import { PROBLEMS } from "../../../../worker/http/problem.ts";
-import { ROUTES } from "../../../../worker/routes/all-routes.ts";
-import { templateOf } from "../../../../worker/routes/route.ts";
+import { PROBLEMS } from "../../../../common/http/problem.ts";
+import { ROUTES } from "../../../../worker/admin/all-routes.ts";
+import { openApiDocument } from "../../../../worker/admin/openapi.ts";
+import { templateOf } from "../../../../worker/router/route.ts";
+import { SCAN_LIMIT_MAX } from "../../../../worker/v1/schemas/schemas.ts";
 import { setUp } from "../fake-edge.ts";
 
 interface Operation {

@@ -1,11 +1,11 @@
 // Administrative routes for one shard and for keys: which replicas are called, and which requests are refused.
 
 import { describe, expect, test } from "vitest";
-import { storedKey, systemKey } from "../../../../durable/store/keyspace.ts";
+import { storedKey, systemKey } from "../../../../common/keys/keyspace.ts";
 import type { ReplicaRole, ScanReply } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
-import { hotKeysReplySchema, keyViewSchema, transferReplySchema } from "../../../../worker/api/admin-schemas.ts";
-import { TRANSFER_MS_MAX } from "../../../../worker/routes/admin/shards.ts";
+import { hotKeysReplySchema, keyViewSchema, transferReplySchema } from "../../../../worker/admin/admin-schemas.ts";
+import { TRANSFER_MS_MAX } from "../../../../worker/admin/routes/shards.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { connectionLost, from, readOk } from "../fake-world.ts";
 import { statusOf } from "./statuses.ts";

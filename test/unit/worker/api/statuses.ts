@@ -1,7 +1,7 @@
 // What a replica says of itself, where a test cares only about some of it.
 
 import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
-import type { ReplicaAddress } from "../../../../worker/clients/ports.ts";
+import type { ReplicaAddress } from "../../../../worker/shards/ports.ts";
 
 export function statusOf(
   { name, shard, replica, generation, region }: ReplicaAddress,

@@ -1,10 +1,10 @@
 // The administrative routes: what an operator is shown, what a change answers, and what is refused and changes nothing.
 
 import { describe, expect, test } from "vitest";
-import { storedKey } from "../../../../durable/store/keyspace.ts";
-import { withCompleted } from "../../../../routing/slot-moves.ts";
+import { storedKey } from "../../../../common/keys/keyspace.ts";
 import { slotOf } from "../../../../routing/slots.ts";
-import type { Topology } from "../../../../routing/topology.ts";
+import { withCompleted } from "../../../../routing/topology/slot-moves.ts";
+import type { Topology } from "../../../../routing/topology/topology.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 
 const PATH = "/admin/v1/topology";

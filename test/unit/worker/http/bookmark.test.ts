@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { mergeBookmarks as mergeBySessionClient } from "../../../../client/bookmark.ts";
-import { SHARD_NUMBER_MAX } from "../../../../routing/topology-parser.ts";
+import { SHARD_NUMBER_MAX } from "../../../../routing/topology/topology-parser.ts";
 import {
   advance,
   BOOKMARK_CHARS_MAX,

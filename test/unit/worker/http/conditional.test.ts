@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { VersionMatch } from "../../../../durable/store/command.ts";
 import {
   CONDITION_TAGS_MAX,
   evaluateRead,
   isMatch,
   parseIfMatch,
   parseIfNoneMatch,
-} from "../../../../worker/http/conditional.ts";
-import { entityTag } from "../../../../worker/http/entity-tag.ts";
+} from "../../../../common/http/conditional.ts";
+import { entityTag } from "../../../../common/http/entity-tag.ts";
+import type { VersionMatch } from "../../../../common/keys/conditions.ts";
 
 describe("entity tags in preconditions (RFC 9110 section 13.1)", () => {
   const table: { header: string; ifMatch: VersionMatch; ifNoneMatch: VersionMatch }[] = [

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { BALANCE_POLICIES } from "../../../../routing/balance-policy.ts";
+import { parseStorageDirectives, TTL_SECONDS_MAX } from "../../../../common/http/cache-control.ts";
+import { BOUND_MS_MAX, parseConsistency } from "../../../../common/http/consistency.ts";
+import { PROBLEMS, type ProblemSlug, problem, problemBody } from "../../../../common/http/problem.ts";
+import { BALANCE_POLICIES } from "../../../../routing/balancing/balance-policy.ts";
 import { ageSeconds, replyCacheControl } from "../../../../worker/http/age.ts";
 import { parseBalance } from "../../../../worker/http/balance.ts";
-import { parseStorageDirectives, TTL_SECONDS_MAX } from "../../../../worker/http/cache-control.ts";
-import { BOUND_MS_MAX, parseConsistency } from "../../../../worker/http/consistency.ts";
 import { parseLifetime } from "../../../../worker/http/lifetime.ts";
 import { parseUrgency } from "../../../../worker/http/priority.ts";
-import { PROBLEMS, type ProblemSlug, problem, problemBody } from "../../../../worker/http/problem.ts";
 
 describe("the time to live of a PUT", () => {
   const accepted: [string, number | undefined][] = [

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { formatHttpDate, parseHttpDateMs } from "../../../../worker/http/http-date.ts";
+import { formatHttpDate, parseHttpDateMs } from "../../../../common/http/http-date.ts";
 
 const NOW_MS = Date.UTC(2026, 11, 18, 12);
 const parse = (text: string, nowMs = NOW_MS) => {

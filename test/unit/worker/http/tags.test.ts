@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { TAGS_MAX } from "../../../../durable/store/limits.ts";
-import { parseTags, tagsOf } from "../../../../worker/http/tags.ts";
+import { parseTags, tagsOf } from "../../../../common/http/tags.ts";
+import { TAGS_MAX } from "../../../../common/keys/limits.ts";
 
 describe("Cache-Tag", () => {
   test.each<[string | null, readonly string[] | undefined]>([

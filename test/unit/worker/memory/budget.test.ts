@@ -8,7 +8,7 @@ import {
   MemoryBudget,
   SHARE_BYTES_MAX,
   WAITING_OF_CALLER_MAX,
-} from "../../../../worker/memory/budget.ts";
+} from "../../../../common/memory-budget.ts";
 import { HEARTBEAT_MS, LEASE_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
 import { FakeClock } from "../fake-world.ts";
 

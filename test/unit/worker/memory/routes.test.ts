@@ -1,15 +1,15 @@
 // Every route keeps its bodies and replies within the isolate's memory budget, whatever its peers do.
 
 import { describe, expect, test } from "vitest";
+import { MEMORY_BYTES_MAX, SHARE_BYTES_MAX } from "../../../../common/memory-budget.ts";
 import type { BatchItem } from "../../../../durable/wire/protocol.ts";
-import { valueOfBytes } from "../../../../worker/api/values.ts";
-import { MEMORY_BYTES_MAX, SHARE_BYTES_MAX } from "../../../../worker/memory/budget.ts";
 import {
   CHUNK_BYTES,
   CONTENDED_STALL_MS_MAX,
   STALL_MS_MAX,
   WAIT_MS_MAX,
 } from "../../../../worker/memory/request-memory.ts";
+import { valueOfBytes } from "../../../../worker/v1/schemas/values.ts";
 import { bearer, SIGNING_KEY, signed } from "../access/tokens.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { from, readOk, settle, stored } from "../fake-world.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
-import { costOf, costOfToday, PERIOD_MS_MIN } from "../../../../worker/telemetry/cost-meter.ts";
+import { costOf, costOfToday, PERIOD_MS_MIN } from "../../../../worker/admin/cost/cost-meter.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -3,9 +3,9 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
-import { telemetryOf } from "../../../../durable/telemetry/telemetry-config.ts";
 import type { ReadRequest, WriteRequest } from "../../../../durable/wire/protocol.ts";
 import { objectSettings } from "../../../../settings/read.ts";
+import { telemetryOf } from "../../../../settings/telemetry-config.ts";
 import { EdgeMetrics, SERIES_MAX } from "../../../../worker/telemetry/edge-metrics.ts";
 import { EdgeTelemetry, LOG_LINES_PER_SECOND_MAX, UNSEEN } from "../../../../worker/telemetry/edge-telemetry.ts";
 import { FamilySet } from "../../../../worker/telemetry/families.ts";

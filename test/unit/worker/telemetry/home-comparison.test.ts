@@ -2,13 +2,13 @@
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
-import type { CallsByKind, CallsByOrigin } from "../../../../routing/traffic.ts";
+import type { CallsByKind, CallsByOrigin } from "../../../../routing/regions/traffic.ts";
 import {
   COMPARED_CALLS_MIN,
   compareHomes,
   movingUsd,
   readReplicasUsd,
-} from "../../../../worker/telemetry/home-comparison.ts";
+} from "../../../../worker/admin/cost/home-comparison.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -2,9 +2,9 @@
 // replicas.
 
 import { describe, expect, test } from "vitest";
-import type { SweepRecord } from "../../../../durable/control/health-protocol.ts";
-import { type SweepPorts, sweep } from "../../../../durable/control/health-sweep.ts";
-import { buildTopology } from "../../../../routing/topology.ts";
+import type { SweepRecord } from "../../../../durable/wire/health-protocol.ts";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import { type SweepPorts, sweep } from "../../../../worker/health-check/health-check.ts";
 import { Overheard, pushReplicas, SHARDS_PER_PUSH } from "../../../../worker/telemetry/replica-push.ts";
 import { statusOf } from "../api/statuses.ts";
 

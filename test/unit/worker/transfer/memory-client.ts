@@ -1,12 +1,12 @@
 // A cluster in memory: one map behind the client's interface, for exports and imports.
 
+import { namespaceOf, partKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation, Outcome, PutMutation } from "../../../../durable/store/command.ts";
-import { namespaceOf, partKey } from "../../../../durable/store/keyspace.ts";
 import { timesFrom } from "../../../../durable/store/lifetime.ts";
 import { compareRows } from "../../../../durable/store/rows.ts";
 import type { BatchItem, ReadEntry, ScanItem } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
-import type { BatchOperation, FinalRefusal, Operations, WriteResult } from "../../../../worker/clients/operations.ts";
+import type { BatchOperation, FinalRefusal, Operations, WriteResult } from "../../../../worker/shards/operations.ts";
 import { from } from "../fake-world.ts";
 
 export const NOW_MS = 1_000_000_000;

@@ -3,14 +3,14 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ALL_NAMESPACES, storedKey } from "../../../../durable/store/keyspace.ts";
-import type { ImportMode } from "../../../../worker/api/admin-schemas.ts";
+import { ALL_NAMESPACES, storedKey } from "../../../../common/keys/keyspace.ts";
+import type { ImportMode } from "../../../../worker/admin/admin-schemas.ts";
+import { decodeExportCursor, encodeExportCursor } from "../../../../worker/admin/backup/export-cursor.ts";
+import { exportSegment, readExportPage, SEGMENT_CALLS_MAX } from "../../../../worker/admin/backup/exporter.ts";
+import { FileReader } from "../../../../worker/admin/backup/file-reader.ts";
+import { Importer, WRITE_ATTEMPTS_MAX } from "../../../../worker/admin/backup/importer.ts";
 import { checkKey } from "../../../../worker/http/key.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
-import { decodeExportCursor, encodeExportCursor } from "../../../../worker/transfer/export-cursor.ts";
-import { exportSegment, readExportPage, SEGMENT_CALLS_MAX } from "../../../../worker/transfer/exporter.ts";
-import { FileReader } from "../../../../worker/transfer/file-reader.ts";
-import { Importer, WRITE_ATTEMPTS_MAX } from "../../../../worker/transfer/importer.ts";
 import { MemoryClient, NOW_MS } from "./memory-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES };

@@ -1,0 +1,64 @@
+// A second layer for BentoCache: `bentostore().useL2Layer(haloDriver({ halo }))`.
+
+import { type Halo, text } from "../index.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
+
+export interface HaloDriverOptions {
+  readonly halo: Halo;
+  /** The beginning of all stored keys, followed by a colon. Default: BentoCache's prefix. */
+  readonly prefix?: string | undefined;
+}
+
+export function haloDriver(options: HaloDriverOptions) {
+  return { options, factory: (config: HaloDriverOptions) => new HaloDriver(config) };
+}
+
+export class HaloDriver {
+  readonly type = "l2";
+  readonly #halo: Halo;
+  readonly #store: KeyValueStore;
+  /** The beginning of all stored keys. It is empty or ends in a colon. */
+  readonly #prefix: string;
+
+  constructor({ halo, prefix = "" }: HaloDriverOptions) {
+    this.#halo = halo;
+    this.#store = new KeyValueStore(halo);
+    this.#prefix = prefix.replace(/:*$/, prefix === "" ? "" : ":");
+  }
+
+  namespace(namespace: string): HaloDriver {
+    return new HaloDriver({ halo: this.#halo, prefix: `${this.#prefix}${namespace}` });
+  }
+
+  async get(key: string): Promise<string | undefined> {
+    return await this.#store.get(`${this.#prefix}${key}`, text);
+  }
+
+  /** Removes the value and returns it. */
+  async pull(key: string): Promise<string | undefined> {
+    return await this.#store.getAndDelete(`${this.#prefix}${key}`, text);
+  }
+
+  /** Stores a value. `ttl`: its lifetime in milliseconds. */
+  async set(key: string, value: string, ttl?: number): Promise<boolean> {
+    await this.#store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
+    return true;
+  }
+
+  async clear(): Promise<void> {
+    await this.#store.clear(this.#prefix);
+  }
+
+  async delete(key: string): Promise<boolean> {
+    return await this.#store.delete(`${this.#prefix}${key}`);
+  }
+
+  async deleteMany(keys: string[]): Promise<boolean> {
+    await this.#store.deleteMany(keys.map((key) => `${this.#prefix}${key}`));
+    return true;
+  }
+
+  /** Does nothing, because the client keeps no connection open. */
+  async disconnect(): Promise<void> {}
+}

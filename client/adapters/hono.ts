@@ -1,0 +1,100 @@
+// `halo-cache/hono`: a middleware that caches the responses of the handlers after it (docs/use/responses.md).
+
+import type { Context, Env, MiddlewareHandler } from "hono";
+import type { ResponsePolicy } from "../../common/http/response-policy.ts";
+import type { Halo } from "../halo.ts";
+
+export interface CacheOptions<E extends Env = Env> extends ResponsePolicy {
+  /** The client, or a function that creates it from the bindings of a request. */
+  readonly halo: Halo | ((c: Context<E>) => Halo);
+  /** Tags to purge the response by. A function runs after the handler. */
+  readonly tags?: readonly string[] | ((c: Context<E>) => readonly string[]) | undefined;
+}
+
+/** Headers that decide about storing. They count even if an earlier middleware has set them. */
+const DECIDING = /^(?:(?:cdn-)?cache-control|expires|set-cookie|vary|cache-tag|surrogate-key)$/;
+/** Headers in which the handler's values join those of earlier middleware. In all others, they replace them. */
+const LISTS = /^(?:set-cookie|vary|cache-tag|surrogate-key|link|server-timing)$/;
+const TAGS = /^(?:cache-tag|surrogate-key)$/;
+
+/** The requests that a cache has already taken. */
+const cached = new WeakSet<Context>();
+
+/**
+ * Creates the middleware. Put it after authentication: on a hit, nothing after it runs.
+ *
+ * @example
+ * app.use("/api/*", cache({ halo, ttlSeconds: 60, tags: (c) => [c.req.path] }));
+ */
+export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptions<E>): MiddlewareHandler<E> {
+  return async (c, next) => {
+    // The second cache would wait for the first one's right to load the same URL.
+    if (cached.has(c)) throw new Error(`two cache() middlewares match ${c.req.path}: give each path one`);
+    cached.add(c);
+    const { url, method, headers } = c.req.raw;
+    // Headers of earlier middleware, such as a request's id, belong to this request alone.
+    const earlier = [...c.res.headers];
+    const deciding = earlier.filter(([name]) => DECIDING.test(name));
+    const response = await (typeof halo === "function" ? halo(c) : halo).fetch(url, {
+      ...policy,
+      method,
+      headers: isOwnKey(url) ? headers : { "Cache-Control": "no-store" },
+      redirect: "manual",
+      keyHeaders: policy.keyHeaders ?? [],
+      tags: typeof tags === "function" ? () => tags(c) : tags,
+      waitUntil: waitUntilOf(c),
+      fetchesOnce: true,
+      fetch: async (request, isShared) => {
+        // Hono would overwrite the handler's headers with these, even its `private`.
+        for (const [name, value] of earlier) if (!forbidsStoring(name, value)) c.res.headers.delete(name);
+        // Race: a handler that streams reads the request after it has returned. So the caller's own never comes back.
+        if (isShared) c.req.raw = request;
+        await next();
+        if (!c.finalized) throw new Error("the handler has returned no response");
+        // Some runtimes cannot copy the response that opens a WebSocket.
+        if (c.res.status < 200) return c.res;
+        const own = new Response(c.res.body, c.res);
+        addEarlier(own.headers, deciding);
+        return own;
+      },
+    });
+    // Tags are for the cache alone.
+    addEarlier(
+      response.headers,
+      earlier.filter(([name]) => !TAGS.test(name)),
+    );
+    if (response === c.res) return;
+    // Without the first assignment, Hono would copy the headers of the handler's response into this one.
+    c.res = undefined;
+    c.res = response;
+  };
+}
+
+/** Hono routes by the URL as the visitor has written it. So its 404 for `/a/%2e%2e/b` must not be stored as `/b`. */
+function isOwnKey(url: string): boolean {
+  return !url.includes("#") && new URL(url).href === url;
+}
+
+function forbidsStoring(name: string, value: string): boolean {
+  return name.endsWith("cache-control") && /private(?!=)|no-store/i.test(value);
+}
+
+/** Adds the headers of earlier middleware that are missing. They come first, so the handler's cookie wins. */
+function addEarlier(headers: Headers, earlier: readonly (readonly [string, string])[]): void {
+  for (const [name, value] of [...earlier].reverse()) {
+    const own = [...headers].flatMap(([other, line]) => (other === name ? [line] : []));
+    if (own.some((line) => !LISTS.test(name) || `${line},`.startsWith(`${value},`))) continue;
+    headers.delete(name);
+    for (const line of [value, ...own]) headers.append(name, line);
+  }
+}
+
+/** Undefined: the application does not run in a Worker. */
+function waitUntilOf(c: Context): ((work: Promise<void>) => void) | undefined {
+  try {
+    const context = c.executionCtx;
+    return (work) => context.waitUntil(work);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,134 @@
+// A key-value store that accepts any string as a name, for the adapters of Keyv, BentoCache and unstorage. A value under
+// a hashed key (keys.ts) begins with its name, as a line of JSON, so that listings can return the name.
+//
+// This file builds the operations of a batch itself, because the client's `op` would triple the size of an adapter.
+
+import { bytes, type Codec, type Halo, type Lifetime, text } from "../index.ts";
+import { headOf, isHashed, keyOf } from "./keys.ts";
+
+const NEWLINE = 0x0a;
+
+/** All methods reject with the client's errors. */
+export class KeyValueStore {
+  readonly #halo: Halo;
+
+  constructor(halo: Halo) {
+    this.#halo = halo;
+  }
+
+  async head(name: string) {
+    return await this.#halo.head(await keyOf(name));
+  }
+
+  async get<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
+    const key = await keyOf(name);
+    return (await this.#halo.get(key, codecFor(key, name, codec)))?.value;
+  }
+
+  async getAndDelete<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
+    const key = await keyOf(name);
+    return await this.#halo.getAndDelete(key, codecFor(key, name, codec));
+  }
+
+  async set<T>(name: string, value: T, codec: Codec<T>, lifetime: Lifetime): Promise<void> {
+    const key = await keyOf(name);
+    await this.#halo.set(key, value, codecFor(key, name, codec), lifetime);
+  }
+
+  /** Returns whether the name had a value. */
+  async delete(name: string): Promise<boolean> {
+    return await this.#halo.delete(await keyOf(name));
+  }
+
+  /** Reads many texts in one request. Undefined: there is no value, or its bytes are not UTF-8. */
+  async getTexts(names: readonly string[]): Promise<(string | undefined)[]> {
+    const results = await this.#batch("get", names, ({ value }: { value?: unknown }, key) => {
+      const found = textIn(value);
+      return isHashed(key) ? found?.slice(found.indexOf("\n") + 1) : found;
+    });
+    return await Promise.all(
+      names.map((name, at) => {
+        const result = results[at];
+        if (result?.ok) return result.value;
+        // A batch omits values of more than 1 MiB, so they are read one by one.
+        if (result?.error.slug === "value-too-large") return this.get(name, text);
+        throw result?.error;
+      }),
+    );
+  }
+
+  /** Deletes many values in one request. Returns for each name whether it had a value. */
+  async deleteMany(names: readonly string[]): Promise<boolean[]> {
+    const results = await this.#batch("delete", names, ({ existed }: { existed?: boolean }) => existed === true);
+    return results.map((result) => {
+      if (!result.ok) throw result.error;
+      return result.value;
+    });
+  }
+
+  /** Lists the names that begin with `prefix`, a page at a time. */
+  async *pages(prefix: string): AsyncGenerator<string[], void> {
+    let cursor: string | undefined;
+    do {
+      const page = await this.#halo.scanPage({ prefix: headOf(prefix), pageSize: 1_000, cursor });
+      const names: (string | undefined)[] = [];
+      // One read at a time, because each value may be large.
+      for (const { key } of page.items) names.push(isHashed(key) ? await this.#nameAt(key) : key);
+      yield names.filter((name): name is string => name?.startsWith(prefix) === true);
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+  }
+
+  /** Removes all names that begin with `prefix`. If it is empty, removes all keys of the client's namespace. */
+  async clear(prefix: string): Promise<void> {
+    if (headOf(prefix) === prefix) {
+      await this.#halo.purge(prefix === "" ? { all: true } : { prefixes: [prefix] });
+    } else {
+      // Other prefixes have the same head, so a purge would remove their values too.
+      for await (const names of this.pages(prefix)) await this.deleteMany(names);
+    }
+  }
+
+  /** Undefined: the value was deleted after the scan, or another client has written it. */
+  async #nameAt(key: string): Promise<string | undefined> {
+    const stored = (await this.#halo.get(key, bytes))?.value;
+    try {
+      return stored && String(JSON.parse(new TextDecoder().decode(stored.subarray(0, stored.indexOf(NEWLINE)))));
+    } catch {
+      return undefined;
+    }
+  }
+
+  async #batch<Wire, T>(op: string, names: readonly string[], read: (result: Wire, key: string) => T) {
+    const keys = await Promise.all(names.map(keyOf));
+    return await this.#halo.batch(keys.map((key) => ({ wire: { op, key }, read: (wire) => read(wire as Wire, key) })));
+  }
+}
+
+/** Returns the text of a value. Undefined: its bytes are not UTF-8. The API sends text with many escapes as `base64`. */
+function textIn(value: unknown): string | undefined {
+  const { text, base64 } = (value ?? {}) as { readonly text?: string; readonly base64?: string };
+  if (base64 === undefined) return text;
+  try {
+    const bytes = Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+function codecFor<T>(key: string, name: string, codec: Codec<T>): Codec<T> {
+  if (!isHashed(key)) return codec;
+  return {
+    contentType: bytes.contentType,
+    encode(value) {
+      const line = text.encode(`${JSON.stringify(name)}\n`);
+      const encoded = codec.encode(value);
+      const stored = new Uint8Array(line.length + encoded.length);
+      stored.set(line);
+      stored.set(encoded, line.length);
+      return stored;
+    },
+    decode: (stored) => codec.decode(stored.slice(stored.indexOf(NEWLINE) + 1), codec.contentType),
+  };
+}

@@ -1,0 +1,95 @@
+// A store for Keyv 5 and 6, and for cache-manager, which uses Keyv: `new Keyv({ store: new KeyvHalo(halo) })`.
+//
+// Several Keyv instances may share one store. A call does not say which instance made it, so the namespace must be part
+// of the key. Keyv 5 adds it by default. Keyv 6 adds it if the store has no property `namespace`.
+
+import { type Halo, text } from "../index.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
+
+export class KeyvHalo {
+  /** Keyv 5 searches `url` for the names of databases that it knows. It finds none, so it offers no `iterator()`. */
+  readonly opts = { url: "" };
+  /** Exists only after Keyv 5 has assigned it. Each instance overwrites the namespace of the previous one. */
+  declare namespace?: string | undefined;
+  /** The key prefixes of the Keyv 5 instances whose namespace has been overwritten. */
+  readonly #earlierPrefixes = new Set<string>();
+  readonly #store: KeyValueStore;
+
+  constructor(halo: Halo) {
+    this.#store = new KeyValueStore(halo);
+  }
+
+  /** Every new Keyv instance calls this before it assigns `namespace`. The store has no events: failures reject. */
+  on(): this {
+    if ("namespace" in this) this.#earlierPrefixes.add(this.#latestPrefix);
+    return this;
+  }
+
+  get #latestPrefix(): string {
+    return this.namespace ? `${this.namespace}:` : "";
+  }
+
+  /** Returns the key prefix of the calling instance. Throws if it could be one of several. */
+  #callerPrefix(call: string): string {
+    if ([...this.#earlierPrefixes].every((prefix) => prefix === this.#latestPrefix)) return this.#latestPrefix;
+    throw new Error(`halo: Keyv 5 does not pass its namespace with ${call}. Give each namespace its own KeyvHalo.`);
+  }
+
+  /** Adds the namespace where Keyv 5 has not, because of `useKeyPrefix: false`. Keyv passes numbers unchanged. */
+  #nameOf(given: string | number): string {
+    const key = String(given);
+    const hasPrefix = [this.#latestPrefix, ...this.#earlierPrefixes].some((prefix) => key.startsWith(prefix));
+    return hasPrefix ? key : this.#callerPrefix("useKeyPrefix: false") + key;
+  }
+
+  async get<Value>(key: string): Promise<Value | undefined> {
+    return (await this.#store.get(this.#nameOf(key), text)) as Value | undefined;
+  }
+
+  async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
+    return (await this.#store.getTexts(keys.map(this.#nameOf, this))) as (Value | undefined)[];
+  }
+
+  /** Stores a value. `ttl`: its lifetime in milliseconds. */
+  async set(key: string, value: string, ttl?: number): Promise<boolean> {
+    await this.#store.set(this.#nameOf(key), value, text, lifetimeOf(ttl));
+    return true;
+  }
+
+  async setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<boolean[]> {
+    return await Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  }
+
+  async has(key: string): Promise<boolean> {
+    return (await this.#store.head(this.#nameOf(key))) !== undefined;
+  }
+
+  async hasMany(keys: string[]): Promise<boolean[]> {
+    return await Promise.all(keys.map(this.has, this));
+  }
+
+  async delete(key: string): Promise<boolean> {
+    return await this.#store.delete(this.#nameOf(key));
+  }
+
+  /** Returns whether any of the keys had a value. */
+  async deleteMany(keys: string[]): Promise<boolean> {
+    return (await this.#store.deleteMany(keys.map(this.#nameOf, this))).includes(true);
+  }
+
+  /** Without a Keyv namespace, empties the client's whole namespace. */
+  async clear(): Promise<void> {
+    await this.#store.clear(this.#callerPrefix("clear()"));
+  }
+
+  /** Yields the entries whose keys begin with `namespace`. Keyv 6 checks the separator after it, and removes both. */
+  async *iterator(namespace = ""): AsyncGenerator<[key: string, value: string], void> {
+    for await (const names of this.#store.pages(namespace)) {
+      const values = await this.#store.getTexts(names);
+      for (const [at, name] of names.entries()) if (values[at] !== undefined) yield [name, values[at]];
+    }
+  }
+}
+
+export default KeyvHalo;

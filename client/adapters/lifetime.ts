@@ -1,0 +1,25 @@
+// Converts the lifetimes that libraries accept to Halo's: whole seconds, up to ten years. Both functions round up, so a
+// value never expires early.
+
+import type { Lifetime } from "../index.ts";
+
+/** Halo's longest lifetime: ten years. */
+const TTL_MS_MAX = 315_360_000_000;
+
+/** How long a session lasts after its last change, unless the application says otherwise: 30 days. */
+export const SESSION_SECONDS = 2_592_000;
+
+/** Converts a duration in milliseconds. Absent, 0, NaN or more than ten years: no expiry. Negative: already expired. */
+export function lifetimeOf(ttlMs?: number | null): Lifetime {
+  if (!ttlMs || ttlMs > TTL_MS_MAX) return {};
+  return ttlMs < 0 ? { expiresAt: new Date(0) } : { ttlSeconds: Math.ceil(ttlMs / 1_000) };
+}
+
+/**
+ * Converts an expiry in milliseconds since the Unix epoch. NaN or more than ten years ahead: no expiry. The result is a
+ * duration, because the expiry is a time of the application's clock, and Halo's clock may be ahead of it.
+ */
+export function lifetimeUntil(endMs: number): Lifetime {
+  const leftMs = endMs - Date.now();
+  return lifetimeOf(leftMs === 0 ? -1 : leftMs);
+}

@@ -1,0 +1,146 @@
+// OpenNext's incremental cache and tag cache (docs/use/frameworks.md).
+//
+// A revalidation is a stored time, which reads compare with the time of their entry. A purge would not do: it cannot
+// reach the pages of the build, and Next.js names some tags of an entry only when it reads that entry.
+
+import { type Halo, type Json, json, op } from "../index.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
+import { hashedKey } from "./keys.ts";
+
+/** Pages and routes; results of `fetch` and `unstable_cache`; results of `"use cache"`. */
+type CacheType = "cache" | "fetch" | "composable";
+
+interface CacheEntry {
+  /** Absent: the entry was deleted. */
+  readonly value?: Json;
+  /** Milliseconds since 1970. */
+  readonly lastModified?: number;
+}
+
+export interface TagCacheOptions {
+  /** Returns the client. It is called during requests only, because OpenNext has no bindings before. */
+  readonly halo: () => Halo;
+}
+
+export interface IncrementalCacheOptions extends TagCacheOptions {
+  /** The cache with the pages of the build: `staticAssetsIncrementalCache`. Absent: the first visit renders a page. */
+  readonly prerendered?: { readonly name: string; get(key: string, type: CacheType): Promise<CacheEntry | null> };
+}
+
+/** Source versions for each millisecond. They let a later write of a request replace an earlier one. */
+const VERSIONS_PER_MS = 1_000;
+
+/** Calls reject with the client's errors. OpenNext treats a failed read as a miss. */
+export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOptions) {
+  const buildId = () => (globalThis as OpenNextGlobals).process?.env.OPEN_NEXT_BUILD_ID ?? "no-build-id";
+  const keyOf = (key: string, type: CacheType) => hashedKey(`next:${buildId()}:${type}:`, key);
+
+  async function set(key: string, value: unknown, type: CacheType = "cache"): Promise<void> {
+    const request = currentRequest();
+    // Race: a tag is revalidated during the rendering. With the time from before it, the entry counts as outdated.
+    const entry: CacheEntry = { value, lastModified: request.startMs };
+    // Race: a rendering that began later has finished first. The source version keeps its result.
+    const sourceVersion = request.startMs * VERSIONS_PER_MS + request.writes++;
+    await halo()
+      .set(await keyOf(key, type), entry, json, { sourceVersion })
+      .catch(ignoreFailedCondition);
+  }
+
+  return {
+    // OpenNext decides by this name where a deployment puts the pages of the build.
+    name: prerendered?.name ?? "halo",
+    async get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
+      // Notes the time before the rendering that may follow.
+      currentRequest();
+      const entry = (await halo().get(await keyOf(key, type), json<CacheEntry>()))?.value;
+      if (entry !== undefined) return entry.value === undefined ? null : entry;
+      return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
+    },
+    set,
+    // Leaves a tombstone, which hides the page of the build.
+    delete: (key: string) => set(key, undefined),
+  };
+}
+
+/** A tag alone expires at once. `stale` and `expire` are milliseconds since 1970. */
+type TagWrite = string | { readonly tag: string; readonly stale?: number; readonly expire?: number };
+
+/** Entries from up to `atMs` are stale, and unusable from `expiresMs` on. 0: at once, on every clock. Absent: never. */
+interface Revalidation {
+  readonly atMs: number;
+  readonly expiresMs?: number | undefined;
+}
+
+/** Calls reject with the client's errors, so that a page is never taken as fresh without a check. */
+export function haloTagCache({ halo }: TagCacheOptions) {
+  const since = async (tags: readonly string[], timeMs: number) =>
+    (await revalidationsOf(halo, tags)).filter(({ atMs }) => atMs >= timeMs);
+  return {
+    name: "halo",
+    mode: "nextMode" as const,
+    getLastRevalidated: async (tags: readonly string[]) =>
+      Math.max(0, ...(await since(tags, 0)).map(({ atMs }) => atMs)),
+    hasBeenRevalidated: async (tags: readonly string[], lastModified = Date.now()) =>
+      (await since(tags, lastModified)).some(({ expiresMs }) => expiresMs !== undefined && expiresMs <= Date.now()),
+    isStale: async (tags: readonly string[], lastModified = Date.now()) => (await since(tags, lastModified)).length > 0,
+    async writeTags(tags: readonly TagWrite[]): Promise<void> {
+      const results = await halo().batch(await Promise.all(tags.map(writeOf)));
+      // Race: a read of this request is still under way. It fills the old map, which later reads no longer use.
+      currentRequest().revalidations = new Map();
+      for (const result of results) if (!result.ok) ignoreFailedCondition(result.error);
+    },
+  };
+}
+
+/** A tag keeps its latest revalidation of each kind. So one that allows stale entries never undoes one that does not. */
+const KINDS = ["expired", "stale"] as const;
+
+/** All tags share a hash tag, so one call to one shard reads those of a page. They hold for all builds. */
+function tagKeyOf(tag: string, kind: (typeof KINDS)[number]): Promise<string> {
+  return hashedKey(`{next-tags}${kind}:`, tag);
+}
+
+async function writeOf(write: TagWrite) {
+  const { tag, stale, expire } = typeof write === "string" ? { tag: write, expire: Date.now() } : write;
+  const atMs = Math.ceil(stale ?? Date.now());
+  const isAtOnce = expire === undefined ? stale === undefined : expire <= atMs;
+  // JSON has no infinity.
+  const laterMs = Number.isFinite(expire) ? expire : undefined;
+  const revalidation: Revalidation = { atMs, expiresMs: isAtOnce ? 0 : laterMs };
+  // Race: two revalidations arrive out of order. The source version keeps the later one.
+  return op.set(await tagKeyOf(tag, isAtOnce ? "expired" : "stale"), revalidation, { sourceVersion: atMs });
+}
+
+/** OpenNext asks several times about the same tags. Only the first question of a request goes to Halo. */
+async function revalidationsOf(halo: () => Halo, tags: readonly string[]): Promise<readonly Revalidation[]> {
+  const known = currentRequest().revalidations;
+  const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));
+  const missing = keys.filter((key) => !known.has(key));
+  const entries = await halo().getMany(missing, json<Revalidation>());
+  for (const [at, key] of missing.entries()) known.set(key, entries[at]?.value);
+  return keys.flatMap((key) => known.get(key) ?? []);
+}
+
+interface OpenNextGlobals {
+  readonly process?: { readonly env: { readonly OPEN_NEXT_BUILD_ID?: string } };
+  /** The `AsyncLocalStorage` that has one object for each request. OpenNext's own caches use it too. */
+  readonly __openNextAls?: { getStore(): object | undefined };
+}
+
+interface RequestState {
+  /** When the request first used a cache, in milliseconds since 1970. */
+  readonly startMs: number;
+  writes: number;
+  /** What the request has read, by key. */
+  revalidations: Map<string, Revalidation | undefined>;
+}
+
+const requests = new WeakMap<object, RequestState>();
+
+/** Outside a request, each call gets a new state. */
+function currentRequest(): RequestState {
+  const store = (globalThis as OpenNextGlobals).__openNextAls?.getStore() ?? {};
+  const state = requests.get(store) ?? { startMs: Date.now(), writes: 0, revalidations: new Map() };
+  requests.set(store, state);
+  return state;
+}

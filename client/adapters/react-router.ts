@@ -1,0 +1,75 @@
+// A session storage for React Router (docs/use/frameworks.md). The caller passes React Router's `createSessionStorage`,
+// so that this package does not depend on the framework.
+
+import { type Halo, type Json, json, type SetOptions } from "../index.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
+import { hashedKey } from "./keys.ts";
+import { lifetimeOf, lifetimeUntil, SESSION_SECONDS } from "./lifetime.ts";
+
+export interface SessionStorageOptions<Cookie> {
+  readonly halo: Halo;
+  /** The cookie that holds the session's id, or its options. */
+  readonly cookie: Cookie;
+  /** How long a session lasts after its last change, if its cookie has no expiry. Default: 30 days. */
+  readonly ttlSeconds?: number | undefined;
+  /** Returns the tags for a session's data. A purge of a tag ends all sessions that have it. Default: none. */
+  readonly tags?: ((data: Json) => readonly string[]) | undefined;
+}
+
+/** React Router's `SessionIdStorageStrategy`. */
+export interface SessionStrategy<Cookie> {
+  readonly cookie?: Cookie;
+  createData(data: Json, expires?: Date): Promise<string>;
+  readData(id: string): Promise<Json>;
+  updateData(id: string, data: Json, expires?: Date): Promise<void>;
+  deleteData(id: string): Promise<void>;
+}
+
+interface SessionReader {
+  getSession(header?: string | null, options?: never): Promise<{ readonly data: object }>;
+}
+
+/** Returns `getSession`, `commitSession` and `destroySession`. Data is JSON. Calls reject with the client's errors. */
+export function haloSessionStorage<Cookie, Storage extends SessionReader>(
+  createSessionStorage: (strategy: SessionStrategy<Cookie>) => Storage,
+  options: SessionStorageOptions<NoInfer<Cookie>>,
+): Storage {
+  const storage = createSessionStorage(strategyOf(options));
+  return {
+    ...storage,
+    async getSession(header, parseOptions) {
+      const session = await storage.getSession(header, parseOptions);
+      // React Router keeps the id of a session that has ended. The next login would make a stolen cookie valid again.
+      return Object.keys(session.data).length > 0 ? session : await storage.getSession();
+    },
+  };
+}
+
+function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStrategy<Cookie> {
+  const { halo, cookie, ttlSeconds = SESSION_SECONDS, tags } = options;
+  const keyOf = (id: string) => hashedKey("session:react-router:", id);
+  const optionsOf = (data: Json, expiresAt: Date | undefined): SetOptions => ({
+    ...(expiresAt === undefined ? lifetimeOf(ttlSeconds * 1_000) : lifetimeUntil(expiresAt.getTime())),
+    tags: tags?.(data),
+  });
+  return {
+    cookie,
+    async createData(data, expires) {
+      const id = crypto.randomUUID();
+      await halo.set(await keyOf(id), data, json, optionsOf(data, expires));
+      return id;
+    },
+    async readData(id) {
+      const entry = await halo.get(await keyOf(id), json, { consistency: "strong" });
+      return entry === undefined || entry.isStale ? null : entry.value;
+    },
+    async updateData(id, data, expires) {
+      // Race: the session was destroyed or purged since this request read it. The write must not undo that logout.
+      const ifAlive = { ...optionsOf(data, expires), ifExists: true };
+      await halo.set(await keyOf(id), data, json, ifAlive).catch(ignoreFailedCondition);
+    },
+    async deleteData(id) {
+      await halo.delete(await keyOf(id));
+    },
+  };
+}

@@ -1,0 +1,68 @@
+// A driver for unstorage: `createStorage({ driver: haloDriver({ halo }) })`. Keys and values are those of
+// /v1/unstorage/ (worker/v1/unstorage.ts), which serves unstorage's own `http` driver.
+
+import { bytes, type Halo, text } from "../index.ts";
+import { KeyValueStore } from "./key-value-store.ts";
+import { lifetimeOf } from "./lifetime.ts";
+
+export interface HaloDriverOptions {
+  readonly halo: Halo;
+  /** The prefix of all stored keys, followed by a colon. Mounts that share a client each need their own. Default: none. */
+  readonly base?: string | undefined;
+  /** Lifetime of values that are stored without one, in seconds. Default: unlimited. */
+  readonly ttl?: number | undefined;
+}
+
+/** Options of one call. `ttl`: lifetime in seconds. */
+interface CallOptions {
+  readonly ttl?: number | undefined;
+}
+
+export default function haloDriver(options: HaloDriverOptions) {
+  const { halo, base = "" } = options;
+  const store = new KeyValueStore(halo);
+  const prefix = base.replace(/:*$/, base === "" ? "" : ":");
+  const lifetimeFor = ({ ttl = options.ttl ?? 0 }: CallOptions = {}) => lifetimeOf(ttl * 1_000);
+  return {
+    name: "halo",
+    options,
+    getInstance: () => halo,
+    hasItem: async (key: string) => (await store.head(prefix + key)) !== undefined,
+    getItem: async (key: string) => (await store.get(prefix + key, text)) ?? null,
+    getItems: async (items: readonly { readonly key: string }[]) => {
+      const values = await store.getTexts(items.map(({ key }) => prefix + key));
+      return items.map(({ key }, at) => ({ key, value: values[at] ?? null }));
+    },
+    getItemRaw: async (key: string) => (await store.get(prefix + key, bytes)) ?? null,
+    getMeta: async (key: string) => {
+      const info = await store.head(prefix + key);
+      if (info === undefined) return null;
+      const { ageSeconds = 0, lifetimeSeconds } = info;
+      const mtime = new Date(Date.now() - ageSeconds * 1_000);
+      return lifetimeSeconds === undefined ? { mtime } : { mtime, ttl: lifetimeSeconds - ageSeconds };
+    },
+    setItem: (key: string, value: string, call?: CallOptions) =>
+      store.set(prefix + key, value, text, lifetimeFor(call)),
+    setItemRaw: (key: string, value: string | ArrayBufferView | ArrayBuffer, call?: CallOptions) =>
+      typeof value === "string"
+        ? store.set(prefix + key, value, text, lifetimeFor(call))
+        : store.set(prefix + key, bytesOf(value), bytes, lifetimeFor(call)),
+    removeItem: async (key: string) => {
+      await store.delete(prefix + key);
+    },
+    getKeys: async (below = "") => {
+      const keys: string[] = [];
+      for await (const names of store.pages(prefix + below))
+        keys.push(...names.map((name) => name.slice(prefix.length)));
+      // unstorage cannot name a key with a slash, because it writes every slash as a colon.
+      return keys.filter((key) => !key.includes("/"));
+    },
+    clear: (below = "") => store.clear(prefix + below),
+  };
+}
+
+/** Returns the bytes without copying them. Other values stay as they are, so that the client refuses them. */
+function bytesOf(value: ArrayBufferView | ArrayBuffer): Uint8Array {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  return value instanceof ArrayBuffer ? new Uint8Array(value) : value;
+}

@@ -1,0 +1,30 @@
+// The default options of a client's calls.
+
+import type { Codec, Json } from "../codec.ts";
+import type { Consistency } from "./call-options.ts";
+import type { GetOrSetOptions } from "./fill-options.ts";
+
+/**
+ * Default options for every call of a client. An option of the call itself takes precedence. Times apply to the values
+ * that the client writes, except by `batch`, `transaction` and `touch`.
+ */
+export interface Defaults
+  extends Pick<
+    GetOrSetOptions,
+    | "ttlSeconds"
+    | "staleWhileRevalidateSeconds"
+    | "staleIfErrorSeconds"
+    | "leaseMs"
+    | "waitMs"
+    | "onWaitTimeout"
+    | "waitUntil"
+    | "earlyRefresh"
+    | "onRefreshError"
+  > {
+  /** How values are stored. Default: JSON. Operations of `op` use JSON unless they have their own codec. */
+  readonly codec?: Codec<Json> | undefined;
+  /** The consistency level of reads. Default: that of the deployment. */
+  readonly consistency?: Consistency | undefined;
+  /** Milliseconds for each call, including retries. Default: 15,000. */
+  readonly deadlineMs?: number | undefined;
+}

@@ -1,0 +1,60 @@
+// What `getOrSet` takes and returns.
+
+import type { HaloError } from "../errors.ts";
+import type { Lifetime, SetOptions } from "../headers.ts";
+import type { ReadOptions } from "./call-options.ts";
+
+export interface LoadContext {
+  readonly key: string;
+  /** Aborts when the lease has ended or the caller gives up. Pass it on to `fetch`. */
+  readonly signal: AbortSignal;
+  /**
+   * Changes how the value is stored, after the loader has seen the data. An option that you do not name keeps the value
+   * from the call.
+   */
+  readonly setOptions: (options: StoreOptions) => void;
+  /** Keeps the value out of the cache. The call still returns what the loader returns. */
+  readonly skip: () => undefined;
+}
+
+/** How `getOrSet` stores a value. */
+export interface StoreOptions extends Lifetime, Pick<SetOptions, "tags" | "metadata"> {}
+
+export type Loader<T> = (context: LoadContext) => T | Promise<T>;
+
+export interface GetOrSetOptions extends ReadOptions, StoreOptions {
+  /** Milliseconds that the loader may take. After that, another caller may load. Default: 10,000; at most 60,000. */
+  readonly leaseMs?: number | undefined;
+  /** Milliseconds to wait for another caller's loader. Default: 5,000; at most 30,000. */
+  readonly waitMs?: number | undefined;
+  /** What to do if the wait ends without a value: `load` without storing (default), or `throw` a `HaloTimeoutError`. */
+  readonly onWaitTimeout?: "load" | "throw" | undefined;
+  /**
+   * Keeps a refresh running after the call has returned. In Workers: `(promise) => ctx.waitUntil(promise)`. Absent: the
+   * call waits for the refresh.
+   */
+  readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
+  /**
+   * How early some reads refresh the value before it is stale. 1 is usual, and a larger number refreshes earlier.
+   * Default: no early refresh.
+   */
+  readonly earlyRefresh?: number | undefined;
+  /**
+   * Called with errors that the call does not throw, because it returned a stale value instead, or had already returned
+   * when the refresh failed.
+   */
+  readonly onRefreshError?: ((error: unknown) => void) | undefined;
+}
+
+export interface Filled<T> {
+  readonly value: T;
+  /**
+   * Where the value comes from. `cache`: the cache, and the value is fresh. `stale`: the cache, but the value is stale.
+   * `loaded`: the loader, and the value was stored. `unstored`: the loader, but the value was not stored.
+   */
+  readonly source: "cache" | "stale" | "loaded" | "unstored";
+  /** Version of the entry that was read or stored. Undefined: the value was not stored. */
+  readonly version: number | undefined;
+  /** Why the loaded value was not stored. Undefined if the loader skipped it, or if another caller has the lease. */
+  readonly storeError?: HaloError | undefined;
+}

@@ -1,0 +1,92 @@
+// The options of a client, and their defaults.
+
+import { Core } from "../core.ts";
+import { invalid } from "../errors.ts";
+import { RETRIES_MAX, RETRY_DEFAULTS, type RetryOptions } from "../retry.ts";
+import {
+  bindingTransport,
+  type Fetch,
+  type HaloBinding,
+  httpTransport,
+  type LazyTransport,
+  type Transport,
+} from "../transport.ts";
+import type { Defaults } from "./defaults.ts";
+import { defined } from "./given.ts";
+
+export interface ClientOptions extends Defaults {
+  /** The namespace: up to 64 lower-case letters, digits, `.`, `_` and `-`. Default: the default namespace. */
+  readonly namespace?: string | undefined;
+  /**
+   * Milliseconds for each attempt. Default: 6,000. It should exceed the edge's own deadline of 5,000, because the
+   * edge's answer says what went wrong. Each 100 kB of a body add a second, and a stream has until the deadline.
+   */
+  readonly attemptMs?: number | undefined;
+  readonly retry?: Partial<RetryOptions> | undefined;
+  /**
+   * Whether the client creates idempotency keys. If not, it does not repeat a change that may have been applied.
+   * Default: true.
+   */
+  readonly idempotency?: boolean | undefined;
+}
+
+export interface HttpOptions extends ClientOptions {
+  /** URL of the deployment, such as `https://halo.example.workers.dev`. */
+  readonly url: string;
+  readonly token: string;
+  /** The function that sends requests. Default: the global `fetch`. */
+  readonly fetch?: Fetch | undefined;
+}
+
+export interface BindingOptions extends ClientOptions {
+  /**
+   * The entrypoint `HaloEntrypoint`: `ctx.exports.HaloEntrypoint` of the same Worker, or a service binding such as
+   * `env.HALO`.
+   */
+  readonly binding: HaloBinding | ServiceBinding;
+  /**
+   * The `request.cf` of the request that this Worker serves. It tells Halo in which region the Worker runs, because a
+   * binding does not. Without it, Halo starts no read replica near the Worker.
+   */
+  readonly cf?: object | null | undefined;
+}
+
+export interface TransportOptions extends ClientOptions {
+  readonly transport: Transport;
+}
+
+export type HaloOptions = HttpOptions | BindingOptions | TransportOptions;
+
+/** A service binding as `wrangler types` declares it if it does not know the other Worker's code. */
+export interface ServiceBinding {
+  fetch(...request: never): Promise<unknown>;
+  connect(...address: never): unknown;
+}
+
+const DEFAULTS = { deadlineMs: 15_000, attemptMs: 6_000, leaseMs: 10_000, waitMs: 5_000, idempotency: true };
+
+export function createCore(given: HaloOptions): Core {
+  // The core does not get the token, because `console.log(halo)` prints the core.
+  const { transport, binding, cf, url, token, fetch, retry, ...options }: AnyOptions = given;
+  return new Core({
+    ...DEFAULTS,
+    ...defined(options),
+    transport: binding ? bindingTransport(binding as HaloBinding, cf) : lazily(transport ?? httpOf(url, token, fetch)),
+    retry: { ...RETRY_DEFAULTS, ...retry },
+    budget: { retries: RETRIES_MAX },
+  });
+}
+
+type AnyOptions = Partial<HttpOptions & BindingOptions & TransportOptions>;
+
+function lazily(transport: Transport): LazyTransport {
+  return (request, signal) => transport(request, signal());
+}
+
+function httpOf(url: string | undefined, token: string | undefined, fetch: Fetch | undefined): Transport {
+  if (url && token) return httpTransport(url, token, fetch);
+  throw invalid(
+    "not-connected",
+    "expected binding: HaloEntrypoint (see `npx halo-cache init --beside`), or url and token",
+  );
+}

@@ -1,0 +1,65 @@
+// The store of responses through a client, in its namespace.
+
+import { type BytesReply, type Call, type Core, callOf } from "../core.ts";
+import { infoOf } from "../entry.ts";
+import { HaloFillRefusedError, HaloPreconditionFailedError, numberOf } from "../errors.ts";
+import { type Headers, writeHeaders } from "../headers.ts";
+import { decodeRecord } from "./record.ts";
+import { LEASE_MS, type Look, type Store } from "./store.ts";
+
+const KEYS = "/v1/kv/";
+const HOWEVER_STALE = { "Cache-Control": "max-stale" };
+
+/** `signal`: ends reads. Writes go on, because other callers wait for them. */
+export function clientStore(core: Core, signal?: AbortSignal): Store {
+  // The deployment's default does not apply: only strong reads never return what was purged.
+  const { consistency = "strong" } = core.options;
+  const get = async (key: string, headers: Headers, waitMs?: number) => {
+    const call = callOf("GET", KEYS, key, { headers, waitMs, kind: "read", mayMiss: true });
+    return lookOf(await core.send(call, { consistency, signal }));
+  };
+  const change = (method: Call["method"], path: string, key: string, more: Partial<Call>) =>
+    core.send(callOf(method, path, key, { kind: "repeatable", mayMiss: true, ...more }), {}).then(
+      () => true,
+      (error) => {
+        if (error instanceof HaloFillRefusedError || error instanceof HaloPreconditionFailedError) return false;
+        throw error;
+      },
+    );
+  return {
+    read: (key) => get(key, HOWEVER_STALE),
+    async fill(key, waitMs) {
+      const near = consistency === "strong" ? undefined : await get(key, {});
+      if (near?.value !== undefined && near.value.stale === undefined) return near;
+      const wish = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": core.newKey() };
+      return await get(key, wish, waitMs);
+    },
+    async open(key, { first, last }) {
+      const headers = { ...HOWEVER_STALE, Range: `bytes=${first}-${last}` };
+      const call = callOf("GET", KEYS, key, { headers, kind: "read", mayMiss: true });
+      const { status, body } = await core.send({ ...call, isStreamed: true }, { consistency: "strong", signal });
+      return status === 404 ? undefined : (body ?? undefined);
+    },
+    put(key, body, retention, { token, version } = {}) {
+      const headers = { ...writeHeaders({ ...retention, ifVersion: version }), "Halo-Fill-Token": token };
+      return change("PUT", KEYS, key, { headers, body, kind: "keyed" });
+    },
+    async release(key, token) {
+      await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token } });
+    },
+    async touch(key, ttlSeconds) {
+      await change("POST", "/v1/touch/", key, { headers: writeHeaders({ ttlSeconds }), kind: "keyed" });
+    },
+    async delete(key, version) {
+      await change("DELETE", KEYS, key, { headers: writeHeaders({ ifVersion: version }), kind: "keyed" });
+    },
+  };
+}
+
+function lookOf(reply: BytesReply): Look {
+  const { status, headers, body } = reply;
+  const token = numberOf(headers["halo-fill-token"]);
+  if (status !== 200) return { value: undefined, token };
+  const { version, ageSeconds: residentSeconds = 0 } = infoOf(reply);
+  return { value: { record: decodeRecord(body), version, residentSeconds, stale: headers["halo-stale"] }, token };
+}

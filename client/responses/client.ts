@@ -1,0 +1,143 @@
+// `halo.fetch` and `halo.cache`. The client loads this module at their first use.
+
+import type { ResponsePolicy } from "../../common/http/response-policy.ts";
+import type { Core } from "../core.ts";
+import { invalid } from "../errors.ts";
+import type { FetchOptions, MatchOptions, RequestLike } from "../options/response-options.ts";
+import { clientStore } from "./client-store.ts";
+import { respond } from "./engine.ts";
+import { findEntry } from "./entry.ts";
+import { fetchUncached } from "./exchange.ts";
+import { LOAD_MS } from "./load.ts";
+import { Recording } from "./recording.ts";
+import { discard, fieldsOf, headOf, storedReply } from "./reply.ts";
+import { namesIn } from "./rules/fields.ts";
+import type { OriginRequest, Selector } from "./rules/forwarding.ts";
+import { cacheUrl } from "./rules/query.ts";
+import { ttlSeconds, wishesOf } from "./rules/reuse.ts";
+import { judge } from "./rules/storing.ts";
+
+/** The lifetime of a response that `cache.put` gets without one, unless the client has a default. */
+const PUT_TTL_SECONDS = 7_200;
+/** A program that sets these headers wants the origin to get them. */
+const KEY_HEADERS = ["user-agent", "referer"];
+/** The directive for each value of the option `cache` (Fetch standard, "cache mode"). */
+const CACHE_MODES: Readonly<Record<string, string>> = {
+  "no-store": "no-store",
+  "no-cache": "no-cache",
+  reload: "no-cache",
+  "force-cache": "max-stale",
+  "only-if-cached": "only-if-cached",
+};
+
+export async function cachedFetch(
+  core: Core,
+  input: RequestLike,
+  init: RequestInit & FetchOptions = {},
+): Promise<Response> {
+  checkTimes(init);
+  const request = new Request(input as Request, init);
+  const { waitUntil = core.options.waitUntil, keyHeaders = KEY_HEADERS, fetch: ask = fetchUncached } = init;
+  const policy = { ...init, waitUntil, keyHeaders };
+  const selector = selectorOf(request, policy);
+  const { method, redirect, signal } = request;
+  const wishes = new Map(wishesOf(selector.fields));
+  // Only the runtime's `fetch` checks a digest.
+  const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
+  if (mode !== undefined) wishes.set(mode, "");
+  const send = async ({ url, fields }: OriginRequest, isShared: boolean) => {
+    const headers = [...fields];
+    // A browser would add its cookies unseen.
+    const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
+    return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
+  };
+  const store = clientStore(core, signal);
+  return await respond({
+    ...selector,
+    policy,
+    store,
+    method,
+    wishes,
+    signal,
+    send,
+    replacesFresh: mode === "no-cache",
+    takesRedirects: redirect === "manual",
+  });
+}
+
+export async function match(core: Core, input: RequestLike, options: MatchOptions = {}): Promise<Response | undefined> {
+  const selector = queryOf(input, options, ["ignoreSearch", "ignoreVary"]);
+  if (selector === undefined) return undefined;
+  const store = clientStore(core);
+  const { response } = await findEntry(store, selector, "read");
+  if (response === undefined || ttlSeconds(response) <= 0) return undefined;
+  return await storedReply(store, { ...selector, method: "GET" }, response, `hit; ttl=${ttlSeconds(response)}`);
+}
+
+export async function put(core: Core, input: RequestLike, response: Response): Promise<void> {
+  const selector = queryOf(input, {}, []);
+  const head = headOf(response);
+  if (selector === undefined) throw new TypeError("cache.put: expected a GET request");
+  if (head.status === 206 || namesIn(head.fields.get("vary")).includes("*") || response.bodyUsed)
+    throw new TypeError("cache.put: expected an unread response without the status 206 and without Vary: *");
+  const policy = { ttlSeconds: core.options.ttlSeconds ?? PUT_TTL_SECONDS };
+  const [nowMs, hasCredentials] = [Date.now(), selector.fields.has("authorization")];
+  const verdict = judge(head, { policy, tags: [], hasCredentials, requestMs: nowMs, responseMs: nowMs });
+  const refusal = (reason: string) => new TypeError(`cache.put: not stored (${reason}); see docs/use/responses.md`);
+  if (verdict === "tags" || verdict === "too-large") throw refusal(verdict);
+  if (typeof verdict === "string") return discard(response);
+  const recording = new Recording(response);
+  recording.skip();
+  await recording.record(LOAD_MS, async (body) => {
+    if (typeof body === "string") throw refusal(body);
+    const entry = await findEntry(clientStore(core.with({ consistency: "strong" })), selector, "read");
+    await entry.save({ ...verdict, statusText: response.statusText, size: body.byteLength, body }, false);
+  });
+}
+
+export async function remove(
+  core: Core,
+  input: RequestLike,
+  options: MatchOptions & { readonly ignoreVary?: boolean } = {},
+): Promise<boolean> {
+  const selector = queryOf(input, options, ["ignoreSearch"]);
+  if (selector === undefined) return false;
+  const store = clientStore(core.with({ consistency: "strong" }));
+  const entry = await findEntry(store, selector, "read");
+  const { index, urlKey, key } = entry.place;
+  // A caller cannot know by which headers fetched responses were stored, so this removes them all.
+  if (index === undefined || index.isStrict || index.vary.length === 0 || options.ignoreVary === true) {
+    await store.delete(urlKey);
+    return index !== undefined;
+  }
+  await (entry.isFirst ? entry.vacate() : store.delete(key));
+  return entry.response !== undefined;
+}
+
+/** Undefined: the request is no GET. `unsupported`: options of the Cache API in browsers that Workers lack too. */
+function queryOf(input: RequestLike, options: MatchOptions, unsupported: readonly string[]): Selector | undefined {
+  const option = unsupported.find((name) => Reflect.get(options, name));
+  if (option !== undefined) throw new TypeError(`the option ${option} is not supported`);
+  const request = typeof input === "object" && "method" in input ? input : new Request(`${input}`);
+  return request.method === "GET" || options.ignoreMethod
+    ? selectorOf(request, { keyHeaders: KEY_HEADERS })
+    : undefined;
+}
+
+function selectorOf(request: Request, policy: ResponsePolicy): Selector {
+  const { href, protocol, username, password } = new URL(request.url);
+  if (!/^https?:$/.test(protocol) || username !== "" || password !== "")
+    throw new TypeError("expected an http or https URL without credentials");
+  const fields = fieldsOf(request);
+  // A fragment is in no key, so the origin must not see it.
+  const ownUrl = href.replace(/#.*/, "");
+  return { url: cacheUrl(ownUrl, policy), ownUrl, fields, policy };
+}
+
+function checkTimes(policy: ResponsePolicy): void {
+  for (const name of ["ttlSeconds", "staleWhileRevalidateSeconds", "staleIfErrorSeconds"] as const) {
+    const seconds = policy[name] ?? 0;
+    if (!Number.isSafeInteger(seconds) || seconds < 0)
+      throw invalid("malformed-ttl", `${name} is ${seconds}: expected whole seconds, 0 or more`);
+  }
+}

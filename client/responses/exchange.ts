@@ -1,0 +1,112 @@
+// One request on its way through the cache, and the two ways in which it reaches the origin.
+
+import type { FetchOptions } from "../options/response-options.ts";
+import { initOf } from "./reply.ts";
+import type { Directives } from "./rules/directives.ts";
+import { type Fields, type Head, hopByHop, without } from "./rules/fields.ts";
+import {
+  hasCredentials,
+  isWebSocket,
+  type OriginRequest,
+  type Selector,
+  sharedRequest,
+  variesByRoute,
+} from "./rules/forwarding.ts";
+import { judge, type Storable } from "./rules/storing.ts";
+import type { Store } from "./store.ts";
+
+export interface Exchange extends Selector {
+  readonly store: Store;
+  readonly method: string;
+  /** The directives of the request. */
+  readonly wishes: Directives;
+  readonly policy: Omit<FetchOptions, "fetch">;
+  /** Whether the caller takes a redirect as its answer. */
+  readonly takesRedirects: boolean;
+  /** Whether the caller may remove a fresh response by loading a newer one. Absent: it may be any visitor, and may not. */
+  readonly replacesFresh?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Sends the request to the origin with this URL and these fields. Rejects if there is no response. `isShared`: the response may be
+   * stored, so nothing else of the caller's request may reach the origin.
+   */
+  send(request: OriginRequest, isShared: boolean): Promise<Response>;
+}
+
+/** What workerd tells Cloudflare's cache for `cache: "no-store"`. That option would also tell the origin `no-cache`. */
+const CLOUDFLARE_BYPASS = { cacheTtl: -1, cacheLevel: "bypass" };
+
+/**
+ * Passes by the runtime's own cache, which no purge reaches. A browser's cache stays in use for unshared requests.
+ * `ofWorkers`: more options for workerd's `fetch`.
+ */
+export function fetchUncached(request: Request, isShared: boolean, ofWorkers: object = {}): Promise<Response> {
+  if (!("cf" in request)) return fetch(request, isShared ? { cache: "no-store" } : {});
+  return fetch(request, { ...ofWorkers, cf: { ...Object(request.cf), ...CLOUDFLARE_BYPASS } } as RequestInit);
+}
+
+/** Sends the request as the caller has made it. Its response must not be stored. */
+export function sendUnshared({ ownUrl, fields, send }: Exchange): Promise<Response> {
+  // The runtime writes the host and the framing itself.
+  const sent = without(fields, [...hopByHop(fields.get("connection")), "host", "content-length", "expect"]);
+  if (isWebSocket(fields)) sent.set("upgrade", "websocket");
+  return send({ url: ownUrl, fields: sent }, false);
+}
+
+const OWN_FIELDS = [
+  // The request may name codings instead (`Selector.codings`).
+  ["accept-encoding", "identity"],
+  // Another cache on the way may still have what was purged here.
+  ["cache-control", "max-age=0"],
+  ["user-agent", "halo-cache"],
+] as const;
+
+/** Sends the request that all callers of a variant have in common. `more`: conditions, or a range. */
+export async function sendShared(
+  { send, codings }: Exchange,
+  { url, fields }: OriginRequest,
+  more: Fields = new Map(),
+): Promise<Response> {
+  const response = await send({ url, fields: new Map([...OWN_FIELDS, ...fields, ...more]) }, true);
+  if (codings !== undefined) return response;
+  // Some origins compress unasked. Every runtime's `fetch` decodes these two codings, and leaves their headers.
+  const isDecoded = response.url !== "" && /^(?:gzip|br)$/.test(response.headers.get("content-encoding") ?? "");
+  if (!isDecoded || response.redirected) return response;
+  const decoded = new Response(response.body, initOf(response));
+  for (const name of ["content-encoding", "content-length"]) decoded.headers.delete(name);
+  const tag = decoded.headers.get("etag");
+  if (tag?.startsWith('"')) decoded.headers.set("etag", `W/${tag}`);
+  return decoded;
+}
+
+/** Returns what to store of a response that has just arrived, or the reason against it. */
+export function verdictOn(exchange: Exchange, response: Response, head: Head, requestMs: number): Storable | string {
+  const { policy } = exchange;
+  // The response is that of another URL, and the lifetime of the redirect is unknown.
+  if (response.redirected) return "redirected";
+  const tags = typeof policy.tags === "function" ? policy.tags(response) : (policy.tags ?? []);
+  const responseMs = Date.now();
+  const verdict = judge(head, {
+    policy,
+    tags,
+    hasCredentials: hasCredentials(sharedRequest(exchange).fields, policy),
+    requestMs,
+    responseMs,
+  });
+  return typeof verdict !== "string" && variesByRoute(head.fields, policy) ? "vary" : verdict;
+}
+
+/**
+ * Lets a change of the store finish after the reply. Without `waitUntil`, returns a promise that the reply must wait for.
+ * A failure of the change does not concern the caller.
+ */
+export function inBackground({ policy }: Exchange, work: Promise<unknown>): Promise<void> | undefined {
+  const ended = work.then(ignore, ignore);
+  if (policy.waitUntil === undefined) return ended;
+  policy.waitUntil(ended);
+  return undefined;
+}
+
+export function ignore(): undefined {
+  return undefined;
+}

@@ -1,0 +1,175 @@
+// Pure. Decides what reaches the origin if the response may be stored, and which variant that is.
+//
+// Invariant: everything that reaches the origin is part of the variant's name, unless the policy trusts it. So a caller
+// can only change what callers with the same request get, even if the origin forgets a Vary.
+//
+//   shared request   what callers have in common; for a URL that is known to be cacheable
+//   exact request    also the browser's fields, and what the policy ignores; for any other URL
+//
+// The response to an exact request suits its caller whether or not it is stored. So the origin need not be asked twice,
+// and a one-time link works.
+
+import type { ResponsePolicy } from "../../../common/http/response-policy.ts";
+import { type Fields, HOP_BY_HOP, namesIn } from "./fields.ts";
+
+/** What selects the response to a request. */
+export interface Selector {
+  /** The URL without the parameters that the policy ignores (query.ts), and the caller's own. */
+  readonly url: string;
+  readonly ownUrl: string;
+  readonly fields: Fields;
+  readonly policy: ResponsePolicy;
+  /** The result of `acceptedCodings`. Absent: the transport decodes bodies, so the cache asks for none that is encoded. */
+  readonly codings?: string | undefined;
+}
+
+export interface OriginRequest {
+  readonly url: string;
+  readonly fields: Fields;
+}
+
+/** The content codings that select a variant. */
+const CODINGS = ["br", "deflate", "gzip", "zstd"];
+const CREDENTIALS = ["authorization", "cookie"];
+
+/** Fields that the cache answers or sets itself. */
+const OF_THE_CACHE =
+  /^(?:accept-encoding|cache-control|content-length|expect|host|if-(?:modified-since|none-match|range)|pragma|range)$/;
+
+// The following lists name each field, and no open prefix such as `X-Forwarded-*`, `CF-*` or `Sec-*`. Gateways name the
+// user in headers like X-Forwarded-User, CF-Access-Client-Id and Sec-Username, so an unknown field must be in the key.
+
+/** Fields that describe the browser and the page that it comes from. */
+const OF_THE_BROWSER = anyOf([
+  "user-agent|referer|dnt|priority|purpose|upgrade-insecure-requests",
+  "sec-(?:ch-.*|fetch-.*|gpc|purpose|speculation-tags|browsing-topics)",
+]);
+
+/** Fields that describe the route of one request: addresses, and the ids of traces and requests. */
+const OF_THE_ROUTE = anyOf([
+  "x-forwarded-for|x-original-forwarded-for|x-real-ip|(?:true|fly|fastly|x|x-cluster)-client-ip|do-connecting-ip|cdn-loop",
+  "traceparent|tracestate|baggage|sentry-trace|uber-trace-id|grpc-trace-bin|newrelic|elastic-apm-traceparent|sw8",
+  "b3|x-b3-(?:traceid|spanid|parentspanid|sampled|flags)|x-ot-span-context|ot-tracer-(?:traceid|spanid|sampled)",
+  "(?:x-)?(?:request|correlation)-id|request-context|x-(?:request|queue)-start|x-trace-id|x-dynatrace|x-instana-[tsl]",
+  "x-datadog-(?:trace-id|parent-id|sampling-priority|origin|tags)|x-cloud-trace-context|x-appengine-request-log-id",
+  "x-amzn-trace-id|x-amzn-requestid|x-amz-cf-id|cloudfront-viewer-address|fly-(?:request-id|traceparent|tracestate)",
+  "x-azure-(?:ref|clientip|socketip|requestchain)|x-arr-log-id|x-appgw-trace-id|x-ms-(?:client-)?request-id",
+  "x-vercel-(?:id|forwarded-for|proxied-for)|x-nf-(?:request-id|client-connection-ip)|rndr-id|x-railway-request-id",
+  "x-envoy-(?:external-address|attempt-count|expected-rq-timeout-ms)|x-varnish|x-timer|fastly-ff|x-kong-request-id",
+  "x-newrelic-(?:id|transaction)|x-unique-id|x-client-port|client-ip|connect-time|total-route-time|akamai-origin-hop",
+  "cf-(?:ray|request-id|visitor|connecting-(?:ip|ipv6|o2o)|pseudo-ipv4|ew-via|worker|timezone|bot-score|ja3-hash|ja4)",
+  "cf-(?:ip(?:country|city|continent|latitude|longitude)|region|region-code|metro-code|postal-code)",
+]);
+
+/** The members of Via by which Halo's proxies detect a loop. Others may name one of many servers, as CloudFront's do. */
+const VIA_HALO = /1\.1 halo-\w+/g;
+/** The parameters of Forwarded that hold addresses (RFC 7239 section 5). */
+const FORWARDED_ADDRESSES = /(?<=^|[;,])\s*(?:for|by)=(?:"[^"]*"|[^;,]*);?/gi;
+
+/** `vary`: the fields by which the origin varies. It gets the browser's fields among them. */
+export function sharedRequest(selector: Selector, vary: readonly string[] = []): OriginRequest {
+  const isSent = (name: string) =>
+    !isIn(selector.policy.ignoreHeaders, name) &&
+    (!OF_THE_BROWSER.test(name) || vary.includes(name) || isNamed(selector.policy, name));
+  return { url: selector.url, fields: keyedFields(selector, isSent) };
+}
+
+/** Undefined: the policy ignores the caller's credentials, so it asks for the anonymous response. */
+export function exactRequest(selector: Selector): OriginRequest | undefined {
+  const { ownUrl, fields, policy } = selector;
+  if (CREDENTIALS.some((name) => fields.has(name) && isIn(policy.ignoreHeaders, name))) return undefined;
+  return { url: ownUrl, fields: keyedFields(selector, () => true) };
+}
+
+/** Whether a request lacks something of the caller's own, apart from addresses and the ids of traces. */
+export function isStripped(sent: OriginRequest, selector: Selector): boolean {
+  return sent.url !== selector.ownUrl || sent.fields.size < keyedFields(selector, () => true).size;
+}
+
+/** Whether the caller's request has an address or another field of its route that `sent` lacks. */
+export function lacksRoute(sent: OriginRequest, { fields }: Selector): boolean {
+  return [...fields.keys()].some((name) => OF_THE_ROUTE.test(name) && !sent.fields.has(name));
+}
+
+/**
+ * Whether a response varies by a field of the route, which is in no key. It must not be shared: the platform or a
+ * middleware may have used that field although the request for the origin lacked it.
+ */
+export function variesByRoute(response: Fields, policy: ResponsePolicy): boolean {
+  const isUnkeyed = (name: string) => !isNamed(policy, name) && !isIn(policy.ignoreHeaders, name);
+  return namesIn(response.get("vary")).some((name) => OF_THE_ROUTE.test(name) && isUnkeyed(name));
+}
+
+function keyedFields({ fields, policy, codings }: Selector, isSent: (name: string) => boolean): Fields {
+  const keyed = new Map<string, string>(codings ? [["accept-encoding", codings]] : []);
+  for (const [name, value] of fields) {
+    if (OF_THE_CACHE.test(name) || HOP_BY_HOP.includes(name) || !isSent(name)) continue;
+    if (isNamed(policy, name)) keyed.set(name, value);
+    else if (name === "forwarded") keyed.set(name, value.replace(FORWARDED_ADDRESSES, ""));
+    else if (name === "via") {
+      const halos = value.match(VIA_HALO);
+      if (halos !== null) keyed.set(name, halos.join(", "));
+    } else if (!OF_THE_ROUTE.test(name)) keyed.set(name, value);
+  }
+  return keyed;
+}
+
+/** Reduces Accept-Encoding (RFC 9110 section 12.5.3) to one of a few values. "": the caller accepts no coding. */
+export function acceptedCodings(fields: Fields): string {
+  const members = namesIn(fields.get("accept-encoding")).filter((member) => !/;\s*q=0(?:\.0*)?$/.test(member));
+  const accepted = members.map((member) => member.replace(/\s*;.*/, ""));
+  return CODINGS.filter((coding) => accepted.includes(coding)).join(", ");
+}
+
+/** Returns why the cache must leave a GET or HEAD to the origin, or undefined. */
+export function bypassReason(fields: Fields, policy: ResponsePolicy): string | undefined {
+  if (fields.has("cookie") && !isNamed(policy, "cookie") && !isIn(policy.ignoreHeaders, "cookie")) return "cookie";
+  // This credential is hop-by-hop, and so in no key. Yet a middleware may have used it.
+  if (fields.has("proxy-authorization")) return "authorization";
+  // Only the origin evaluates these conditions (RFC 9111 section 4.3.2).
+  if (fields.has("if-match") || fields.has("if-unmodified-since")) return "condition";
+  if (isWebSocket(fields)) return "upgrade";
+  // The origin must not get a field that Connection names. Yet a middleware may have used it, so no key may lack it.
+  const isHiding = namesIn(fields.get("connection")).some((name) => fields.has(name) && !HOP_BY_HOP.includes(name));
+  return isHiding ? "connection" : undefined;
+}
+
+export function isWebSocket(fields: Fields): boolean {
+  return fields.get("upgrade")?.toLowerCase() === "websocket";
+}
+
+/** Whether a response needs the origin's explicit leave to be stored (RFC 9111 section 3.5). */
+export function hasCredentials(sent: Fields, policy: ResponsePolicy): boolean {
+  return sent.has("authorization") || (sent.has("cookie") && isIn(policy.trustHeaders, "cookie"));
+}
+
+/**
+ * Returns a text that two requests share only if they may share a response (RFC 9111 section 4.1). `fields`: in a fixed
+ * order. `policy`: undefined if `vary` alone decides.
+ */
+export function variantText(fields: Fields, vary: readonly string[], policy: ResponsePolicy | undefined): string {
+  let text = "";
+  for (const [name, value] of fields) if (selects(name, vary, policy)) text += `${name}:${value}\n`;
+  return text;
+}
+
+/** Returns the fields that `variantText` uses. */
+export function selectingFields(fields: Fields, vary: readonly string[], policy: ResponsePolicy): Fields {
+  return new Map([...fields].filter(([name]) => selects(name, vary, policy)));
+}
+
+function selects(name: string, vary: readonly string[], policy: ResponsePolicy | undefined): boolean {
+  return vary.includes(name) || (policy !== undefined && !isIn(policy.trustHeaders, name));
+}
+
+function anyOf(patterns: readonly string[]): RegExp {
+  return new RegExp(`^(?:${patterns.join("|")})$`);
+}
+
+function isNamed({ keyHeaders, trustHeaders }: ResponsePolicy, name: string): boolean {
+  return isIn(keyHeaders, name) || isIn(trustHeaders, name);
+}
+
+function isIn(names: readonly string[] | undefined, name: string): boolean {
+  return names?.some((listed) => listed.toLowerCase() === name) === true;
+}

@@ -1,0 +1,172 @@
+// Pure. Decides whether a shared cache may store a response, and for how long. Sections are those of RFC 9111.
+
+import { formatHttpDate, parseHttpDateMs } from "../../../common/http/http-date.ts";
+import type { ResponsePolicy } from "../../../common/http/response-policy.ts";
+import { areTagsValid, tagsOf } from "../../../common/http/tags.ts";
+import { LARGE_VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { type Directives, deltaSeconds, parseCacheControl, parseTargeted } from "./directives.ts";
+import { FIELD_NAME, type Fields, type Head, hopByHop, namesIn, without } from "./fields.ts";
+
+export const BODY_BYTES_MAX = LARGE_VALUE_BYTES_MAX;
+/** The most characters in the names and values of a stored response's fields. */
+export const HEAD_CHARS_MAX = 32 * 1024;
+/** How long a stale response is kept for validation, and served if the origin cannot be reached (section 4.2.4). */
+export const STALE_SECONDS = 3_600;
+/** A guessed lifetime is this share of the time since the last change (section 4.2.2), and a day at most. */
+const HEURISTIC_SHARE = 0.1;
+const HEURISTIC_SECONDS_MAX = 86_400;
+
+/** Statuses that may be stored without an explicit lifetime (RFC 9110 section 15.1). */
+const HEURISTIC_STATUSES = [200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501];
+/** Statuses that answer one request's range or condition, and those that RFC 6585 forbids to store. */
+const UNSTORED_STATUSES = [206, 304, 412, 416, 428, 429, 431, 511];
+
+/** How long a response may be served. The stale times begin at the end of the lifetime. */
+export interface Freshness {
+  readonly lifetimeSeconds: number;
+  readonly whileRevalidateSeconds: number;
+  /** The stale time if the origin answers with an error. */
+  readonly ifErrorSeconds: number;
+  /** The stale time if the origin does not answer. */
+  readonly ifDownSeconds: number;
+  /** Whether the origin forbids callers to ask for the stale response. */
+  readonly mustRevalidate: boolean;
+  readonly isImmutable: boolean;
+}
+
+/** What is stored of a response, apart from its body. */
+export interface Storable extends Head, Freshness {
+  readonly ageSeconds: number;
+  /** When the age was 0, by the clock of the caller that has loaded the response. */
+  readonly bornMs: number;
+  readonly tags: readonly string[];
+}
+
+export interface Circumstances {
+  readonly policy: ResponsePolicy;
+  /** Tags beside those in the response. */
+  readonly tags: readonly string[];
+  readonly hasCredentials: boolean;
+  /** When the request was sent, and when the response arrived, since the Unix epoch. */
+  readonly requestMs: number;
+  readonly responseMs: number;
+}
+
+/** Returns what to store (section 3), or the reason against it, as a token for Cache-Status. */
+export function judge(head: Head, circumstances: Circumstances): Storable | string {
+  const { status, fields } = head;
+  const targeted = parseTargeted(fields.get("cdn-cache-control"));
+  const directives = targeted ?? parseCacheControl(fields.get("cache-control"));
+  if (directives === undefined) return "malformed";
+  const personal = [...namesIn(directives.get("private")), ...namesIn(directives.get("no-cache"))];
+  const kept = without(fields, [...hopByHop(fields.get("connection")), ...personal, "age", "content-length"]);
+  const refusal = prohibition(head, directives, circumstances) ?? obstacle(fields, kept, personal);
+  if (refusal !== undefined) return refusal;
+  const tags = tagsOf([...circumstances.tags, ...tagsIn(fields)]) ?? [];
+  // Without one of its tags, the response would survive a purge.
+  if (!areTagsValid(tags)) return "tags";
+
+  // A targeted field replaces Expires too (RFC 9213 section 2.2).
+  const dated = targeted === undefined ? head : { status, fields: without(fields, ["expires"]) };
+  const lifetimeSeconds = lifetimeOf(dated, directives, circumstances);
+  if (lifetimeSeconds === undefined) return "status";
+  const freshness = freshnessOf(directives, lifetimeSeconds, circumstances.policy);
+  const ageSeconds = initialAge(fields, circumstances);
+  const usableSeconds =
+    freshness.lifetimeSeconds + Math.max(freshness.whileRevalidateSeconds, freshness.ifErrorSeconds);
+  if (ageSeconds >= usableSeconds && !kept.has("etag") && !kept.has("last-modified")) return "no-lifetime";
+  // RFC 9110 section 6.6.1.
+  if (!kept.has("date")) kept.set("date", formatHttpDate(circumstances.responseMs));
+  return {
+    status,
+    fields: kept,
+    ...freshness,
+    ageSeconds,
+    bornMs: circumstances.responseMs - ageSeconds * 1_000,
+    tags,
+  };
+}
+
+/** Whether the response can only be served after a validation. */
+export function isNeverFresh({ lifetimeSeconds, whileRevalidateSeconds, ifErrorSeconds }: Freshness): boolean {
+  return lifetimeSeconds + whileRevalidateSeconds + ifErrorSeconds === 0;
+}
+
+/** Returns what forbids storing (section 3). */
+function prohibition({ status }: Head, directives: Directives, { hasCredentials }: Circumstances): string | undefined {
+  if (status < 200 || status > 599 || UNSTORED_STATUSES.includes(status)) return "status";
+  // Section 5.2.2.3.
+  if (directives.has("must-understand")) {
+    if (!HEURISTIC_STATUSES.includes(status)) return "status";
+  } else if (directives.has("no-store")) return "no-store";
+  if (coversAll(directives.get("private"))) return "private";
+  // Section 3.5.
+  const isShared = ["public", "s-maxage", "must-revalidate"].some((name) => directives.has(name));
+  return hasCredentials && !isShared ? "authorization" : undefined;
+}
+
+/** Returns what makes storing unsafe or useless, although the directives allow it. */
+function obstacle(fields: Fields, kept: Fields, personal: readonly string[]): string | undefined {
+  // The body of a response that starts a session often belongs to that session.
+  if (["set-cookie", "set-cookie2"].some((name) => fields.has(name) && !personal.includes(name))) return "set-cookie";
+  // Section 4.1.
+  const isUnmatchable = namesIn(fields.get("vary")).some((name) => name === "*" || !FIELD_NAME.test(name));
+  if (isUnmatchable || fields.get("vary") !== kept.get("vary")) return "vary";
+  if (/^(?:text\/event-stream|multipart\/x-mixed-replace)/i.test(fields.get("content-type") ?? "")) return "stream";
+  const bytes = deltaSeconds(fields.get("content-length") ?? "0");
+  if (bytes === undefined || (fields.has("content-length") && fields.has("transfer-encoding"))) return "malformed";
+  return bytes > BODY_BYTES_MAX || [...kept].flat().join("").length > HEAD_CHARS_MAX ? "too-large" : undefined;
+}
+
+/** Whether `private` or `no-cache` is about the whole response, and not about some fields (sections 5.2.2.4, 5.2.2.7). */
+function coversAll(argument: string | undefined): boolean {
+  if (argument === undefined) return false;
+  const names = namesIn(argument);
+  // An origin that writes `private=true` means no field of this name.
+  return names.length === 0 || names.some((name) => !FIELD_NAME.test(name) || /^(?:true|\d+)$/.test(name));
+}
+
+function tagsIn(fields: Fields): readonly string[] {
+  return [...namesIn(fields.get("cache-tag")), ...(fields.get("surrogate-key")?.split(/[\s,]+/) ?? [])];
+}
+
+/** Sections 4.2.1 and 4.2.2. An invalid lifetime is 0. Undefined: there is none, and the status allows no guess. */
+function lifetimeOf({ status, fields }: Head, directives: Directives, at: Circumstances): number | undefined {
+  const explicit = directives.get("s-maxage") ?? directives.get("max-age");
+  if (explicit !== undefined) return deltaSeconds(explicit) ?? 0;
+  const timeMs = (name: string) => parseHttpDateMs(fields.get(name) ?? "", at.responseMs);
+  const dateMs = timeMs("date") ?? at.responseMs;
+  if (fields.has("expires")) return wholeSeconds((timeMs("expires") ?? dateMs) - dateMs);
+  if (!HEURISTIC_STATUSES.includes(status) && !directives.has("public")) return undefined;
+  const unchangedMs = dateMs - (timeMs("last-modified") ?? dateMs);
+  return at.policy.ttlSeconds ?? Math.min(wholeSeconds(unchangedMs * HEURISTIC_SHARE), HEURISTIC_SECONDS_MAX);
+}
+
+function freshnessOf(directives: Directives, lifetimeSeconds: number, policy: ResponsePolicy): Freshness {
+  const isNoCache = coversAll(directives.get("no-cache"));
+  const isNeverStale = isNoCache || directives.has("must-revalidate") || directives.has("proxy-revalidate");
+  // s-maxage forbids stale responses too (section 5.2.2.10). An origin that adds a stale time to it still means that time.
+  const mustRevalidate = isNeverStale || directives.has("s-maxage");
+  const staleTime = (name: string, usual: number | undefined) =>
+    isNeverStale ? 0 : (deltaSeconds(directives.get(name)) ?? (mustRevalidate || lifetimeSeconds === 0 ? 0 : usual));
+  const ifErrorSeconds = staleTime("stale-if-error", policy.staleIfErrorSeconds);
+  return {
+    lifetimeSeconds: isNoCache ? 0 : lifetimeSeconds,
+    whileRevalidateSeconds: staleTime("stale-while-revalidate", policy.staleWhileRevalidateSeconds) ?? 0,
+    ifErrorSeconds: ifErrorSeconds ?? 0,
+    ifDownSeconds: ifErrorSeconds ?? STALE_SECONDS,
+    mustRevalidate,
+    isImmutable: directives.has("immutable"),
+  };
+}
+
+/** Section 4.2.3. The first of several ages counts, and an invalid one is ignored (section 5.1). */
+function initialAge(fields: Fields, { requestMs, responseMs }: Circumstances): number {
+  const dateMs = parseHttpDateMs(fields.get("date") ?? "", responseMs) ?? responseMs;
+  const ageSeconds = deltaSeconds(namesIn(fields.get("age"))[0]) ?? 0;
+  return Math.max(wholeSeconds(responseMs - dateMs), ageSeconds + wholeSeconds(responseMs - requestMs));
+}
+
+export function wholeSeconds(ms: number): number {
+  return Math.max(0, Math.floor(ms / 1_000));
+}

@@ -1,0 +1,82 @@
+// Pure. Conditions and ranges: those that the cache sends to the origin, and those that it answers (RFC 9111 section 4.3).
+
+import { parseHttpDateMs } from "../../../common/http/http-date.ts";
+import { type ByteRange, parseRange } from "../../../common/http/range.ts";
+import { type Fields, type Head, without } from "./fields.ts";
+
+/** Returns the conditions that ask whether the stored response is still good (section 4.3.1). */
+export function conditionsFor({ status, fields }: Head): Fields {
+  const conditions = new Map<string, string>();
+  // A 304 stands for a 200 (RFC 9110 section 15.4.5), so it cannot confirm an error or a redirect.
+  if (status >= 300) return conditions;
+  const [tag, modified] = [fields.get("etag"), fields.get("last-modified")];
+  if (tag !== undefined) conditions.set("if-none-match", tag);
+  if (modified !== undefined) conditions.set("if-modified-since", modified);
+  return conditions;
+}
+
+/** Whether a 304 (section 4.3.4), or a 200 to a HEAD (section 4.3.5), is about the stored response. */
+export function confirms({ status, fields }: Head, stored: Head & { readonly size: number }): boolean {
+  const isSame = (name: string) => !fields.has(name) || opaque(fields.get(name)) === opaque(stored.fields.get(name));
+  if (status === 304) {
+    const hasTags = fields.has("etag") && stored.fields.has("etag");
+    return conditionsFor(stored).size > 0 && isSame(hasTags ? "etag" : "last-modified");
+  }
+  // Without a validator, a caller could keep an old body fresh for ever by sending HEADs.
+  if (status !== 200 || stored.status !== 200 || !(fields.has("etag") || fields.has("last-modified"))) return false;
+  const size = Number(fields.get("content-length") ?? stored.size);
+  return isSame("etag") && isSame("last-modified") && size === stored.size;
+}
+
+/** Updates the stored fields, except those that describe the stored bytes (section 3.2). */
+export function merged(stored: Head, { fields }: Head): Head {
+  const newer = without(fields, ["content-length", "content-encoding", "content-range"]);
+  return { status: stored.status, fields: new Map([...without(stored.fields, ["date"]), ...newer]) };
+}
+
+/** Whether the caller already has this response (section 4.3.2, RFC 9110 section 13.2). */
+export function isNotModified(request: Fields, { status, fields }: Head, nowMs: number): boolean {
+  if (status >= 300) return false;
+  const tags = request.get("if-none-match");
+  if (tags !== undefined) {
+    const own = opaque(fields.get("etag"));
+    return tags === "*" || (tags.match(/"[^"]*"/g) ?? [tags]).some((tag) => tag === own);
+  }
+  const since = request.get("if-modified-since");
+  if (since === undefined) return false;
+  const modifiedMs = parseHttpDateMs(fields.get("last-modified") ?? fields.get("date") ?? "", nowMs);
+  const sinceMs = parseHttpDateMs(since, nowMs);
+  return modifiedMs !== undefined && sinceMs !== undefined && modifiedMs <= sinceMs;
+}
+
+/** Returns the range to send (RFC 9110 section 14.2). Undefined: send the whole body. */
+export function rangeOf(
+  request: Fields,
+  head: Head & { readonly isEncoded?: boolean | undefined },
+  size: number,
+): ByteRange | "unsatisfiable" | undefined {
+  const range = request.get("range");
+  if (range === undefined || head.status !== 200) return undefined;
+  // A range counts encoded bytes. If the runtime encodes the body, the cache does not have them.
+  if (head.fields.has("content-encoding") && head.isEncoded !== true) return undefined;
+  const ifRange = request.get("if-range");
+  return ifRange === undefined || isStrongMatch(ifRange, head.fields) ? parseRange(range, size) : undefined;
+}
+
+/** Returns the head of the whole response of which a 206 is a part (RFC 9110 section 14.4). */
+export function wholeOf({ fields }: Head): Head {
+  const whole = without(fields, ["content-range", "content-length", "transfer-encoding"]);
+  const size = /\/(\d+)$/.exec(fields.get("content-range") ?? "")?.[1];
+  return { status: 200, fields: size === undefined ? whole : whole.set("content-length", size) };
+}
+
+/** RFC 9110 section 13.1.5. A date is weak if the response is from the same second (section 8.8.2.2). */
+function isStrongMatch(validator: string, fields: Fields): boolean {
+  if (validator.startsWith('"')) return validator === fields.get("etag");
+  return validator === fields.get("last-modified") && validator !== fields.get("date");
+}
+
+/** Returns an entity tag as the weak comparison sees it (RFC 9110 section 8.8.3.2). */
+function opaque(tag: string | undefined): string | undefined {
+  return tag?.replace(/^W\//, "");
+}

@@ -1,0 +1,49 @@
+// Waits for a promise, but only for a limited time. Platform-free.
+
+import type { ReplicaTimers } from "./port.ts";
+
+/**
+ * Resolves with the value of `call`. If `call` rejects or takes longer than `ms`, resolves with the result of
+ * `otherwise`, or with undefined if there is no `otherwise`. `otherwise` gets the error; after a timeout there is none.
+ * Never rejects.
+ */
+export function inTime<T, Other = undefined>(
+  call: Promise<T>,
+  ms: number,
+  timers: Pick<ReplicaTimers, "after">,
+  otherwise?: (error?: unknown) => Other,
+): Promise<T | Other> {
+  return new Promise((resolve) => {
+    const fail = (error?: unknown): void => resolve(otherwise?.(error) as Other);
+    const cancel = timers.after(ms, () => fail());
+    call.then(
+      (value) => {
+        cancel();
+        resolve(value);
+      },
+      (error) => {
+        cancel();
+        fail(error);
+      },
+    );
+  });
+}
+
+export function pause(ms: number, timers: Pick<ReplicaTimers, "after">): Promise<void> {
+  return new Promise((resolve) => timers.after(Math.max(0, ms), resolve));
+}
+
+/** Runs `request` with a signal that aborts after `ms`. Replaces `AbortSignal.timeout`, whose timer bypasses `timers`. */
+export async function withTimeout<T>(
+  ms: number,
+  timers: Pick<ReplicaTimers, "after">,
+  request: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  const cancel = timers.after(ms, () => controller.abort());
+  try {
+    return await request(controller.signal);
+  } finally {
+    cancel();
+  }
+}

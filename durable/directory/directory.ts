@@ -1,0 +1,259 @@
+// The Directory: one object per cluster that stores the topology document and changes it one epoch at a time. Reads and
+// writes never pass through it. Every process computes epoch 0 from the deployment's variables, so the cluster keeps
+// serving while the Directory is down.
+//
+// The document lives in an itty-durable object, which loads, routes and persists it. That library's object answers any
+// method call and any property write that reaches its `fetch`, including `destroy`. So it is not exported: it runs
+// inside `Directory`, whose `fetch` refuses every request and whose methods can only be called through the binding. No
+// HTTP request can reach the inner object.
+
+import { DurableObject } from "cloudflare:workers";
+import { createDurable } from "itty-durable";
+import { createTimers } from "../../common/time/timers.ts";
+import {
+  type Foundation,
+  foundationOf,
+  foundedConfig,
+  parseFoundation,
+} from "../../routing/topology/bootstrap-config.ts";
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
+import type { Era } from "../../routing/topology/incarnation.ts";
+import { recoveredTopology } from "../../routing/topology/recovery.ts";
+import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
+import { withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
+import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
+import { successorProblem } from "../../routing/topology/topology-change.ts";
+import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology/topology-parser.ts";
+import { clusterOf } from "../../settings/cluster.ts";
+import { objectSettings, type Variables } from "../../settings/read.ts";
+import type { MovesReply } from "../shard/ports.ts";
+import { type HealthView, healthReportSchema, type SweepRecord } from "../wire/health-protocol.ts";
+import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
+import { readCopies } from "../wire/stubs/standbys.ts";
+import type { PublishReply } from "../wire/topology-replies.ts";
+import { HealthBoard } from "./health-board.ts";
+
+/** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
+const SWEEP_KEY = "sweep";
+const PAUSED_KEY = "paused_until";
+const FOUNDATION_KEY = "foundation";
+/** Present once a Directory of a new era has the last topology of the lost home. */
+const BEGUN_KEY = "begun";
+
+/**
+ * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would copy the bindings over
+ * these fields.
+ */
+interface IttyState {
+  readonly storage: DurableObjectStorage;
+  /** The topology of epoch 0, which applies until another one is published. */
+  readonly seed: Topology;
+}
+
+class DirectoryDocument extends createDurable() {
+  declare state: IttyState;
+  /** The last published document. itty-durable persists all fields except `state` under one key. */
+  topology: Topology | null = null;
+
+  read(): Topology {
+    return this.topology ?? this.state.seed;
+  }
+
+  /** Begins a new era with the last topology of the lost home, unless the document is newer. */
+  async begin(document: unknown): Promise<MovesReply> {
+    const parsed = parseTopology(document);
+    return this.#replace(parsed.ok && parsed.topology.epoch <= this.read().epoch ? this.#unchanged() : parsed);
+  }
+
+  /** Compare and set: replaces the topology only if its epoch is still `expectedEpoch`. */
+  async publish(document: unknown, expectedEpoch: unknown): Promise<PublishReply> {
+    const current = this.read();
+    const parsed = parseTopology(document);
+    if (!parsed.ok) return { status: "invalid", problem: parsed.problem };
+    const { topology } = parsed;
+    if (topology.cluster !== current.cluster) {
+      return { status: "invalid", problem: `cluster: this is the Directory of ${current.cluster}` };
+    }
+    if (expectedEpoch !== current.epoch) return { status: "epoch_conflict", current };
+    const problem = successorProblem(current, topology);
+    if (problem !== undefined) return { status: "invalid", problem };
+    return this.#replace({ ok: true, topology });
+  }
+
+  /**
+   * Records moves that the logs of their source shards have decided. The logs are the authority and their reports
+   * arrive in any order, so the current epoch does not matter.
+   */
+  completeMoves(moves: unknown): Promise<MovesReply> {
+    const parsed = parseMoves(moves);
+    return this.#replace(parsed.ok ? withCompleted(this.read(), parsed.moves) : parsed);
+  }
+
+  settleCancelled(moves: unknown): Promise<MovesReply> {
+    const parsed = parseMoves(moves);
+    return this.#replace(parsed.ok ? withSettled(this.read(), parsed.moves) : parsed);
+  }
+
+  /** Removes former replicas and objects of removed shards from the document: they hold no data any more. */
+  settleWiped(report: unknown): Promise<MovesReply> {
+    const wiped = parseWiped(report);
+    if (wiped === undefined) return this.#replace({ ok: false, problem: "expected a list of objects" });
+    return this.#replace({ ok: true, topology: withWiped(this.read(), wiped) });
+  }
+
+  #unchanged(): TopologyResult {
+    return { ok: true, topology: this.read() };
+  }
+
+  /**
+   * Replaces the current document by `next` and stores it. Race: nothing may be awaited between reading the current
+   * document and replacing it.
+   */
+  async #replace(next: TopologyResult): Promise<MovesReply> {
+    if (!next.ok) return { status: "invalid", problem: next.problem };
+    const { topology } = next;
+    if (topology !== this.read()) {
+      this.topology = topology;
+      await this.persist();
+    }
+    return { status: "ok", topology };
+  }
+}
+
+type DirectoryMethod = "read" | "begin" | "publish" | "completeMoves" | "settleCancelled" | "settleWiped";
+
+export class Directory extends DurableObject<Variables> implements DirectoryRpc {
+  readonly #document: DirectoryDocument;
+  readonly #timers = createTimers();
+  readonly #health = new HealthBoard();
+  readonly #foundation: Foundation;
+  readonly #config: ClusterConfig;
+  readonly #era: Era;
+
+  constructor(ctx: DurableObjectState, env: Variables) {
+    super(ctx, env);
+    const settings = objectSettings(env);
+    const config = clusterOf(settings);
+    this.#era = settings.HALO_ERA;
+    this.#foundation = foundationOf(config);
+    // The variables with which the cluster was founded. They count even if they have been edited since.
+    const founded = ctx.storage.kv.get<Foundation>(FOUNDATION_KEY);
+    this.#config = foundedConfig(config, founded);
+    const state: IttyState = { storage: ctx.storage, seed: buildTopology(this.#config) };
+    this.#document = new DirectoryDocument(state);
+  }
+
+  async read(): Promise<Topology> {
+    return (await this.#call("read", [])) as Topology;
+  }
+
+  /**
+   * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
+   */
+  async bootstrap(foundation: unknown): Promise<Foundation> {
+    const { kv } = this.ctx.storage;
+    const known = kv.get<Foundation>(FOUNDATION_KEY);
+    if (known !== undefined) return known;
+    const founded = parseFoundation(foundation) ?? this.#foundation;
+    kv.put(FOUNDATION_KEY, founded);
+    return founded;
+  }
+
+  async publish(document: unknown, expectedEpoch: number): Promise<PublishReply> {
+    return (await this.#call("publish", [document, expectedEpoch])) as PublishReply;
+  }
+
+  /** Keeps an edge's view of the replicas in memory for a while. Returns false if the report is malformed. */
+  async reportHealth(report: unknown): Promise<boolean> {
+    const read = healthReportSchema().safeParse(report);
+    if (read.success) this.#health.note(read.data, this.#timers.now());
+    return read.success;
+  }
+
+  async health(): Promise<HealthView> {
+    const sweep = this.ctx.storage.kv.get<SweepRecord>(SWEEP_KEY);
+    const nowMs = this.#timers.now();
+    const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
+    return {
+      ...this.#health.view(nowMs),
+      ...(sweep === undefined ? {} : { sweep }),
+      ...(pausedUntilMs > nowMs ? { pausedUntilMs } : {}),
+    };
+  }
+
+  /**
+   * Records that background work is paused for `forMs`, and returns the time at which the pause ends. Does not tell the
+   * replicas: the caller does.
+   */
+  async pauseBackground(forMs: number): Promise<number> {
+    const untilMs = this.#timers.now() + forMs;
+    this.ctx.storage.kv.put(PAUSED_KEY, untilMs);
+    return untilMs;
+  }
+
+  /**
+   * Stores the result of a sweep. It must outlast this object's memory, because the next sweep continues from it,
+   * perhaps an hour later.
+   */
+  async noteSweep(record: SweepRecord): Promise<void> {
+    const { kv } = this.ctx.storage;
+    kv.put(SWEEP_KEY, newestSweep(kv.get<SweepRecord>(SWEEP_KEY), record));
+  }
+
+  async completeMoves(moves: readonly SlotMove[]): Promise<MovesReply> {
+    return (await this.#call("completeMoves", [moves])) as MovesReply;
+  }
+
+  async settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply> {
+    return (await this.#call("settleCancelled", [moves])) as MovesReply;
+  }
+
+  async settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply> {
+    return (await this.#call("settleWiped", [wiped])) as MovesReply;
+  }
+
+  override async fetch(): Promise<Response> {
+    return new Response("The Directory answers no HTTP requests.\n", { status: 404 });
+  }
+
+  /**
+   * In a new era, asks the copies for the last topology of the lost home. Rejects until they answer: without that
+   * topology, shards that were added later would be missing. Race: of two concurrent calls, the first one's choice of
+   * slot owners stays, because both have the same epoch.
+   */
+  async #begin(): Promise<void> {
+    const { number, from } = this.#era;
+    const { kv } = this.ctx.storage;
+    if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
+    const first = buildTopology({ ...this.#config, era: number - 1 });
+    const { topology, copies } = await readCopies(this.env, first, from);
+    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), copies)]);
+    kv.put(BEGUN_KEY, true);
+  }
+
+  /**
+   * Makes one call in itty-durable's own format. The request never leaves this object, so no header limit applies to
+   * it.
+   */
+  async #call(method: DirectoryMethod, args: readonly unknown[]): Promise<unknown> {
+    if (method !== "begin") await this.#begin();
+    const headers = { "do-content": JSON.stringify(args) };
+    const response: Response = await this.#document.fetch(
+      new Request(`https://directory.invalid/do/call/${method}`, { headers }),
+    );
+    if (!response.ok) throw new Error(`the Directory failed to ${method}: ${await response.text()}`);
+    return response.json();
+  }
+}
+
+/**
+ * The record to keep after a sweep: the later of `known` and `told`, with the later replacement that they contain.
+ * Race: sweeps may overlap. A sweep that began first may finish last, and may not know of a replacement by the other
+ * sweep. That replacement must stay recorded, because the pause before the next one starts with it.
+ */
+function newestSweep(known: SweepRecord | undefined, told: SweepRecord): SweepRecord {
+  if (known === undefined) return told;
+  const newest = known.atMs > told.atMs ? known : told;
+  const replaced = (known.replaced?.atMs ?? 0) > (told.replaced?.atMs ?? 0) ? known.replaced : told.replaced;
+  return replaced === undefined ? newest : { ...newest, replaced };
+}

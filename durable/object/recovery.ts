@@ -1,0 +1,101 @@
+// An object's part in the recovery of a cluster that has lost its home (routing/topology/incarnation.ts). A read replica hands over its
+// copy. The first replica of each shard in the new home takes it over, before it answers anything.
+
+import { firstEpochOf } from "../../routing/topology/incarnation.ts";
+import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
+import { generationIn, slotsOfShard, type Topology } from "../../routing/topology/topology.ts";
+import type { ObjectSettings } from "../../settings/read.ts";
+import type { Ownership } from "../shard/ownership.ts";
+import type { SnapshotCursor } from "../shard/ports.ts";
+import { type CopyPart, completeCopy, copyPart, takeOver } from "../shard/read-replicas/takeover.ts";
+import { SqlReplicaStorage } from "../storage/sql-storage.ts";
+import { slotClaims } from "../store/recovered-slots.ts";
+import type { CopyStatus } from "../wire/status.ts";
+import type { HaloEnv } from "../wire/stubs/namespaces.ts";
+import { copyIn } from "../wire/stubs/standbys.ts";
+import type { OpenReplica } from "./open-replica.ts";
+
+/** Key in the object's key-value storage: present once this object has taken over a copy. */
+const TAKEN_OVER_KEY = "taken_over";
+
+/** How often a part of a copy is asked for. The object that hands it over restarts once, and then answers. */
+const PART_TRIES_MAX = 5;
+
+interface HolderParts {
+  readonly env: HaloEnv;
+  readonly storage: DurableObjectStorage;
+  readonly settings: Pick<ObjectSettings, "HALO_ERA">;
+  readonly ownership: Ownership;
+  /** The topology that follows from the variables. */
+  readonly founding: Topology;
+  /** Reads the Directory's topology. Rejects if the Directory does not answer. */
+  readonly readTopology: () => Promise<Topology>;
+}
+
+export class CopyHolder {
+  readonly #parts: HolderParts;
+  /** The copy that this object hands over. It never changes again. */
+  #handedOver: SqlReplicaStorage | undefined;
+  #takingOver: Promise<void> | undefined;
+
+  constructor(parts: HolderParts) {
+    this.#parts = parts;
+  }
+
+  /** `open`: the running replica. Undefined: none runs. */
+  status(name: string, open: OpenReplica | undefined): Omit<CopyStatus, "topology"> {
+    if (open?.isReadReplica === true) open.replica.storeAll();
+    const copy = open?.storage ?? completeCopy(this.#stored(name));
+    const { checkpointIndex: index, checkpointState } = copy;
+    const firstSlots = slotsOfShard(this.#parts.founding, parseReplicaName(name)?.shard ?? 0);
+    const claims = index === 0 ? [] : slotClaims(copy.marks(), firstSlots);
+    return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys, claims };
+  }
+
+  /** Must not be called while a replica runs here. */
+  part(name: string, after: SnapshotCursor | undefined): CopyPart {
+    this.#handedOver ??= completeCopy(this.#stored(name));
+    return copyPart(this.#handedOver, after);
+  }
+
+  /** Pending while this object takes over a copy, which it does before its replica first runs. Undefined: it need not. */
+  takingOver(name: string): Promise<void> | undefined {
+    const { settings, storage } = this.#parts;
+    const { number } = settings.HALO_ERA;
+    if (number === 1 || this.#takingOver !== undefined) return this.#takingOver;
+    const identity = parseReplicaName(name);
+    const isFirst = identity?.replica === 0 && identity.generation === generationIn(firstEpochOf(number));
+    if (!isFirst || storage.kv.get(TAKEN_OVER_KEY) !== undefined) return undefined;
+    this.#takingOver = this.#takeOver(name).finally(() => {
+      this.#takingOver = undefined;
+    });
+    return this.#takingOver;
+  }
+
+  async #takeOver(name: string): Promise<void> {
+    const { env, readTopology, settings, storage } = this.#parts;
+    const { number, from } = settings.HALO_ERA;
+    const identity = parseReplicaName(name);
+    if (identity === undefined || from === undefined) throw new Error(`${name} has no copy to take over`);
+    const { cluster, shard } = identity;
+    const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
+    // Only the Directory has seen the copies of all shards, and knows which slots this one keeps.
+    const successor = { member: memberId(identity), shard, topology: await readTopology() };
+    await takeOver(this.#stored(name), successor, async (after) => {
+      for (let tries = 1; ; tries++) {
+        const copy = copyIn(env, from, source);
+        const reply = await copy.stub.handOver(copy.name, after).catch((error: unknown) => {
+          if (tries >= PART_TRIES_MAX) throw error;
+        });
+        if (reply?.status === "ok") return reply;
+      }
+    });
+    storage.kv.put(TAKEN_OVER_KEY, true);
+    console.log(JSON.stringify({ event: "copy_taken_over", replica: name, from }));
+  }
+
+  #stored(name: string): SqlReplicaStorage {
+    const { ownership, storage } = this.#parts;
+    return new SqlReplicaStorage(storage, ownership.foundingMembership(parseReplicaName(name)?.shard ?? 0));
+  }
+}

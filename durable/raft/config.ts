@@ -1,0 +1,112 @@
+// Pure. The timing and the limits of one replica. Durations are in milliseconds of the replica's own clock. The clocks
+// of a group may show different times, but must run at nearly the same rate (CLOCK_DRIFT_MAX).
+
+import { DEFAULT_TIMING, type ReplicaTiming } from "../../settings/timing.ts";
+import { invariant } from "./invariant.ts";
+
+export interface ReplicationLimits {
+  /** Maximum number of unanswered appends from a leader to one follower. */
+  readonly appendsInFlightMax: number;
+  /** Maximum size of the entries in one append. A single entry may be larger. */
+  readonly appendBytesMax: number;
+  /** Maximum size of the uncommitted entries. The leader refuses proposals beyond it. */
+  readonly uncommittedBytesMax: number;
+  /** Maximum size of the recent entries that are kept in memory for followers. Older entries are read from storage. */
+  readonly logCacheBytesMax: number;
+  /**
+   * Maximum number of requests in a second that a sleeping leader serves without waking its group (quiet.ts). 0: every
+   * request wakes the group.
+   */
+  readonly quietRequestsMax: number;
+}
+
+export interface ReplicationConfig extends ReplicaTiming, ReplicationLimits {
+  /** This replica's member id, unique over all placements of the shard. */
+  readonly id: string;
+  /** Longest round trip between two members of the group. */
+  readonly roundTripMsMax: number;
+  /** Returns random numbers in [0, 1). In simulations, these depend on a seed. */
+  readonly random: () => number;
+}
+
+export const DEFAULT_LIMITS: ReplicationLimits = {
+  appendsInFlightMax: 8,
+  appendBytesMax: 4 * 1024 * 1024,
+  uncommittedBytesMax: 2 * 1024 * 1024,
+  logCacheBytesMax: 2 * 1024 * 1024,
+  // At this rate, the calls to followers cost as much as three objects that stay in memory with their heartbeats.
+  quietRequestsMax: 40,
+};
+
+/** Minimum length of a near lease, in heartbeats. A shorter lease would lapse as soon as one heartbeat is late. */
+const NEAR_LEASE_HEARTBEATS = 2.5;
+
+/**
+ * Returns the timing for a lease of `leaseMs`. All other times keep their proportion to the lease. `heartbeatMs`
+ * defaults to a quarter of the lease.
+ */
+export function timingFor({
+  leaseMs,
+  heartbeatMs = Math.floor(leaseMs / 4),
+  quiesceAfterMs,
+}: Pick<ReplicaTiming, "leaseMs" | "quiesceAfterMs"> & { readonly heartbeatMs?: number | undefined }): ReplicaTiming {
+  const scale = leaseMs / DEFAULT_TIMING.leaseMs;
+  return {
+    heartbeatMs,
+    leaseMs,
+    nearLeaseMs: Math.min(leaseMs, Math.max(DEFAULT_TIMING.nearLeaseMs * scale, NEAR_LEASE_HEARTBEATS * heartbeatMs)),
+    electionMinMs: DEFAULT_TIMING.electionMinMs * scale,
+    electionMaxMs: DEFAULT_TIMING.electionMaxMs * scale,
+    campaignMs: DEFAULT_TIMING.campaignMs * scale,
+    quiesceAfterMs,
+  };
+}
+
+/**
+ * Round trip from which on a group counts as far apart. It is the shortest recent round trip between the leader and the
+ * nearest majority.
+ */
+export const FAR_ROUND_TRIP_MS = 20;
+
+/**
+ * How long before the end of its lease grant a follower asks for pre-votes if it suspects the leader. This is a
+ * fraction of the lease, and enough for a round trip around the world.
+ */
+export const PRE_VOTE_LEAD = 1 / 3;
+/**
+ * Time between the campaigns of two followers that suspect the leader. They campaign one after the other, so that they
+ * do not split the votes.
+ */
+export const CAMPAIGN_STAGGER_MS = 40;
+/**
+ * Shortest time for which a candidate waits for the pre-votes of all voters, unless it knows that the leader is missing:
+ * one of the voters may be a live leader that had no reason to send anything.
+ */
+export const LEADER_ANSWER_MS_MIN = 50;
+/** Maximum random delay of each campaign. It separates followers that disagree about whose turn it is. */
+export const CAMPAIGN_JITTER_MS = 8;
+
+/** How long a follower may take to answer before the leader asks the others too. It may have to start first. */
+export const ANSWER_DUE_MS = 30;
+
+/** Whether the group may sleep on while it serves a request. Distant replicas need a lease: without it, reads are slow. */
+export function isQuietGroup({ config }: { readonly config: ReplicationConfig }): boolean {
+  return config.quietRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
+}
+
+/** How long a message of a live leader may take to arrive, in milliseconds. */
+export function leaderAnswerMs({ roundTripMsMax }: ReplicationConfig): number {
+  return Math.max(roundTripMsMax, LEADER_ANSWER_MS_MIN);
+}
+
+export function checkConfig(config: ReplicationConfig): void {
+  const { heartbeatMs, leaseMs, nearLeaseMs, electionMinMs, electionMaxMs } = config;
+  invariant(heartbeatMs > 0 && heartbeatMs * 2 <= leaseMs, "leaseMs must be at least twice heartbeatMs");
+  invariant(heartbeatMs * 2 <= nearLeaseMs, "nearLeaseMs must be at least twice heartbeatMs");
+  invariant(
+    nearLeaseMs <= leaseMs,
+    "nearLeaseMs must be at most leaseMs: a restarted replica waits only leaseMs before it votes",
+  );
+  invariant(leaseMs <= electionMinMs, "electionMinMs must be at least leaseMs: no campaign while a lease may live");
+  invariant(electionMinMs < electionMaxMs, "electionMaxMs must be above electionMinMs");
+}

@@ -1,0 +1,150 @@
+// Pure. What a follower does: it accepts the leader's log, and grants the leader a lease, during which it votes for no
+// candidate.
+
+import { resetElectionTimer } from "./election-timer.ts";
+import { invariant } from "./invariant.ts";
+import { isIntact, type LogEntry } from "./log/entry.ts";
+import type { AppendMessage } from "./message.ts";
+import type { ReplicaState } from "./replica-state.ts";
+import { becomeFollower } from "./transitions.ts";
+
+/** How long after a client's read a follower asks for each entry at once. */
+export const READERS_STAY_MS = 1_000;
+
+export function handleAppend(replica: ReplicaState, message: AppendMessage): void {
+  if (message.term < replica.term) {
+    // Tells a deposed leader the current term. This refusal grants no lease.
+    replyToAppend(replica, message, { success: false, at: { index: 0, term: 0 } });
+    return;
+  }
+  invariant(
+    message.term > replica.term || replica.role !== "leader",
+    `two leaders in term ${message.term}: ${message.from} and ${replica.id}`,
+  );
+  followLeader(replica, message);
+  if (message.repair === replica.instance) replica.mustBeginAnew = true;
+
+  const accepted = acceptEntries(replica, message);
+  const isNewest = message.sequence > replica.leaderSequence;
+  const isOwnEcho = message.echoInstance === replica.instance;
+  if (accepted.success && isNewest && isOwnEcho && message.leaseHeld && replica.commitIndex >= message.commit) {
+    replica.freshAsOfMs = Math.max(replica.freshAsOfMs, message.echoMs);
+  }
+  if (isNewest) {
+    replica.leaderSequence = message.sequence;
+    replica.leaderClock = { sentAtMs: message.sentAtMs, receivedMs: replica.nowMs };
+    replica.noteDrained(message);
+    if (message.quiesce) quiesce(replica, message);
+    else grantLease(replica, message.leaseMs);
+  }
+  replyToAppend(replica, message, accepted);
+}
+
+function followLeader(replica: ReplicaState, message: AppendMessage): void {
+  if (message.term > replica.term || replica.role !== "follower" || replica.leader === undefined) {
+    becomeFollower(replica, message.term, message.from);
+  }
+  invariant(
+    replica.leader === message.from,
+    `two leaders in term ${message.term}: ${message.from} and ${replica.leader}`,
+  );
+  replica.suspectsLeader = false;
+  replica.missesLeader = false;
+  replica.yieldedTerm = undefined;
+}
+
+interface Accepted {
+  readonly success: boolean;
+  readonly damaged?: true;
+  readonly at: { readonly index: number; readonly term: number };
+}
+
+/** Appends the leader's entries: steps 2 to 5 of AppendEntries (Raft, figure 2). */
+function acceptEntries(replica: ReplicaState, message: AppendMessage): Accepted {
+  const { log } = replica;
+  const matchesPrevious = message.prevIndex <= replica.commitIndex || log.term(message.prevIndex) === message.prevTerm;
+  if (!matchesPrevious) {
+    return { success: false, at: log.findConflictByTerm(message.prevIndex, message.prevTerm) };
+  }
+  // Committed entries are equal in all logs (leader completeness), so only later ones can conflict.
+  const conflictAt = message.entries.findIndex(
+    (entry) => entry.index > replica.commitIndex && log.term(entry.index) !== entry.term,
+  );
+  if (conflictAt !== -1) {
+    const news = message.entries.slice(conflictAt);
+    const intact = intactOf(replica, news);
+    replica.appendToLog(intact);
+    // Tells the leader where to continue. The leader resends only with the next heartbeat, since the damage may be on
+    // its side.
+    if (intact.length < news.length) {
+      const index = message.prevIndex + conflictAt + intact.length;
+      replica.commitTo(Math.min(message.commit, index));
+      return { success: false, damaged: true, at: { index, term: log.term(index) ?? 0 } };
+    }
+  }
+  const lastNew = Math.max(message.prevIndex + message.entries.length, Math.min(replica.commitIndex, message.commit));
+  replica.commitTo(Math.min(message.commit, lastNew));
+  return { success: true, at: { index: lastNew, term: 0 } };
+}
+
+/** Returns the entries before the first damaged one. */
+function intactOf(replica: ReplicaState, entries: readonly LogEntry[]): readonly LogEntry[] {
+  const damagedAt = entries.findIndex((entry) => !isIntact(entry));
+  if (damagedAt === -1) return entries;
+  replica.damagedEntries++;
+  return entries.slice(0, damagedAt);
+}
+
+function grantLease(replica: ReplicaState, askedMs: number): void {
+  replica.asleep = false;
+  replica.quiesced = false;
+  replica.heardMs = replica.nowMs;
+  const { leaseMs: usualMs, electionMinMs } = replica.config;
+  const leaseMs = Math.min(askedMs, electionMinMs);
+  if (leaseMs > usualMs) replica.grantsLongLeases = true;
+  // A new grant never shortens an earlier, longer one, because the leader may rely on the longer one.
+  replica.leaseGrantedUntilMs = Math.max(replica.leaseGrantedUntilMs, replica.nowMs + leaseMs);
+  replica.lastActivityMs = replica.nowMs;
+  resetElectionTimer(replica);
+}
+
+/**
+ * Follows the leader to sleep. The leader gave up its lease before it sent this message, so the lease grant can end
+ * now. Race: the message may be late. The leader may have woken since, and an earlier instance of this replica may have
+ * granted it a new lease. If this instance ended that grant, it could vote too early. So the grant ends only if the
+ * leader had heard from this instance before it sent the message. Otherwise the grant expires by itself.
+ */
+function quiesce(replica: ReplicaState, message: AppendMessage): void {
+  replica.heardMs = replica.nowMs;
+  replica.asleep = true;
+  replica.electionDeadlineMs = Number.POSITIVE_INFINITY;
+  if (message.echoInstance !== replica.instance) return;
+  replica.quiesced = true;
+  replica.grantsLongLeases = false;
+  replica.leaseGrantedUntilMs = Number.NEGATIVE_INFINITY;
+}
+
+function replyToAppend(replica: ReplicaState, message: AppendMessage, { success, at, damaged }: Accepted): void {
+  replica.hasToldOfReaders = replica.nowMs - replica.readMs < READERS_STAY_MS;
+  // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
+  replica.outbox.requireFenceCheck();
+  replica.outbox.send({
+    kind: "append_reply",
+    to: message.from,
+    term: replica.term,
+    success,
+    index: at.index,
+    hintTerm: at.term,
+    sequence: message.sequence,
+    sentAtMs: message.sentAtMs,
+    grantedMs: Math.max(0, replica.leaseGrantedUntilMs - replica.nowMs),
+    clockMs: replica.nowMs,
+    instance: replica.instance,
+    quiesced: replica.asleep,
+    ...(replica.hasToldOfReaders ? { hasReaders: true } : {}),
+    ...(replica.log.lost === undefined ? {} : { lost: true }),
+    ...(damaged === undefined ? {} : { damaged }),
+    ...(replica.stateCheck === replica.toldCheck ? {} : { check: replica.stateCheck }),
+  });
+  replica.toldCheck = replica.stateCheck;
+}

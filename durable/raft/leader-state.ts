@@ -1,0 +1,265 @@
+// Pure. What a leader knows beyond its replica's state: how far each member is, and how long its lease lasts.
+
+import { quorumSize, quorumValue } from "../../routing/topology/quorum.ts";
+import { CLOCK_DRIFT_MAX } from "../../settings/timing.ts";
+import { ANSWER_DUE_MS, FAR_ROUND_TRIP_MS, type ReplicationConfig } from "./config.ts";
+import type { ReplicatedLog } from "./log/log.ts";
+import { isMember, type Membership } from "./membership/membership.ts";
+import { Progress } from "./progress.ts";
+import { ReadLeases } from "./read-replicas/read-leases.ts";
+
+/** What the leader's state reads of its replica. See ReplicaState. */
+export interface LeadingReplica {
+  readonly id: string;
+  readonly config: ReplicationConfig;
+  readonly log: Pick<ReplicatedLog, "lastIndex">;
+  readonly membership: Membership;
+  readonly sameLogs: ReadonlySet<string>;
+  readonly isElectedAtRest: boolean;
+  readonly commitIndex: number;
+  readonly asleep: boolean;
+  readonly nowMs: number;
+  readonly lastActivityMs: number;
+}
+
+export interface PendingRead {
+  readonly id: number;
+  /**
+   * Index that must be applied before the read is answered. This is the commit index at the time of the request, or the
+   * leader's first entry if that is later.
+   */
+  readonly index: number;
+  /** Sequence number of the append that confirms the read, once a majority has acknowledged it or a later one. */
+  readonly sequence: number;
+}
+
+export class LeaderState {
+  readonly progress = new Map<string, Progress>();
+  readonly readLeases: ReadLeases;
+  /**
+   * Index of this term's first entry. The leader counts acknowledgements only once this entry can be committed (Raft,
+   * section 5.4.2).
+   */
+  readonly termStartIndex: number;
+  /** Sequence number of the newest append of this term, to any member. */
+  sequence = 0;
+  /**
+   * Sequence number of the last append from before the leader gave up its lease. Acknowledgements up to this one do not
+   * count for the lease.
+   */
+  leaseFloor = 0;
+  /**
+   * When the leader last granted a lease to itself, by its own clock. It does so each time it sends an append and
+   * accesses its storage in the same turn.
+   */
+  selfGrantMs = Number.NEGATIVE_INFINITY;
+  /**
+   * When the term began or the group last woke. The leader steps down if no majority answers for some time, and that
+   * time starts here at the earliest.
+   */
+  quorumFloorMs: number;
+  transferee: string | undefined;
+  transferDeadlineMs = Number.POSITIVE_INFINITY;
+  /**
+   * Whether the leader has given up its lease for the rest of the term. A `timeout_now` may still be under way, and
+   * votes for a transfer ignore lease grants.
+   */
+  leaseForfeited = false;
+  uncommittedBytes = 0;
+  #uncommitted: { readonly index: number; readonly bytes: number }[] = [];
+  /** When the newest entry was proposed. */
+  #proposedMs = Number.NEGATIVE_INFINITY;
+  pendingReads: PendingRead[] = [];
+  /**
+   * Time by which another batch is expected. The batch will tell the followers the commit index. Until then, the leader
+   * sends no append for the commit index alone.
+   */
+  commitToldByMs = Number.NEGATIVE_INFINITY;
+  /** Whether the next flush sends an append to every member, even without entries. */
+  roundWanted = true;
+  /** Whether the next flush sends an append to at least a majority, to confirm reads or to renew the lease. */
+  isMajorityWanted = false;
+  /** From this time on, a read renews the lease. Infinite: heartbeats do. */
+  renewalFromMs = Number.POSITIVE_INFINITY;
+  /** When this leader last served a client. */
+  usedMs = Number.NEGATIVE_INFINITY;
+  /**
+   * Commit index from which on reads may be answered. It is `termStartIndex`, unless only empty entries were uncommitted
+   * when the term began.
+   */
+  readableFrom: number;
+  /** The round that this leader runs while its group sleeps. Undefined: it waits for none. */
+  quietRound: QuietRound | undefined;
+  /** Whether heartbeats must show which members are alive, because the members are about to change. */
+  isWatching = false;
+
+  constructor(replica: LeadingReplica) {
+    this.termStartIndex = replica.log.lastIndex + 1;
+    this.readableFrom = this.termStartIndex;
+    this.quorumFloorMs = replica.nowMs;
+    const isUsed = (replica.membership.everywhere?.length ?? 0) > 0;
+    this.readLeases = new ReadLeases(isUsed && !replica.isElectedAtRest, replica.nowMs);
+    this.syncMembers(replica);
+    // The logs of these members ended like this one when they voted. So they need no probe, and the first batch can
+    // leave at once.
+    for (const id of replica.sameLogs) this.progress.get(id)?.follows();
+  }
+
+  /** Tracks exactly the members of the current membership. */
+  syncMembers(replica: LeadingReplica): void {
+    const { voters, learners } = replica.membership;
+    for (const id of [...voters, ...learners]) {
+      if (id !== replica.id && !this.progress.has(id))
+        this.progress.set(id, new Progress(id, replica.log.lastIndex + 1));
+    }
+    for (const id of this.progress.keys()) if (!isMember(replica.membership, id)) this.progress.delete(id);
+  }
+
+  /** Send time of the newest append that a majority, including this replica, has acknowledged. */
+  quorumAckMs(replica: LeadingReplica): number {
+    return quorumValue(replica.membership.voters, (id) =>
+      id === replica.id ? this.selfGrantMs : (this.progress.get(id)?.ackedSentAtMs ?? Number.NEGATIVE_INFINITY),
+    );
+  }
+
+  /** Network round trip to the nearest majority, in milliseconds. Infinite until it has been measured. */
+  roundTripMs(replica: LeadingReplica): number {
+    return -quorumValue(replica.membership.voters, (id) =>
+      id === replica.id ? 0 : -(this.progress.get(id)?.roundTripMs.value ?? Number.POSITIVE_INFINITY),
+    );
+  }
+
+  /**
+   * Length of the lease that the leader asks its members for, in ms. In a near group it is short, so that a dead leader
+   * is replaced sooner. A lease counts from the time of the request. So over long distances it must be longer, to last
+   * until the next grant arrives.
+   */
+  grantMs(replica: LeadingReplica): number {
+    const { electionMinMs, leaseMs, nearLeaseMs } = replica.config;
+    const roundTripMs = this.roundTripMs(replica);
+    if (roundTripMs < FAR_ROUND_TRIP_MS) return nearLeaseMs;
+    if (!Number.isFinite(roundTripMs)) return leaseMs;
+    return Math.min(Math.max(leaseMs, roundTripMs + nearLeaseMs), electionMinMs);
+  }
+
+  /**
+   * When a lease grant of `grantedMs` ends, by the leader's clock. The grant counts from `sentAtMs`, when the leader
+   * asked for it.
+   */
+  grantedUntilMs(sentAtMs: number, grantedMs: number): number {
+    // Followers count the grant from the message's arrival, but their clocks may run faster than the leader's.
+    return sentAtMs + grantedMs * (1 - CLOCK_DRIFT_MAX);
+  }
+
+  leaseRemainingMs(replica: LeadingReplica): number {
+    if (this.leaseForfeited || replica.asleep) return 0;
+    const untilMs = quorumValue(replica.membership.voters, (id) =>
+      id === replica.id
+        ? this.grantedUntilMs(this.selfGrantMs, replica.config.leaseMs)
+        : (this.progress.get(id)?.grantedUntilMs ?? Number.NEGATIVE_INFINITY),
+    );
+    return Math.max(0, untilMs - replica.nowMs);
+  }
+
+  leaseHeld(replica: LeadingReplica): boolean {
+    // A leader does not know the commit index until its own first entry is committed (dissertation, section 6.4).
+    return replica.commitIndex >= this.termStartIndex && this.leaseRemainingMs(replica) > 0;
+  }
+
+  /** The field `isDrained` of a message that is sent now. */
+  drainedField(replica: LeadingReplica): { readonly isDrained?: true } {
+    return replica.commitIndex === replica.log.lastIndex && this.leaseHeld(replica) ? { isDrained: true } : {};
+  }
+
+  nextDeadlineMs(replica: LeadingReplica): number {
+    const { config, lastActivityMs, nowMs } = replica;
+    const quiesceMs = lastActivityMs + config.quiesceAfterMs;
+    // A group that is due to sleep but has to wait for a member is looked at again after a heartbeat.
+    let earliest = Math.min(this.transferDeadlineMs, quiesceMs > nowMs ? quiesceMs : nowMs + config.heartbeatMs);
+    const sparesFollowers = Number.isFinite(this.renewalFromMs);
+    for (const progress of this.progress.values()) {
+      earliest = Math.min(earliest, this.heartbeatDueMs(replica, progress));
+      const { unansweredSinceMs = Number.POSITIVE_INFINITY } = progress;
+      if (sparesFollowers) earliest = Math.min(earliest, unansweredSinceMs + ANSWER_DUE_MS);
+      const isUntold = !progress.isSpared && progress.commitSent < replica.commitIndex;
+      if (isUntold && this.commitToldByMs > nowMs) earliest = Math.min(earliest, this.commitToldByMs);
+    }
+    return Math.max(Math.min(earliest, this.selfGrantDueMs(replica)), nowMs + 1);
+  }
+
+  /**
+   * When the member must get an append even if there are no entries for it. Infinite: it needs none. Heartbeats are sent
+   * only for a reason: the member has not answered or lacks entries, a client has used the lease since the last append,
+   * or the members are about to change. In a far group, a lease that has run out would cost the next reader a long round
+   * trip, so there heartbeats renew it until the group sleeps.
+   */
+  heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
+    if (progress.isSpared) {
+      // While another follower renews the lease, this one gets no turn. But only its reply can tell of its own readers.
+      const overdueMs = progress.triedMs + replica.config.electionMinMs;
+      if (Math.min(replica.lastActivityMs, this.selfGrantMs) > overdueMs) return overdueMs;
+      // After a pause of the writes, a spared follower gets what the next write would have brought.
+      const isBehind = progress.commitSent < replica.commitIndex || progress.match < replica.log.lastIndex;
+      const pausedMs = Math.max(progress.triedMs, this.#proposedMs);
+      return isBehind ? pausedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
+    }
+    const isNeeded =
+      progress.unansweredSinceMs !== undefined ||
+      progress.match < replica.log.lastIndex ||
+      Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs ||
+      this.isWatching ||
+      this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
+    return isNeeded ? progress.triedMs + replica.config.heartbeatMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** When the leader of a group of one must renew its own lease. Infinite: no client has used the lease since. */
+  selfGrantDueMs({ config, lastActivityMs }: LeadingReplica): number {
+    const isNeeded = this.progress.size === 0 && Math.max(lastActivityMs, this.usedMs) > this.selfGrantMs;
+    return isNeeded ? this.selfGrantMs + config.heartbeatMs : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Whether so many voters have left appends unanswered for an election's time that the others are no majority
+   * (check-quorum, dissertation, section 6.2).
+   */
+  hasLostMajority({ config, id, membership, nowMs }: LeadingReplica): boolean {
+    const { voters } = membership;
+    const answering = voters.filter((voter) => {
+      const sinceMs = voter === id ? undefined : this.progress.get(voter)?.unansweredSinceMs;
+      return sinceMs === undefined || nowMs - Math.max(sinceMs, this.quorumFloorMs) < config.electionMaxMs;
+    });
+    return answering.length < quorumSize(voters.length);
+  }
+
+  noteProposed(index: number, bytes: number, nowMs: number): void {
+    this.#proposedMs = nowMs;
+    this.#uncommitted.push({ index, bytes });
+    this.uncommittedBytes += bytes;
+  }
+
+  noteCommitted(index: number): void {
+    while (this.#uncommitted[0] !== undefined && this.#uncommitted[0].index <= index) {
+      this.uncommittedBytes -= this.#uncommitted.shift()?.bytes ?? 0;
+    }
+  }
+
+  woken(replica: LeadingReplica): void {
+    this.leaseFloor = this.sequence;
+    this.selfGrantMs = Number.NEGATIVE_INFINITY;
+    for (const progress of this.progress.values()) progress.grantedUntilMs = Number.NEGATIVE_INFINITY;
+    this.quorumFloorMs = replica.nowMs;
+    this.quietRound = undefined;
+    this.roundWanted = true;
+  }
+}
+
+export interface QuietRound {
+  /** Whether the leader has asked all voters. */
+  hasAskedAll: boolean;
+  /** When the leader asks the others, or wakes the group if it has asked all. */
+  deadlineMs: number;
+  /** The members that were asked. They get all entries that they lack. */
+  asked: readonly string[];
+  /** Index of the last entry of the log when the round began. */
+  readonly lastIndex: number;
+}

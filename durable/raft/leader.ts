@@ -1,0 +1,248 @@
+// Pure. What a leader does: it sends its log to the members, commits what a majority holds, and keeps a lease while a
+// majority answers. It steps down without a majority, transfers leadership on request, and puts an idle group to sleep.
+
+import { quorumValue } from "../../routing/topology/quorum.ts";
+import type { LeaderState, PendingRead } from "./leader-state.ts";
+import type { AppendReplyMessage } from "./message.ts";
+import type { Progress } from "./progress.ts";
+import { followersInTurn, renewalFromMs, spareFollowers } from "./quiescence/thrift.ts";
+import type { ReplicaState } from "./replica-state.ts";
+import { becomeFollower } from "./transitions.ts";
+
+/**
+ * How many times longer an idle group stays awake if a member is unreachable. After that, the group sleeps without this
+ * member.
+ */
+const QUIESCE_PATIENCE = 3;
+
+export function leaderStateOf(replica: ReplicaState): LeaderState {
+  if (replica.leaderState === undefined) throw new Error("halo: not the leader");
+  return replica.leaderState;
+}
+
+/** `isElectedSince`: the term began after the read arrived. So the votes have confirmed the leadership for it. */
+export function addRead(replica: ReplicaState, id: number, isElectedSince = false): void {
+  const leader = leaderStateOf(replica);
+  const isReadable = replica.commitIndex >= leader.readableFrom;
+  if (leader.leaseHeld(replica) || (isElectedSince && isReadable)) {
+    replica.outbox.answerRead({ id, index: replica.commitIndex });
+    return;
+  }
+  const index = Math.max(replica.commitIndex, leader.readableFrom);
+  // A round is one append to a majority. Reads that arrive during a round share the next one. If the round's messages
+  // are lost, replies to the next heartbeat confirm the reads instead.
+  const oldest = leader.pendingReads[0];
+  const isUnderWay = oldest !== undefined && oldest.sequence <= leader.sequence;
+  leader.pendingReads.push({ id, index, sequence: leader.sequence + 1 });
+  if (!isUnderWay) leader.isMajorityWanted = true;
+}
+
+export function startTransfer(replica: ReplicaState, to: string): void {
+  const leader = leaderStateOf(replica);
+  leader.transferee = to;
+  leader.transferDeadlineMs = replica.nowMs + replica.config.electionMinMs;
+  maybeFinishTransfer(replica, leader);
+}
+
+export function tickLeader(replica: ReplicaState): void {
+  const leader = leaderStateOf(replica);
+  if (leader.hasLostMajority(replica)) {
+    // Check-quorum (dissertation, section 6.2): a leader without a majority can commit nothing and would only keep
+    // clients waiting.
+    becomeFollower(replica, replica.term, undefined);
+    return;
+  }
+  if (replica.nowMs >= leader.transferDeadlineMs) {
+    leader.transferee = undefined;
+    leader.transferDeadlineMs = Number.POSITIVE_INFINITY;
+  }
+  if (maybeQuiesce(replica, leader)) return;
+  for (const progress of leader.progress.values()) {
+    if (replica.nowMs < leader.heartbeatDueMs(replica, progress)) continue;
+    progress.isPaused = false;
+    // A member that has not answered a probe gets no second one. The driver's deadline for the call ends the wait.
+    if (progress.state !== "probe" || progress.inFlight === 0) sendAppend(replica, leader, progress);
+    else progress.triedMs = replica.nowMs;
+  }
+  if (replica.nowMs >= leader.selfGrantDueMs(replica)) grantSelf(replica, leader);
+}
+
+export function handleAppendReply(replica: ReplicaState, message: AppendReplyMessage): void {
+  if (message.term > replica.term) {
+    becomeFollower(replica, message.term, undefined);
+    return;
+  }
+  const leader = replica.leaderState;
+  const progress = leader?.progress.get(message.from);
+  if (leader === undefined || progress === undefined || message.term < replica.term) return;
+  progress.noteAnswered(message.sequence, replica.nowMs);
+  progress.isPaused = false;
+  progress.hasReaders = message.hasReaders === true;
+  progress.noteClock(message.instance, message.clockMs);
+  if (message.check !== undefined) {
+    progress.check = message.check;
+    replica.hasNewChecks = true;
+  }
+  progress.roundTripMs.note(replica.nowMs - message.sentAtMs);
+  progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, message.sentAtMs);
+  progress.ackedSequence = Math.max(progress.ackedSequence, message.sequence);
+  if (message.sequence > leader.leaseFloor) {
+    const grantedUntilMs = leader.grantedUntilMs(message.sentAtMs, message.grantedMs);
+    progress.grantedUntilMs = Math.max(progress.grantedUntilMs, grantedUntilMs);
+  }
+  if (message.success) {
+    if (progress.maybeUpdate(message.index)) maybeCommit(replica);
+    // Only a reply that confirms everything before `next` ends the probe. A late reply does not: a snapshot may have
+    // brought the member beyond `match`.
+    if (progress.state === "probe" && message.index >= progress.next - 1) progress.becomeReplicate();
+    maybeFinishTransfer(replica, leader);
+  } else if (progress.state !== "snapshot") {
+    const conflict = replica.log.findConflictByTerm(message.index, message.hintTerm);
+    if (message.lost === true) progress.match = 0;
+    // The entries are sent again with the next heartbeat. If the leader's own copy is damaged, sending them at once
+    // would repeat in a loop.
+    if (message.damaged === true) progress.isPaused = true;
+    progress.becomeProbe();
+    progress.next = Math.max(progress.match, conflict.index) + 1;
+  }
+  resolveReads(replica);
+}
+
+/**
+ * Commits what a majority has stored. Counting acknowledgements commits only entries of the current term (Raft, section
+ * 5.4.2). Earlier entries are committed with them.
+ */
+export function maybeCommit(replica: ReplicaState): void {
+  const leader = leaderStateOf(replica);
+  const index = quorumValue(replica.membership.voters, (id) =>
+    id === replica.id ? replica.log.stableIndex : (leader.progress.get(id)?.match ?? 0),
+  );
+  if (index <= replica.commitIndex || replica.log.term(index) !== replica.term) return;
+  replica.commitTo(index);
+  leader.noteCommitted(index);
+}
+
+/** Answers the pending reads that a majority has confirmed. */
+export function resolveReads(replica: ReplicaState): void {
+  const leader = leaderStateOf(replica);
+  if (leader.pendingReads.length === 0 || replica.commitIndex < leader.readableFrom) return;
+  const confirmed = quorumValue(replica.membership.voters, (id) =>
+    id === replica.id ? leader.sequence : (leader.progress.get(id)?.ackedSequence ?? 0),
+  );
+  const isConfirmed = (read: PendingRead) => read.sequence <= confirmed;
+  const answered = leader.pendingReads.filter(isConfirmed);
+  if (answered.length === 0) return;
+  for (const { id, index } of answered) replica.outbox.answerRead({ id, index });
+  leader.pendingReads = leader.pendingReads.filter((read) => !isConfirmed(read));
+  if (leader.pendingReads.length > 0) leader.isMajorityWanted = true;
+}
+
+/**
+ * Sends each member the entries that it lacks, as far as its window allows. Runs once per turn, after all events of the
+ * turn.
+ */
+export function flushAppends(replica: ReplicaState): void {
+  const leader = leaderStateOf(replica);
+  leader.syncMembers(replica);
+  spareFollowers(replica, leader);
+  const isForAll = leader.roundWanted;
+  const isRound = isForAll || leader.isMajorityWanted;
+  const inTurn = followersInTurn(replica, leader, isRound);
+  leader.roundWanted = false;
+  leader.isMajorityWanted = false;
+  if (isRound && leader.progress.size === 0) {
+    // In a group of one, the storage access alone confirms the round.
+    leader.sequence++;
+    grantSelf(replica, leader);
+  }
+  for (const progress of leader.progress.values()) {
+    if (progress.isSpared && !isForAll && !inTurn.includes(progress)) continue;
+    // Race: a read began its round while this follower was spared, and the follower that was asked is late.
+    const isAsked = isRound || progress.sentSequence < (leader.pendingReads[0]?.sequence ?? 0);
+    let mustSend = isAsked && !progress.isPaused && (progress.state !== "probe" || progress.inFlight === 0);
+    // A member learns the new commit index from the next append. If no append to it is under way, one is sent at once.
+    const isCommitNews = progress.commitSent < replica.commitIndex && replica.nowMs >= leader.commitToldByMs;
+    if (isCommitNews && progress.inFlight === 0 && progress.state === "replicate") mustSend = true;
+    sendMissing(replica, leader, progress, mustSend);
+  }
+  leader.renewalFromMs = renewalFromMs(replica, leader);
+}
+
+/** Sends the member what it lacks, as far as its window allows. `mustSend`: at least one append, even without entries. */
+export function sendMissing(replica: ReplicaState, leader: LeaderState, progress: Progress, mustSend: boolean): void {
+  const lacksEntries = () =>
+    progress.next <= replica.log.lastIndex && progress.canSend(replica.config.appendsInFlightMax);
+  if (!mustSend && !lacksEntries()) return;
+  do sendAppend(replica, leader, progress);
+  while (progress.state === "replicate" && lacksEntries());
+}
+
+function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progress): void {
+  const { log, config } = replica;
+  // During a snapshot transfer the leader sends appends without entries, which renew its lease.
+  const prevIndex = progress.state === "snapshot" ? 0 : progress.next - 1;
+  const prevTerm = log.term(prevIndex);
+  const hasRoom = progress.canSend(config.appendsInFlightMax);
+  const entries = hasRoom ? log.slice(progress.next, log.lastIndex, config.appendBytesMax) : [];
+  if (prevTerm === undefined || entries === undefined) {
+    progress.becomeSnapshot();
+    replica.outbox.needSnapshot(progress.id);
+    sendAppend(replica, leader, progress);
+    return;
+  }
+  leader.sequence++;
+  progress.noteSent(leader.sequence, entries.length > 0, replica.nowMs);
+  progress.commitSent = replica.commitIndex;
+  if (progress.state === "replicate") progress.next += entries.length;
+  grantSelf(replica, leader);
+  replica.outbox.send({
+    kind: "append",
+    to: progress.id,
+    term: replica.term,
+    prevIndex,
+    prevTerm,
+    entries,
+    commit: replica.commitIndex,
+    sequence: leader.sequence,
+    sentAtMs: replica.nowMs,
+    leaseMs: leader.grantMs(replica),
+    leaseHeld: leader.leaseHeld(replica),
+    echoMs: progress.clockMs,
+    echoInstance: progress.instance,
+    quiesce: replica.asleep,
+    ...leader.drainedField(replica),
+    ...(progress.repair === undefined ? {} : { repair: progress.repair }),
+  });
+}
+
+/**
+ * Grants the leader a lease by itself, as every member does. Like the members, the leader must prove that it is the
+ * live instance.
+ */
+export function grantSelf(replica: ReplicaState, leader: LeaderState): void {
+  leader.selfGrantMs = replica.nowMs;
+  replica.outbox.requireFenceCheck();
+}
+
+function maybeFinishTransfer(replica: ReplicaState, leader: LeaderState): void {
+  const to = leader.transferee;
+  if (to === undefined || leader.progress.get(to)?.match !== replica.log.lastIndex) return;
+  leader.leaseForfeited = true;
+  replica.outbox.send({ kind: "timeout_now", to, term: replica.term });
+}
+
+function maybeQuiesce(replica: ReplicaState, leader: LeaderState): boolean {
+  const idleMs = replica.nowMs - replica.lastActivityMs;
+  const { log, config } = replica;
+  if (idleMs < config.quiesceAfterMs || leader.pendingReads.length > 0 || leader.transferee !== undefined) return false;
+  if (replica.commitIndex < log.lastIndex || !leader.readLeases.areOver(replica.nowMs)) return false;
+  const allThere = [...leader.progress.values()].every(
+    (progress) => progress.match === log.lastIndex && progress.state === "replicate",
+  );
+  if (!allThere && idleMs < config.quiesceAfterMs * QUIESCE_PATIENCE) return false;
+  // First marks the leader as asleep, which ends its lease. Only then are the members told.
+  replica.asleep = true;
+  replica.quiesced = true;
+  for (const progress of leader.progress.values()) sendAppend(replica, leader, progress);
+  return true;
+}

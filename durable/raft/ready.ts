@@ -1,0 +1,36 @@
+// Pure. What the driver has to do for the core, as plain data. The driver carries it out in this order, in one turn,
+// without awaiting: send `appends` → persist `entries` and `hardState` (or check the fence) → send `messages` → apply
+// `committed` → advance().
+//
+// `appends` leave before the local write, so that leader and followers write to disk at the same time. That is safe,
+// because the platform's output gate holds back every reply that depends on the leader's write until it is durable. And
+// a restarted leader begins a new term. `messages` contain votes and acknowledgements, which must be durable first, so
+// they are sent after the write and the gate holds them back.
+
+import type { LogEntry } from "./log/entry.ts";
+import type { HardState } from "./log/log-reader.ts";
+import type { AppendMessage, Message } from "./message.ts";
+
+export interface ReadState {
+  readonly id: number;
+  /** Index that must be applied before the read is answered. */
+  readonly index: number;
+}
+
+export interface Ready {
+  readonly appends: readonly AppendMessage[];
+  readonly hardState?: HardState | undefined;
+  /** Entries to persist, without gaps. They replace everything in the stored log from `entries[0].index` on. */
+  readonly entries: readonly LogEntry[];
+  /**
+   * Whether the driver must access storage although there is nothing to persist. The access proves that this is the
+   * live instance. A vote, an acknowledgement or a lease in this ready() relies on that.
+   */
+  readonly mustCheckFence: boolean;
+  readonly messages: readonly Message[];
+  /** Entries to apply, directly after those applied before. */
+  readonly committed: readonly LogEntry[];
+  readonly readStates: readonly ReadState[];
+  /** Members that need compacted entries. Send each a snapshot, then call `snapshotFinished`. */
+  readonly snapshotsNeeded: readonly string[];
+}

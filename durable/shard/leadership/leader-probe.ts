@@ -1,0 +1,77 @@
+// Checks a leader that an edge reports as silent. The edge may be far away or have a broken link, so its report alone
+// is not enough to depose the leader. Platform-free.
+
+import { inTime } from "../../../common/time/in-time.ts";
+import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
+import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { memberId } from "../../../routing/topology/replica-name.ts";
+import type { SuspectRequest } from "../../wire/protocol.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/**
+ * The shortest time to wait for a leader's answer. It is longer than a pause for garbage collection, and than the start
+ * of a sleeping object.
+ */
+export const ANSWER_MS_MIN = 250;
+/** The shortest time to wait if an edge has already waited in vain, for longer than a pause takes. */
+const SECOND_ANSWER_MS_MIN = 150;
+
+interface Asked {
+  readonly leader: string;
+  readonly answers: AnswerTimer;
+  /**
+   * The result of the ping under way: whether the leader is missing. Further reports about the leader wait for this
+   * result.
+   */
+  isMissing: Promise<boolean> | undefined;
+}
+
+export class LeaderWitness {
+  readonly #context: ReplicaContext;
+  /** The leader that was pinged last. */
+  #asked: Asked | undefined;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** Whether this replica, too, gets no answer from the leader. */
+  async misses(leader: string, evidence: SuspectRequest["evidence"]): Promise<boolean> {
+    const { core, options, ports } = this.#context;
+    const heardMs = core.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
+    // The edge has waited for longer than this without an answer, so the leader lives and is only busy.
+    const isHeard = core.leader === leader && ports.timers.now() - heardMs < 2 * options.timing.heartbeatMs;
+    if (evidence === "silent" && isHeard) return false;
+    if (this.#asked?.leader !== leader) {
+      const answers = new AnswerTimer(SECOND_ANSWER_MS_MIN, this.#distanceMs(leader));
+      this.#asked = { leader, answers, isMissing: undefined };
+    }
+    const asked = this.#asked;
+    asked.isMissing ??= this.#ask(asked, evidence === "silent" ? 0 : ANSWER_MS_MIN).finally(() => {
+      asked.isMissing = undefined;
+    });
+    return asked.isMissing;
+  }
+
+  async #ask({ leader, answers }: Asked, leastMs: number): Promise<boolean> {
+    const { core, ports } = this.#context;
+    const { timers, transport } = ports;
+    const startedMs = timers.now();
+    // A late answer still shows how far away the leader is.
+    const answered = transport.ping(leader).then((pong) => {
+      answers.onAnswer(timers.now() - startedMs, timers.now());
+      return pong;
+    });
+    const pong = await inTime(answered, Math.max(leastMs, answers.patienceMs(startedMs)), timers);
+    // A leader that found its storage damaged answers, but will not lead again.
+    const isMissing = pong === undefined || pong.hasLostEntries === true;
+    // Any message since the ping shows that there is a leader, even if a new one sent it.
+    return isMissing && core.heardMs <= startedMs;
+  }
+
+  #distanceMs(leader: string): number {
+    const { options, ports } = this.#context;
+    const placed = ports.ownership.placed(options.shard).find((replica) => memberId(replica) === leader);
+    return placed === undefined ? 0 : regionRoundTripMs(options.region, placed.region);
+  }
+}

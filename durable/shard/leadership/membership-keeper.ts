@@ -1,0 +1,161 @@
+// While this replica leads, it brings the members of the group to those that the topology lists, one step at a time.
+// membership-plan.ts decides the steps; this class takes them at the end of turns. The next leader needs none of its
+// state. Platform-free.
+
+import { NO_NAMESPACES, namespacesReadEverywhere } from "../../../settings/namespace-settings.ts";
+import type { LeaderState } from "../../raft/leader-state.ts";
+import type { Membership } from "../../raft/membership/membership.ts";
+import { isMembershipOf, type MemberHealth, nextMembershipStep } from "../../raft/membership/membership-plan.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { LimitPath } from "../writes/limit-path.ts";
+import { CatchUp } from "./catch-up.ts";
+
+/** Minimum time between two checks of the plan while members change. */
+const LOOK_INTERVAL_MS = 20;
+
+/**
+ * Minimum time between two attempts to transfer leadership. A failed attempt (the successor was cut off) keeps writers
+ * waiting.
+ */
+const TRANSFER_INTERVAL_MS = 3_000;
+
+export class MembershipKeeper {
+  readonly #context: ReplicaContext;
+  readonly #limits: Pick<LimitPath, "closeAll">;
+  readonly #catchUp: CatchUp;
+  /** Namespaces whose strong reads every region answers, by the deployment's settings. */
+  readonly #everywhere: readonly string[];
+  #lastLookMs = Number.NEGATIVE_INFINITY;
+  #lastTransferMs = Number.NEGATIVE_INFINITY;
+  /**
+   * What the group has and should have. `membership`: its members now. `listedSince`: epoch of the topology's list of
+   * members, which the group should follow. `sinceMs`: when one of these two last changed. A member counts as alive
+   * only if it has answered since then.
+   */
+  #wanted: { readonly listedSince: number; readonly membership: Membership; readonly sinceMs: number } | undefined;
+  /** The epoch and the membership entry for which nothing is left to do. */
+  #settled: { readonly epoch: number; readonly index: number } | undefined;
+
+  /** A transfer of leadership that waits for the rate limits. */
+  #transfer: { readonly to: string; readonly term: number } | undefined;
+
+  constructor(context: ReplicaContext, limits: Pick<LimitPath, "closeAll">) {
+    this.#limits = limits;
+    this.#context = context;
+    this.#catchUp = new CatchUp(context.options.timing.electionMinMs);
+    this.#everywhere = namespacesReadEverywhere(context.options.storage?.namespaces ?? NO_NAMESPACES);
+  }
+
+  /** Whether the members are those that the topology lists, and the last change is committed. */
+  get isSettled(): boolean {
+    const { core, options, ports } = this.#context;
+    const { members } = ports.ownership.listed(options.shard);
+    return core.isMembershipCommitted && isMembershipOf(members, core.membership);
+  }
+
+  /** Whether the log names the namespaces that this deployment wants to be read everywhere. */
+  get hasList(): boolean {
+    const { everywhere = [] } = this.#context.core.membership;
+    return (
+      everywhere.length === this.#everywhere.length && everywhere.every((name, at) => name === this.#everywhere[at])
+    );
+  }
+
+  /**
+   * Transfers leadership to the voter `to`, as soon as the allowances of rate limits are settled: the successor would
+   * count them as used up. Must run within a turn. False: this replica does not lead, or `to` is not another voter.
+   */
+  transferLeadership(to: string, nowMs: number): boolean {
+    const { core } = this.#context;
+    if (core.role !== "leader" || to === core.id || !core.membership.voters.includes(to)) return false;
+    this.#transfer = { to, term: core.term };
+    this.#maybeTransfer(nowMs);
+    return true;
+  }
+
+  #maybeTransfer(nowMs: number): void {
+    const { core } = this.#context;
+    const transfer = this.#transfer;
+    if (transfer === undefined) return;
+    const isCurrent = core.role === "leader" && core.term === transfer.term;
+    if (isCurrent && !this.#limits.closeAll(nowMs)) return;
+    this.#transfer = undefined;
+    if (isCurrent) core.transferLeadership(transfer.to, nowMs);
+  }
+
+  /** Called at the end of a turn. Takes the next step if there is one and the last one is committed. */
+  maybeStep(nowMs: number): void {
+    const { core, options, ports } = this.#context;
+    this.#maybeTransfer(nowMs);
+    if (core.leaderState === undefined || core.asleep) return;
+    const { epoch } = ports.ownership;
+    const isSettled = this.#settled?.epoch === epoch && this.#settled.index === core.membershipIndex;
+    core.leaderState.isWatching = !isSettled;
+    if (isSettled) return;
+    if (nowMs - this.#lastLookMs < LOOK_INTERVAL_MS) return;
+    this.#lastLookMs = nowMs;
+    const { members, since } = ports.ownership.listed(options.shard);
+    if (members.length === 0) return;
+    const sinceMs = this.#wantedSinceMs(since, nowMs);
+    const step = nextMembershipStep(core.id, members, core.membership, (id) => this.#healthOf(id, sinceMs, nowMs));
+    if (step === undefined) {
+      const hasList = this.#keepList(core.leaderState, nowMs);
+      if (core.isMembershipCommitted && hasList) this.#settled = { epoch, index: core.membershipIndex };
+      return;
+    }
+    // Race: a leader that the topology no longer lists must stay awake until it has transferred its leadership. Clients
+    // call only listed replicas, and those go to sleep with their leader, so nothing would wake it. It does not stay
+    // awake for ever: a transfer is planned only while a successor answers.
+    if (step.kind === "transfer") core.lastActivityMs = nowMs;
+    else this.#stayAwake(members, nowMs);
+    if (step.kind === "change") core.changeMembership(step.change, nowMs);
+    if (step.kind === "transfer" && nowMs - this.#lastTransferMs >= TRANSFER_INTERVAL_MS) {
+      this.#lastTransferMs = nowMs;
+      this.transferLeadership(step.to, nowMs);
+    }
+  }
+
+  /**
+   * Whether the log names the namespaces that this deployment wants to be read everywhere. If not, changes the list once
+   * no lease is out: a read replica goes by the list that it had when it got its lease.
+   */
+  #keepList({ readLeases }: LeaderState, nowMs: number): boolean {
+    const { core } = this.#context;
+    const isSame = this.hasList;
+    readLeases.isPaused = !isSame;
+    if (!isSame && readLeases.areOver(nowMs)) {
+      core.changeMembership({ kind: "read_everywhere", namespaces: this.#everywhere }, nowMs);
+    }
+    return isSame;
+  }
+
+  #healthOf(id: string, sinceMs: number, nowMs: number): MemberHealth {
+    const { core } = this.#context;
+    const health = core.healthOf(id, sinceMs);
+    const progress = core.leaderState?.progress.get(id);
+    if (progress?.state !== "replicate") return health;
+    const keepsUp = this.#catchUp.keepsUp(id, progress.match, core.log.lastIndex, nowMs);
+    return { ...health, isCaughtUp: health.isCaughtUp || keepsUp };
+  }
+
+  #wantedSinceMs(listedSince: number, nowMs: number): number {
+    const { membership } = this.#context.core;
+    // Compares the membership itself, because its index and the epoch may change while the membership stays: the index
+    // when the log is compacted, the epoch when slots move. Each such change would restart `sinceMs`, perhaps before
+    // any member has answered.
+    if (this.#wanted?.listedSince !== listedSince || this.#wanted.membership !== membership) {
+      this.#wanted = { listedSince, membership, sinceMs: nowMs };
+    }
+    return this.#wanted.sinceMs;
+  }
+
+  /**
+   * While new members answer, the group stays awake to finish the change without clients. It does not stay awake for a
+   * dead member.
+   */
+  #stayAwake(listed: readonly string[], nowMs: number): void {
+    const { core } = this.#context;
+    const isJoining = (id: string) => !core.membership.voters.includes(id) && core.healthOf(id, nowMs).isLive;
+    if (listed.some(isJoining)) core.lastActivityMs = nowMs;
+  }
+}

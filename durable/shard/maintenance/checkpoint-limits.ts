@@ -1,0 +1,97 @@
+// When a replica takes a checkpoint, and how much log it keeps. These are options, so that a simulation of seconds
+// takes as many checkpoints and sends as many snapshots as a shard does in hours.
+
+import { LOG_SHARE } from "../../../common/keys/budget.ts";
+
+export interface CheckpointLimits {
+  /**
+   * Number of changed rows at which a checkpoint is due. `dirtyBytes`: their size at which it is due. Several writes of
+   * one key between two checkpoints cost one row of it.
+   */
+  readonly dirtyKeys: number;
+  readonly dirtyBytes: number;
+  /** Maximum number of rows written in one turn. Requests that arrive meanwhile wait for the turn. */
+  readonly sliceRows: number;
+  /** Maximum number of bytes written in one turn. */
+  readonly sliceBytes: number;
+  /** Size of the log since the last checkpoint at which the next one is due. This limits the time to recover. */
+  readonly logBytes: number;
+  /**
+   * Number of log entries kept before the checkpoint, so that a follower that was away briefly needs no snapshot. Fewer
+   * are kept if they have more than `logBytes`.
+   */
+  readonly entriesKept: number;
+  /**
+   * Number of entries since the last checkpoint at which a sleeping replica takes the next one. It may lose its memory
+   * at any time, and the next request then waits while these entries are read and applied. Absent: no limit.
+   */
+  readonly entriesAtRest?: number | undefined;
+  /**
+   * Number of dirty bytes at which sending a snapshot is broken off. While a snapshot is sent, checkpoints wait, and
+   * dirty bytes fill the memory.
+   */
+  readonly snapshotHoldBytes: number;
+  /**
+   * Size of the log since the last checkpoint at which sending a snapshot is broken off. The log uses disk, not memory.
+   * Default: `snapshotHoldBytes`.
+   */
+  readonly snapshotHoldLogBytes?: number | undefined;
+}
+
+export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
+  dirtyKeys: 8_192,
+  // With small values, every replica reaches its own limit for keys first, just below this size. If this limit were lower,
+  // all replicas would reach it at the same time.
+  dirtyBytes: 5 * 1024 * 1024,
+  sliceRows: 1_024,
+  sliceBytes: 512 * 1024,
+  logBytes: 16 * 1024 * 1024,
+  entriesKept: 512,
+  entriesAtRest: 128,
+  snapshotHoldBytes: 10 * 1024 * 1024,
+  snapshotHoldLogBytes: 32 * 1024 * 1024,
+};
+
+/**
+ * Difference between the limits of two successive replicas, as a share of `dirtyKeys`. All replicas of a shard apply
+ * the same log. With equal limits, a majority would stop for checkpoints at the same moment.
+ */
+export const CHECKPOINT_STAGGER = 0.25;
+
+/**
+ * Up to this many times `logBytes`, the log keeps the entries that the standby or a member lacks. With the defaults, that
+ * is a minute of writes at 4 MB a second.
+ */
+export const STANDBY_LOG_FACTOR = 16;
+
+/**
+ * Lowers the limits of the log so that it stays within LOG_SHARE of the storage budget. `keptBytesMax`: maximum size of
+ * the log that a checkpoint leaves for replicas that are behind.
+ */
+export function withinBudget(
+  limits: CheckpointLimits,
+  storageBytesMax: number,
+): CheckpointLimits & { readonly keptBytesMax: number } {
+  // The in-memory test double takes no checkpoints.
+  const logBytesMax = Number.isFinite(limits.logBytes) ? storageBytesMax * LOG_SHARE : Number.POSITIVE_INFINITY;
+  const logBytes = Math.min(limits.logBytes, logBytesMax / 4);
+  const snapshotHoldLogBytes = Math.min(limits.snapshotHoldLogBytes ?? limits.snapshotHoldBytes, logBytesMax / 2);
+  const keptBytesMax = Math.min(STANDBY_LOG_FACTOR * logBytes, logBytesMax - Math.max(logBytes, snapshotHoldLogBytes));
+  return { ...limits, logBytes, snapshotHoldLogBytes, keptBytesMax };
+}
+
+/** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
+export const CHECKPOINT_PAUSE_MS = 20;
+/** The same for a merge, whose turns are shorter. */
+export const MERGE_PAUSE_MS = 5;
+
+/**
+ * At this many times `dirtyBytes`, the rest of a checkpoint is written in one turn. New rows may get dirty faster than
+ * the checkpoint is written in small steps.
+ */
+export const FAST_CHECKPOINT_FACTOR = 2;
+
+/** Size of the unwritten changes at which a replica takes a checkpoint before it applies the next log entry. */
+export function dirtyBytesMax({ dirtyBytes, snapshotHoldBytes }: CheckpointLimits): number {
+  return Math.max(FAST_CHECKPOINT_FACTOR * dirtyBytes, snapshotHoldBytes);
+}

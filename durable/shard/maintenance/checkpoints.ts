@@ -1,0 +1,348 @@
+// Checkpoints, log compaction and snapshots of one replica. Decides when the changes in memory are written, and how much
+// log is kept. Sends the whole state to a member that is too far behind. Platform-free.
+
+import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
+import { invariant } from "../../raft/invariant.ts";
+import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
+import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
+import { Store } from "../../store/store.ts";
+import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
+import type { StandbyKeeper } from "../read-replicas/standby-keeper.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WaitingWork } from "../waiting-work.ts";
+import {
+  CHECKPOINT_PAUSE_MS,
+  CHECKPOINT_STAGGER,
+  DEFAULT_CHECKPOINT_LIMITS,
+  dirtyBytesMax,
+  FAST_CHECKPOINT_FACTOR,
+  MERGE_PAUSE_MS,
+  withinBudget,
+} from "./checkpoint-limits.ts";
+import { CheckpointWriter } from "./checkpoint-writer.ts";
+import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
+
+/**
+ * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
+ * `npm run bench -- storage` counts the rows of such a load.
+ */
+const WRITES_PER_CHANGE = 4;
+/** Estimated size of a stored change, without its key and value. */
+const CHANGE_BYTES = 30;
+/** A blob is written once and deleted once. */
+const ROWS_PER_BLOB = 2;
+/** Applying this many bytes takes about as long as applying one small entry. */
+const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
+/** Share of `entriesAtRest` for a replica that has just fallen asleep or started. Each start pays for the rows it reads. */
+const DROWSY_SHARE = 1 / 3;
+
+export class Checkpoints {
+  readonly #context: ReplicaContext;
+  readonly #limits: ReturnType<typeof withinBudget>;
+  readonly #receiver: SnapshotReceiver;
+  readonly #standby: StandbyKeeper;
+  /** Called when a snapshot up to `index` has replaced log and store. */
+  readonly #onInstalled: (index: number) => void;
+  #isDue = false;
+  /** Whether the checkpoint that is due only shortens the next start. Read replicas may still need the log before it. */
+  #keepsLog = false;
+  /** Whether a checkpoint was saved in the middle of a turn, where the core's log must not change. */
+  #isCompactionDue = false;
+  #wasAsleep = false;
+  #isTidying = false;
+  /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
+  #writer: CheckpointWriter | undefined;
+  /** Size of the log that the last checkpoint has kept for followers. It does not count towards the next checkpoint. */
+  #logBytesKept = 0;
+  #streams = 0;
+
+  constructor(context: ReplicaContext, standby: StandbyKeeper, onInstalled: (index: number) => void) {
+    this.#context = context;
+    this.#standby = standby;
+    const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = context.options;
+    this.#limits = withinBudget(checkpoints, storage?.storageBytesMax ?? STORAGE_BYTES_MAX_DEFAULT);
+    this.#receiver = new SnapshotReceiver(context.ports.storage);
+    this.#onInstalled = onInstalled;
+  }
+
+  /** Estimated number of rows that writing and merging the unwritten changes will cost. */
+  get rowsOwed(): number {
+    const { dirtyKeys, unwritten, unwrittenRecords } = this.#context.store;
+    const { blobBytes, pageBytes } = DEFAULT_TREE_LIMITS;
+    let [blobs, bytes] = [0, dirtyKeys * CHANGE_BYTES];
+    for (const { key, value } of unwritten.upserts) {
+      if (value.byteLength >= blobBytes) blobs += 1;
+      else bytes += key.length + value.byteLength;
+    }
+    // A record has its key and id twice: in the key of its row, and in the value.
+    for (const { key, id, fingerprint } of unwrittenRecords) bytes += 2 * (key.length + id.length) + fingerprint.length;
+    return ROWS_PER_BLOB * blobs + (WRITES_PER_CHANGE * bytes) / pageBytes;
+  }
+
+  get waitingWork(): WaitingWork {
+    return {
+      "checkpoints under way": this.#isDue || this.#writer !== undefined ? 1 : 0,
+      "checkpoints that are merged": this.#isTidying ? 1 : 0,
+      "snapshots that are sent": this.#streams,
+    };
+  }
+
+  /** Whether a checkpoint is due, is being written, or is being merged with earlier ones. */
+  get isUnderWay(): boolean {
+    return this.#isDue || this.#isTidying;
+  }
+
+  /**
+   * Called after each applied entry. One turn may apply any number of entries, after a restart or while a follower
+   * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
+   */
+  applied(index: number): void {
+    if (this.#context.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+    if (this.#writer !== undefined) this.#finish(this.#writer);
+    this.#finish(this.#begin(index));
+    // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.
+    if (this.#context.isReadReplica) this.#compactLog();
+    else this.#isCompactionDue = true;
+  }
+
+  /** Called at the end of a turn. Schedules a checkpoint if one is due. */
+  turnEnded(): void {
+    if (this.#isCompactionDue) this.#compactLog();
+    if (this.#context.isReadReplica) this.#dropAppliedLog();
+    this.#maybeSchedule();
+  }
+
+  /**
+   * Drops the log of a read replica from memory. Keeps the entries after a checkpoint that is being
+   * written, because the term of that checkpoint's last entry is stored with it.
+   */
+  #dropAppliedLog(): void {
+    const { core } = this.#context;
+    const upTo = this.#writer?.index ?? core.appliedIndex;
+    if (upTo > core.log.snapshot.index) core.compactTo(upTo);
+  }
+
+  #maybeSchedule(): void {
+    if (this.#isDue) return;
+    const { core, options, ports, store } = this.#context;
+    const { storage, timers } = ports;
+    const limits = this.#limits;
+    const { dirtyKeys, dirtyBytes } = store;
+    const newLogBytes = storage.logBytes - this.#logBytesKept;
+    const patience = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
+    // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
+    // replica would need a snapshot of everything.
+    const isLeftBehind = core.leaderFirstIndex > storage.lastIndex + 1;
+    const isDue =
+      dirtyKeys >= limits.dirtyKeys * patience ||
+      // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
+      Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
+      ((newLogBytes >= limits.logBytes || isLeftBehind) && core.appliedIndex > storage.checkpointIndex);
+    if (!this.#isDueAtRest() && !isDue) return;
+    const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
+    if (this.#streams > 0 && dirtyBytes < snapshotHoldBytes && newLogBytes < snapshotHoldLogBytes) return;
+    this.#isDue = true;
+    this.#keepsLog = !isDue;
+    // Writes the checkpoint in a turn of its own, so that replies do not wait for its flush.
+    timers.after(isDue ? 0 : CHECKPOINT_PAUSE_MS, () => this.#take());
+  }
+
+  /**
+   * Whether the replica sleeps, and would take long to start again. If it has just fallen asleep or started, more starts
+   * are likely: then the limit is lower, and the entries' size counts. Otherwise lone batches would pay for many checkpoints.
+   */
+  #isDueAtRest(): boolean {
+    const { core, isReadReplica, ports, store } = this.#context;
+    const wasAsleep = this.#wasAsleep;
+    this.#wasAsleep = core.asleep;
+    if (!core.asleep || isReadReplica) return false;
+    const entries = core.appliedIndex - ports.storage.checkpointIndex;
+    if (wasAsleep) return entries >= this.#entriesAtRest;
+    const changes = Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
+    return changes >= this.#entriesAtRest || entries >= DROWSY_SHARE * this.#entriesAtRest;
+  }
+
+  get #entriesAtRest(): number {
+    return this.#limits.entriesAtRest ?? Number.POSITIVE_INFINITY;
+  }
+
+  #take(): void {
+    // Race: `storeAll` may have written the checkpoint that was due.
+    if (this.#writer !== undefined || !this.#isDue) return;
+    this.#context.driver.backgroundTurn(() => this.#write(this.#begin()));
+  }
+
+  #begin(index = this.#context.core.appliedIndex): CheckpointWriter {
+    const { ports, store } = this.#context;
+    this.#writer = new CheckpointWriter(ports.storage, store.checkpointDelta(), index, this.#limits);
+    return this.#writer;
+  }
+
+  /**
+   * Stores everything that is applied. The standby calls this before it replies, because its reply says what would
+   * survive. `told`: the entries of this visit. If they continue the stored log, they cost one row instead of a checkpoint.
+   */
+  keep(told: readonly LogEntry[]): void {
+    const { core, driver, ports } = this.#context;
+    const { checkpointIndex, lastIndex } = ports.storage;
+    const { appliedIndex } = core;
+    const news = told.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
+    const isWhole = news.length === appliedIndex - lastIndex;
+    if (!isWhole || appliedIndex - checkpointIndex >= this.#entriesAtRest) this.storeAll();
+    else if (news.length > 0) driver.turn(() => ports.storage.appendLog(news, appliedIndex));
+  }
+
+  /** Takes a checkpoint of everything that is applied, in one turn. */
+  storeAll(): void {
+    const { core, driver, ports } = this.#context;
+    driver.turn(() => {
+      if (this.#writer !== undefined) this.#write(this.#writer, true);
+      if (core.appliedIndex > ports.storage.checkpointIndex) this.#write(this.#begin(), true);
+    });
+  }
+
+  /** Writes one turn's part of the checkpoint, or all the rest if memory fills too fast or the caller wants it. */
+  #write(writer: CheckpointWriter, isWhole = false): void {
+    const { driver, ports, store } = this.#context;
+    const isLate = isWhole || store.dirtyBytes >= FAST_CHECKPOINT_FACTOR * this.#limits.dirtyBytes;
+    let isSaved = writer.step();
+    while (isLate && !isSaved) isSaved = writer.step();
+    if (isSaved) {
+      this.#saved(writer);
+      if (!this.#keepsLog) this.#compactLog();
+      return;
+    }
+    ports.timers.after(CHECKPOINT_PAUSE_MS, () => {
+      // Race: a snapshot may have replaced the state meanwhile.
+      if (this.#writer === writer) driver.backgroundTurn(() => this.#write(writer));
+    });
+  }
+
+  #finish(writer: CheckpointWriter): void {
+    while (!writer.step());
+    this.#saved(writer);
+  }
+
+  #saved({ delta }: CheckpointWriter): void {
+    this.#context.counters.checkpoints++;
+    this.#context.store.markCheckpointed(delta);
+    this.#end();
+  }
+
+  #end(): void {
+    this.#writer = undefined;
+    this.#isDue = false;
+    if (!this.#isTidying) this.#tidyLater();
+  }
+
+  /** Merges the new checkpoint with earlier ones, a short part in each turn. */
+  #tidyLater(): void {
+    const { driver, ports } = this.#context;
+    this.#isTidying = true;
+    ports.timers.after(MERGE_PAUSE_MS, () => {
+      driver.backgroundTurn(() => {
+        if (ports.storage.tidy()) this.#tidyLater();
+        else this.#isTidying = false;
+      });
+    });
+  }
+
+  #compactLog(): void {
+    const { core, ports } = this.#context;
+    const { storage } = ports;
+    this.#isCompactionDue = false;
+    if (this.#context.isReadReplica) {
+      const index = storage.checkpointIndex;
+      const term = core.log.term(index);
+      invariant(term !== undefined, "a read replica knows the term of its checkpoint");
+      storage.compactLog({ index, term, membership: core.membershipAt(index) });
+      return;
+    }
+    const { entriesKept, logBytes, keptBytesMax } = this.#limits;
+    let compactTo = this.#keepingAtMost(logBytes, storage.checkpointIndex - entriesKept);
+    // A member that has just got a snapshot needs the entries after it, and a busy shard takes several checkpoints
+    // between two visits of its standby. Without these entries they would need snapshots again and again. But a replica
+    // that stays far behind must not make the log grow without limit.
+    for (const neededFrom of [core.lowestIndexNeeded, this.#standby.neededFrom]) {
+      if (neededFrom <= compactTo && storage.logBytesAfter(neededFrom - 1) <= keptBytesMax) compactTo = neededFrom - 1;
+    }
+    if (compactTo >= core.log.firstIndex) {
+      core.compactTo(compactTo);
+      storage.compactLog(core.log.snapshot);
+    }
+    this.#logBytesKept = storage.logBytes;
+  }
+
+  /** The lowest index from `from` on after which the log has at most `bytesMax`, but at most that of the checkpoint. */
+  #keepingAtMost(bytesMax: number, from: number): number {
+    const { storage } = this.#context.ports;
+    if (storage.logBytes <= bytesMax) return from;
+    let [low, high] = [Math.max(from, storage.snapshot.index), storage.checkpointIndex];
+    while (low < high) {
+      const middle = low + Math.floor((high - low) / 2);
+      if (storage.logBytesAfter(middle) <= bytesMax) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  /** Sends the checkpoint to a member that needs log entries which are already deleted. */
+  sendSnapshot(to: string): void {
+    const { core, counters, driver, ports } = this.#context;
+    const { storage, transport, timers } = ports;
+    const { term } = core;
+    const index = storage.checkpointIndex;
+    const indexTerm = core.log.term(index);
+    if (indexTerm === undefined) throw new Error("halo: the log does not know the term of the checkpoint");
+    const meta = { index, term: indexTerm, membership: core.membershipAt(index) };
+    this.#streams++;
+    counters.snapshots_sent++;
+    const mayGoOn = () => {
+      const isValid = core.term === term && core.role === "leader" && storage.checkpointIndex === index;
+      // `streamSnapshot` calls `mayGoOn` before each part, so this counts the parts.
+      if (isValid) counters.snapshot_parts_sent++;
+      return isValid;
+    };
+    const stream = streamSnapshot({ from: core.id, to, term, meta, storage, transport, timers, mayGoOn });
+    stream
+      .then((held) => {
+        this.#streams--;
+        driver.backgroundTurn((nowMs) => {
+          // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
+          // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
+          // and the streams would break each other off for ever.
+          if (core.term === term) core.snapshotFinished(to, held, nowMs);
+        });
+      })
+      .catch(ports.restart);
+  }
+
+  receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
+    const { core, counters, driver } = this.#context;
+    if (part.term < core.term) return { status: "refused", term: core.term };
+    if (!core.wantsSnapshot(part.meta)) return { status: "done" };
+    let progress = "out_of_order" as ReturnType<SnapshotReceiver["accept"]>;
+    // Runs in a turn, so that a failing storage ends this instance.
+    driver.turn((nowMs) => {
+      progress = this.#receiver.accept(part);
+      if (progress === "complete") this.#install(part, nowMs);
+    });
+    if (progress === "damaged") {
+      counters.parts_damaged++;
+      return { status: "damaged" };
+    }
+    return progress === "out_of_order" ? { status: "refused", term: core.term } : { status: "ok" };
+  }
+
+  #install({ meta, from, term }: SnapshotPart, nowMs: number): void {
+    const { core, counters, options, ports } = this.#context;
+    const { storage } = ports;
+    storage.finishImport(meta);
+    this.#end();
+    this.#context.store = new Store(storage, storage.checkpointState, options.store);
+    this.#logBytesKept = storage.logBytes;
+    core.installSnapshot(meta, { id: from, term }, nowMs);
+    counters.snapshots_installed++;
+    this.#onInstalled(meta.index);
+  }
+}

@@ -1,0 +1,481 @@
+// Removes rows that are not worth their room. The leader walks over all rows in small slices. It finds dead rows
+// (expired, purged, or parts without a value). If the shard is above its budget, it also finds the rows that are least
+// worth keeping. It proposes their removal in the log. Platform-free.
+//
+// Housekeeping has no timer: slices run at the end of turns that have other causes. It keeps a group awake only to make
+// room, because hibernation forgets a pass. A pass begins only if it could find something. The platform's clock stands still
+// within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share of time that slices take.
+
+import {
+  ALL_NAMESPACES,
+  chargedNamespaceOf,
+  namespaceOf,
+  parsePartKey,
+  partKey,
+} from "../../../common/keys/keyspace.ts";
+import type { Batch, Mutation } from "../../store/command.ts";
+import type { EntryHead } from "../../store/entry.ts";
+import { Sweep } from "../../store/eviction/eviction-scan.ts";
+import { exists } from "../../store/lifetime.ts";
+import { accountedBytes } from "../../store/sizes.ts";
+import { revisionOf } from "../../store/slots/slots.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { Excess } from "../writes/admission.ts";
+import { nameOf, Removals } from "./removals.ts";
+import { deadOfSample, isSampleDue } from "./sample.ts";
+
+/**
+ * Number of rows in one slice. At 10 µs per row, a slice takes 3 ms. One log entry removes all its dead rows, or evicts an
+ * eighth of it. So the entry costs little per row. It has 850 kB if the keys are as long as possible.
+ */
+export const SLICE_ROWS = 256;
+/**
+ * Maximum size of the values that one slice may rewrite to record their purges. The next checkpoint has to write them.
+ */
+export const SOFTEN_BYTES_MAX = 1024 * 1024;
+/**
+ * Pause between two slices, unless rows must be evicted. Slices take 3 % of the time, and a pass over 250,000 rows
+ * takes 80 s in a busy shard.
+ */
+export const SLICE_INTERVAL_MS = 80;
+/** Pause between two passes. While the group is awake, dead rows stay at most for this pause and one pass. */
+export const PASS_PAUSE_MS = 60_000;
+/**
+ * Pause between two passes while callers wait for one: memory for purges is short, or writes were refused although rows
+ * may have expired or been purged.
+ */
+export const PURGES_PASS_PAUSE_MS = 1_000;
+/** How long a part that no value names is kept. During this time, an upload or a reader may still need it. */
+export const ORPHAN_GRACE_MS = 10 * 60_000;
+/**
+ * Replaces ORPHAN_GRACE_MS while writes find no room. Large values that are often replaced leave many old parts. These
+ * would fill the shard, and every write would be refused for ten minutes. An upload or a reader that is still busy gets
+ * an error, and starts again.
+ */
+export const ORPHAN_GRACE_FULL_MS = 30_000;
+/**
+ * Maximum number of parts without a value that are watched at once, about 1 GB. Further parts are watched when these
+ * are deleted.
+ */
+export const ORPHANS_MAX = 1_024;
+
+interface Pass {
+  readonly sweep: Sweep;
+  readonly startRevision: number;
+  /** Purges up to this revision can be forgotten: none of the rows seen so far needs them. */
+  forgetUpTo: number;
+  /** Earliest expiry among the rows that stay. */
+  nextExpiryMs: number;
+  victims: number;
+  /** The part of `#overLimit` for which every slice has looked for victims. */
+  searched: readonly string[];
+  readonly slotChanges: number;
+}
+
+interface Orphan {
+  readonly sinceMs: number;
+  readonly bytes: number;
+  /** Number of the last pass that has seen the part. */
+  readonly pass: number;
+}
+
+/** The result of the last whole pass. It describes replicated state, so it stays valid when the leader changes. */
+interface Rest {
+  readonly endedMs: number;
+  readonly revision: number;
+  readonly nextExpiryMs: number;
+  readonly keptSoftPurged: boolean;
+  /** The namespaces, or ALL_NAMESPACES, in which the pass has found nothing to evict. */
+  readonly exhausted: readonly string[];
+  readonly hasOrphans: boolean;
+}
+
+export class Housekeeper {
+  readonly #context: ReplicaContext;
+  #pass: Pass | undefined;
+  #rest: Rest | undefined;
+  readonly #orphans = new Map<string, Orphan>();
+  #orphanBytes = 0;
+  readonly #orphanBytesIn = new Map<string | undefined, number>();
+  /** Slots by key of the parts in `#orphans` whose value was evicted. No upload needs these. */
+  readonly #evictedParts = new Map<string, number>();
+  #passes = 0;
+  /**
+   * Whether a whole pass has ended in this leadership. If so, a part that is not in `#orphans` has lost its value since
+   * that pass.
+   */
+  #hasSeenAll = false;
+  #hasSampled = false;
+  /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
+  #overLimit: readonly string[] = [];
+  #lastSliceMs = Number.NEGATIVE_INFINITY;
+  /**
+   * Value of `slots.changes` when the last whole pass began. That pass has removed the rows of all slots that had moved
+   * before.
+   */
+  #sweptChanges = 0;
+  readonly #removals: Removals;
+  /** Called with every batch that housekeeping proposes. */
+  onProposed: (index: number, term: number, batch: Batch) => void = () => undefined;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+    this.#removals = new Removals(context, (...proposed) => this.onProposed(...proposed));
+  }
+
+  /**
+   * Forgets the current pass. A new leader starts again, because removals that the last one has proposed may never be
+   * applied.
+   */
+  leadershipChanged(): void {
+    this.#pass = undefined;
+    this.#removals.proposedIndex = 0;
+    this.#overLimit = [];
+    this.#orphans.clear();
+    this.#orphanBytes = 0;
+    this.#orphanBytesIn.clear();
+    this.#evictedParts.clear();
+    this.#hasSeenAll = false;
+    this.#sweptChanges = this.#context.store.marks.slots.isFounded ? -1 : 0;
+    this.#context.admission.mayHaveParts = true;
+  }
+
+  /** Called at the end of a turn. Checks the next slice of rows if it is time for that. */
+  turnEnded(nowMs: number): void {
+    this.#maybeSlice(nowMs);
+    this.#removals.turnEnded(nowMs);
+  }
+
+  #maybeSlice(nowMs: number): void {
+    const { core } = this.#context;
+    // A sleeping leader does this work in the turn of a client's request.
+    if (core.asleep && core.lastActivityMs < nowMs) return;
+    // Waits until the last removal is applied, so that the next slice does not find the same rows again.
+    if (core.role !== "leader" || core.appliedIndex < this.#removals.proposedIndex || !core.canPropose) return;
+    const forgetting = this.#context.admission.outcomeExcesses();
+    if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
+    if (!core.canPropose) return;
+    const isPressed = this.#isPressed(nowMs);
+    if (this.#maybeRemoveEvictedParts(nowMs)) return;
+    const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
+    if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
+    if (!wantsRoom && this.#maybeSample(nowMs)) return;
+    if (!isPressed && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
+    if (this.#pass === undefined && !wantsRoom && !this.#isPassDue(nowMs)) return;
+    if (isPressed || this.#context.isRoomAwaited) core.wake(nowMs);
+    this.#lastSliceMs = nowMs;
+    this.#slice(nowMs);
+  }
+
+  /**
+   * Removes the parts of evicted values at once if writes need their room. A reader that is still busy gets an error.
+   * Returns whether it has proposed removals. Race: the value may have escaped eviction. The store then keeps its parts.
+   */
+  #maybeRemoveEvictedParts(nowMs: number): boolean {
+    if (this.#evictedParts.size === 0) return false;
+    const { admission, counters, store } = this.#context;
+    const isBudgetAwaited = admission.hasRefusedForSpace && admission.excessBytes(false) > 0;
+    const rows: ReturnType<typeof nameOf>[] = [];
+    for (const [key, slot] of this.#evictedParts) {
+      if (rows.length === SLICE_ROWS) break;
+      if (!isBudgetAwaited && !admission.isQuotaAwaited(chargedNamespaceOf(key) ?? "")) continue;
+      this.#evictedParts.delete(key);
+      this.#forgetOrphan(key);
+      const version = store.peek(slot, key)?.version;
+      if (version !== undefined) rows.push({ slot, key, version });
+    }
+    if (rows.length === 0) return false;
+    counters.rows_reclaimed += rows.length;
+    this.#removals.propose([{ kind: "reclaim", rows }], nowMs);
+    return true;
+  }
+
+  /** Takes a sample of the checkpoint, once in this instance (sample.ts). Returns whether it has proposed removals. */
+  #maybeSample(nowMs: number): boolean {
+    if (this.#hasSampled || this.#rest !== undefined || !isSampleDue(this.#context)) return false;
+    this.#hasSampled = true;
+    const dead = deadOfSample(this.#context, this.#clockMs(nowMs));
+    if (dead.length === 0) return false;
+    this.#context.counters.rows_reclaimed += dead.length;
+    this.#removals.propose([{ kind: "reclaim", rows: dead.map(nameOf) }], nowMs);
+    return true;
+  }
+
+  get #isEvicting(): boolean {
+    return this.#overLimit.length > 0;
+  }
+
+  /**
+   * Whether rows must be evicted. Where a pass has found nothing to evict, the search pauses until the next pass may
+   * begin. That delays no eviction elsewhere.
+   */
+  #isPressed(nowMs: number): boolean {
+    const { admission } = this.#context;
+    const namespaces = this.#excesses().map(({ namespace }) => namespace);
+    this.#overLimit = this.#excessBytes() > 0 ? [ALL_NAMESPACES, ...namespaces] : namespaces;
+    const rest = this.#rest;
+    const isResting = this.#pass === undefined && rest !== undefined && nowMs < rest.endedMs + PASS_PAUSE_MS;
+    const paused = isResting ? rest.exhausted : [];
+    // If the last pass has found nothing to evict, `isExhausted` stays true until the next pass may begin. Writes are
+    // then refused as `full`, because trying again soon would not help.
+    if (!this.#isEvicting && paused.length === 0) admission.isExhausted = false;
+    return this.#overLimit.some((name) => !paused.includes(name));
+  }
+
+  /**
+   * Whether writes find no room, and parts without a value may be using it. Then a pass is useful even if no row can be
+   * evicted.
+   */
+  #isRoomInOrphans(nowMs: number): boolean {
+    const { admission } = this.#context;
+    if (!admission.mayHaveParts || !admission.hasRefusedForSpace) return false;
+    return this.#rest === undefined || nowMs >= this.#rest.endedMs + ORPHAN_GRACE_FULL_MS;
+  }
+
+  /**
+   * How many bytes must still be evicted from the shard. Parts of evicted values count as removed, although readers may
+   * still finish them. Otherwise too much would be evicted.
+   */
+  #excessBytes(): number {
+    return Math.max(0, this.#context.admission.excessBytes(this.#isEvicting) - this.#orphanBytes);
+  }
+
+  /**
+   * Like `#excessBytes`, for each namespace above its quota. Parts without a value do not count as removed while a write
+   * needs room: they may be the first parts of its own upload.
+   */
+  #excesses(): readonly Excess[] {
+    const { admission } = this.#context;
+    const removedIn = (name: string) => (admission.isQuotaAwaited(name) ? 0 : (this.#orphanBytesIn.get(name) ?? 0));
+    return admission
+      .excesses(this.#isEvicting)
+      .map(({ namespace, bytes }) => ({ namespace, bytes: bytes - removedIn(namespace) }))
+      .filter(({ bytes }) => bytes > 0);
+  }
+
+  /** Whether it is time for a pass, and the pass could find dead rows or forget purges. */
+  #isPassDue(nowMs: number): boolean {
+    const { admission, store } = this.#context;
+    const { usage, marks, revision } = store;
+    const hasMoved = marks.slots.changes !== this.#sweptChanges;
+    if (usage.expiring === 0 && marks.purges === 0 && !admission.mayHaveParts && !hasMoved) return false;
+    const rest = this.#rest;
+    if (rest === undefined) return true;
+    const isShortOfPurges = marks.isHalfFullOfPurges;
+    const isAwaited = isShortOfPurges || (admission.hasRefusedForSpace && usage.expiring + marks.purges > 0);
+    if (nowMs < rest.endedMs + (isAwaited ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
+    if (hasMoved || revision !== rest.revision) return true;
+    if (this.#clockMs(nowMs) >= rest.nextExpiryMs) return true;
+    if (this.#orphans.size > 0 || (rest.hasOrphans && !this.#hasSeenAll)) return true;
+    // The last pass has left purges. If no row needs them, they were kept for the lease of a fill, and another pass may
+    // forget them. If memory for purges is short, another pass can record more of them in rows.
+    return marks.purges > 0 && (!rest.keptSoftPurged || isShortOfPurges);
+  }
+
+  #slice(nowMs: number): void {
+    const { admission, counters, ports, store } = this.#context;
+    const { revision } = store;
+    if (this.#pass === undefined) {
+      admission.mayHaveParts = false;
+      this.#passes += 1;
+    }
+    this.#pass ??= {
+      sweep: new Sweep(store, ports.storage),
+      startRevision: revision,
+      forgetUpTo: revision,
+      nextExpiryMs: Number.POSITIVE_INFINITY,
+      victims: 0,
+      searched: this.#overLimit,
+      slotChanges: store.marks.slots.changes,
+    };
+    const pass = this.#pass;
+    // Race: a limit may be reached in the middle of a pass. The rows before were not considered for eviction.
+    pass.searched = pass.searched.filter((name) => this.#overLimit.includes(name));
+    const rows = pass.sweep.next(SLICE_ROWS);
+    if (rows === undefined) {
+      this.#endPass(pass, nowMs);
+      return;
+    }
+    const clockMs = this.#clockMs(nowMs);
+    const dead: EntryHead[] = [];
+    const alive: EntryHead[] = [];
+    for (const row of rows) {
+      if (this.#isDead(row, clockMs, pass)) dead.push(row);
+      else if (store.marks.slots.refusal(row.slot) === undefined) alive.push(row);
+    }
+    const softened = this.#softened(alive, pass);
+    const victims = this.#victims(alive);
+    pass.victims += victims.length;
+    counters.rows_reclaimed += dead.length;
+    counters.rows_evicted += victims.length;
+    const mutations: Mutation[] = [];
+    const mayWait = !this.#isEvicting && !admission.hasRefusedForSpace && dead.every((row) => !exists(row, clockMs));
+    const isHeld = mayWait && this.#removals.maybeHold(dead);
+    if (dead.length > 0 && !isHeld) mutations.push({ kind: "reclaim", rows: dead.map(nameOf) });
+    if (victims.length > 0) mutations.push({ kind: "reclaim", rows: victims.map(nameOf), evicts: true });
+    if (softened.length > 0) mutations.push({ kind: "reclaim", rows: softened.map(nameOf), softens: true });
+    if (mutations.length > 0) this.#removals.propose(mutations, nowMs);
+  }
+
+  /**
+   * The time by which rows have expired. Race: a batch in flight may contain an access that extends a row. That row may
+   * have expired by the leader's clock, but not yet at the time of that batch. So the leader's clock counts only if
+   * nothing is in flight. A removal that is proposed then gets this time as its stamp, and comes next in the log.
+   */
+  #clockMs(nowMs: number): number {
+    const { core, store } = this.#context;
+    return core.appliedIndex === core.log.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
+  }
+
+  #isDead(row: EntryHead, clockMs: number, pass: Pass): boolean {
+    const { marks } = this.#context.store;
+    if (marks.slots.isOfPresent(row)) {
+      // Rows of a slot that is arriving or about to leave belong to the copy, so they stay. Rows of a slot that has
+      // left are dead.
+      const stays = marks.slots.isArriving(row.slot) || marks.slots.stateOf(row.slot) === "frozen";
+      if (stays && marks.survivor(row) !== row) pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
+      if (stays) return false;
+      if (!marks.slots.owns(row.slot)) return true;
+    }
+    if (!exists(row, clockMs)) return true;
+    if (this.#isOrphan(row, clockMs)) return true;
+    if (marks.survivor(row) === undefined) return true;
+    if (row.expiresMs !== undefined) pass.nextExpiryMs = Math.min(pass.nextExpiryMs, row.expiresMs);
+    return false;
+  }
+
+  /**
+   * Chooses the rows in which purges should be recorded. While a stale value is not loaded again, every purge since it
+   * was written stays in memory. Once a purge is recorded in the rows that it covers, the shard can forget it. This is
+   * done only if memory for purges gets short, because it writes a row for each value, and most of these values are
+   * loaded again soon.
+   */
+  #softened(alive: readonly EntryHead[], pass: Pass): readonly EntryHead[] {
+    const { marks } = this.#context.store;
+    const isShortOfPurges = marks.isHalfFullOfPurges;
+    const softened: EntryHead[] = [];
+    let bytes = 0;
+    for (const row of alive) {
+      if (marks.survivor(row) === row) continue;
+      bytes += row.size;
+      if (isShortOfPurges && (bytes <= SOFTEN_BYTES_MAX || softened.length === 0)) softened.push(row);
+      else pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
+    }
+    return softened;
+  }
+
+  /** Whether the row is a part that no value has named for long enough. */
+  #isOrphan(row: EntryHead, clockMs: number): boolean {
+    const part = parsePartKey(row.key);
+    if (part === undefined) return false;
+    this.#context.admission.mayHaveParts = true;
+    const owner = this.#context.store.peek(row.slot, part.key);
+    if (owner?.extras?.parts?.upload === part.upload) {
+      this.#forgetOrphan(row.key);
+      return false;
+    }
+    // Estimates since when no value names the part. Uses the log's times, so that parts age even if the group sleeps
+    // after every few requests. If another value has replaced the part's value, the time of the other value counts. If
+    // the part's value was deleted, no row says when. But if a whole pass has ended in this leadership, the value was
+    // deleted after that pass, so the part counts from now.
+    const isSinceLately = owner === undefined && this.#hasSeenAll;
+    const loggedMs = isSinceLately ? clockMs : Math.max(row.modifiedMs, owner?.modifiedMs ?? 0);
+    const sinceMs = this.#orphans.get(row.key)?.sinceMs ?? loggedMs;
+    this.#forgetOrphan(row.key);
+    if (clockMs - sinceMs >= (this.#context.admission.hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS))
+      return true;
+    this.#noteOrphan(row.key, sinceMs, accountedBytes(row));
+    return false;
+  }
+
+  #noteOrphan(key: string, sinceMs: number, bytes: number): void {
+    if (this.#orphans.size >= ORPHANS_MAX) return;
+    this.#orphans.set(key, { sinceMs, bytes, pass: this.#passes });
+    this.#countOrphan(key, bytes);
+  }
+
+  #forgetOrphan(key: string): void {
+    const known = this.#orphans.get(key);
+    if (known === undefined) return;
+    this.#orphans.delete(key);
+    this.#countOrphan(key, -known.bytes);
+  }
+
+  #countOrphan(key: string, bytes: number): void {
+    const namespace = chargedNamespaceOf(key);
+    const sum = (this.#orphanBytesIn.get(namespace) ?? 0) + bytes;
+    if (sum > 0) this.#orphanBytesIn.set(namespace, sum);
+    else this.#orphanBytesIn.delete(namespace);
+    this.#orphanBytes += bytes;
+  }
+
+  #victims(alive: readonly EntryHead[]): readonly EntryHead[] {
+    const { admission, eviction, locks, store } = this.#context;
+    // Evicts nothing until all rows were seen. Before that, it is unknown how much room the deletion of orphans will
+    // free, and living rows would be evicted needlessly.
+    if (!this.#isEvicting || !this.#hasSeenAll) return [];
+    const { revision, usage } = store;
+    eviction.fit(usage.keys);
+    const state = { revision, keys: usage.keys };
+    const excesses = this.#excesses();
+    // A namespace above its quota makes room first, so that its writes in flight evict nothing of others.
+    const excess = Math.max(
+      0,
+      excesses.reduce((left, { bytes }) => left - bytes, this.#excessBytes()),
+    );
+    // The store evicts no locked value. If the lock lasts, every pass would choose the same value in vain.
+    const isStuck = (key: string) => store.marks.transactions.locks.has(key) && locks.isStuck;
+    const evictable = alive.filter(({ key }) => admission.isEvictable(key) && !isStuck(key));
+    const chosen = new Set(excess === 0 ? [] : eviction.victims(evictable, state, excess));
+    for (const { namespace, bytes } of excesses) {
+      const rows = evictable.filter(({ key }) => namespaceOf(key) === namespace);
+      const { keys } = usage.of(namespace);
+      for (const row of eviction.victims(rows, { revision, keys }, bytes)) chosen.add(row);
+    }
+    for (const row of chosen) this.#orphanParts(row);
+    return [...chosen];
+  }
+
+  /** Watches the parts of an evicted value from now on. */
+  #orphanParts({ slot, key, extras }: EntryHead): void {
+    const { parts } = extras ?? {};
+    if (parts === undefined) return;
+    const { clockMs } = this.#context.store;
+    for (let part = 0; part < parts.count; part++) {
+      const name = partKey(key, parts.upload, part);
+      this.#forgetOrphan(name);
+      this.#noteOrphan(name, clockMs, Math.ceil(parts.bytes / parts.count));
+      if (this.#orphans.has(name)) this.#evictedParts.set(name, slot);
+    }
+  }
+
+  #endPass(pass: Pass, nowMs: number): void {
+    const { admission, store } = this.#context;
+    const { marks, revision } = store;
+    this.#pass = undefined;
+    const exhausted = this.#hasSeenAll && pass.victims === 0 ? pass.searched : [];
+    this.#hasSeenAll = true;
+    // A part that this pass has not seen is gone, or its slot is moving to another shard.
+    for (const [key, orphan] of this.#orphans) if (orphan.pass < this.#passes) this.#forgetOrphan(key);
+    for (const key of this.#evictedParts.keys()) if (!this.#orphans.has(key)) this.#evictedParts.delete(key);
+    this.#sweptChanges = pass.slotChanges;
+    admission.isExhausted = exhausted.includes(ALL_NAMESPACES);
+    admission.hasRefusedForSpace = false;
+    this.#context.isRoomAwaited = false;
+    this.#rest = {
+      endedMs: nowMs,
+      revision: pass.startRevision,
+      nextExpiryMs: pass.nextExpiryMs,
+      keptSoftPurged: pass.forgetUpTo < pass.startRevision,
+      exhausted,
+      hasOrphans: this.#orphans.size > 0,
+    };
+    // This entry comes after the removal of all dead rows in the log. So these rows are gone on every replica that
+    // applies it.
+    if (marks.purges === 0 || revision === 0) return;
+    // A value is refused if it was loaded before the newest forgotten purge. So purges stay while an older right is in
+    // force.
+    const upTo = Math.min(pass.forgetUpTo, this.#context.fills.oldestRevision(this.#clockMs(nowMs)));
+    this.#removals.propose([{ kind: "forget_purges", revision: upTo }], nowMs);
+  }
+}

@@ -1,0 +1,404 @@
+// Gives slots to other shards while this replica leads. move-plan.ts says which slots, and slot-copy.ts says what to
+// send. Every step is an entry in the source's or the target's log. So a new leader needs nothing from the last one: it
+// starts the copy again, or continues from the decision. Platform-free.
+//
+//   source's log   begin ───────────────────────── freeze ────── out
+//   target's log          import, rows ─ rows ─ …  rows, seal          own
+//   Directory                                                              completeMoves, about once a second
+//                                                  ◀── writers wait ──▶
+//
+// Writers wait from the freeze until the target owns the slot. That takes three log entries, one after the other, each
+// stored by a majority. They are the freeze (with the rest of the copy and its seal), the decision, and the ownership.
+// It also takes two calls to the target. No entry can be left out. The target must have all rows before the decision,
+// and the decision must be stored before the target acts on it.
+//
+// If no write of the slot is on its way into the log, the seal is sent while the freeze is still being stored. Writes
+// after the freeze change nothing, so the source's rows are final. The seal has no effect without the decision, which
+// comes after the freeze in the log.
+//
+// A move continues without clients as long as it makes progress. The group does not stay awake for a target that does
+// not answer.
+
+import { inTime } from "../../../common/time/in-time.ts";
+import type { SlotMove } from "../../../routing/topology/topology.ts";
+import type { MoveId } from "../../store/slots/slot-mutation.ts";
+import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
+import type { MovePort, MovesReply } from "../ports.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WaitingWork } from "../waiting-work.ts";
+import type { WritePath } from "../writes/write-path.ts";
+import { CopySender } from "./copy-sender.ts";
+import { MoveCalls } from "./move-calls.ts";
+import { type MoveTask, moveTasks } from "./move-plan.ts";
+import { BrokenOff, NoRoom, STEP_MS_MAX, Steps } from "./move-steps.ts";
+import { SlotCopy } from "./slot-copy.ts";
+
+/**
+ * Maximum number of slots that are copied at the same time. Each needs memory for one chunk at both shards. They start
+ * together, and the next ones start when all of them are done. So they share log entries and calls, which are most of
+ * the cost of a small slot.
+ */
+export const MOVES_AT_ONCE = 8;
+/**
+ * Longest pause after a group of slots has moved. The pause is as long as the move was, so that clients get half of the
+ * time.
+ */
+const REST_MS_MAX = 300;
+/** Maximum number of decided and cancelled moves that are handled at the same time. Each needs one or two calls. */
+const SETTLED_AT_ONCE = 16;
+/**
+ * Longest freeze of a slot at the first attempt. This is shorter than an edge waits for an answer. Later attempts may
+ * take FREEZE_MS_MAX, in case the target is far away. If the freeze takes longer, the writers continue, and the move
+ * starts again later.
+ */
+export const FREEZE_MS_FIRST = 750;
+export const FREEZE_MS_MAX = 1_500;
+/**
+ * Pause after a failed step. It doubles with each failed freeze. Otherwise writers would have to wait most of the time
+ * if everything is slow.
+ */
+export const RETRY_MS = 500;
+const RETRY_DOUBLINGS_MAX = 3;
+/**
+ * Pause before a target that had no room is asked again. It is longer than a group takes to fall asleep, so the group
+ * need not stay awake.
+ */
+export const NO_ROOM_RETRY_MS = 30_000;
+/** Maximum number of waiting moves that the status lists. */
+export const WAITING_MAX = 16;
+/**
+ * Minimum time between two reports of finished moves. Each report publishes a topology, which all edges and replicas
+ * have to learn.
+ */
+export const REPORT_INTERVAL_MS = 1_000;
+/** Minimum time between two checks of the tasks. */
+const LOOK_INTERVAL_MS = 20;
+
+interface Report {
+  readonly kind: "completeMoves" | "settleCancelled";
+  readonly move: SlotMove;
+}
+
+export class SlotMover {
+  readonly #context: ReplicaContext;
+  readonly #writes: WritePath;
+  /** By slot: the kind of task that is under way in this leadership. */
+  readonly #running = new Map<number, MoveTask["kind"]>();
+  readonly #copies = new Map<number, SlotCopy>();
+  /** By slot: a move that both logs have finished, but that the Directory was not told of yet. */
+  readonly #reports = new Map<number, Report>();
+  /** By slot: when a failed task may be tried again. */
+  readonly #notBeforeMs = new Map<number, number>();
+  /** By slot: number of freezes that have failed. */
+  readonly #inVain = new Map<number, number>();
+  /** By slot: why the target had no room when it was last asked. */
+  readonly #noRoom = new Map<number, string>();
+  #calls: MoveCalls | undefined;
+  #leadership = 0;
+  #lastLookMs = Number.NEGATIVE_INFINITY;
+  #lastReportMs = Number.NEGATIVE_INFINITY;
+  #isReporting = false;
+  /** When the current or last group of slots began to move. */
+  #begunMs = 0;
+  #restUntilMs = Number.NEGATIVE_INFINITY;
+  #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
+  #longestPauseMs = 0;
+
+  constructor(context: ReplicaContext, writes: WritePath) {
+    this.#context = context;
+    this.#writes = writes;
+    writes.onApplied = (mutations) => {
+      for (const copy of this.#copies.values()) copy.applied(mutations);
+    };
+  }
+
+  get status(): MoveStatus {
+    const tasks = this.#tasks();
+    const waiting = tasks.flatMap(({ kind, move }): WaitingMove[] => {
+      const reason = kind === "give" ? this.#noRoom.get(move.slot) : undefined;
+      return reason === undefined ? [] : [{ slot: move.slot, to: move.to, reason }];
+    });
+    return {
+      pending: tasks.length,
+      longestPauseMs: this.#longestPauseMs,
+      ...(waiting.length === 0 ? {} : { waiting: waiting.slice(0, WAITING_MAX), waitingSlots: waiting.length }),
+    };
+  }
+
+  /** Whether this shard has no slots to give away and no moves to finish, by its topology and its log. */
+  get isSettled(): boolean {
+    return this.#tasks().length === 0;
+  }
+
+  get waitingWork(): WaitingWork {
+    return {
+      "moves under way": this.#running.size,
+      "copies of slots": this.#copies.size,
+      "moves to be reported": this.#reports.size,
+    };
+  }
+
+  leadershipChanged(): void {
+    this.#leadership++;
+    for (const clear of [this.#running, this.#copies, this.#reports, this.#notBeforeMs, this.#noRoom, this.#inVain])
+      clear.clear();
+    this.#calls = undefined;
+    this.#isReporting = false;
+    this.#lastLookMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Called at the end of a turn. Reports finished moves, and starts tasks. */
+  turnEnded(nowMs: number): void {
+    const { core, ports } = this.#context;
+    if (ports.moves === undefined || core.role !== "leader" || core.asleep) return;
+    if (nowMs - this.#lastLookMs < LOOK_INTERVAL_MS) return;
+    this.#lastLookMs = nowMs;
+    this.#maybeReport(ports.moves, nowMs);
+    this.#startTasks(ports.moves, nowMs);
+  }
+
+  #tasks(): readonly MoveTask[] {
+    const { options, ports, store } = this.#context;
+    const { view } = ports.ownership;
+    const { moves, cancelled } = view.topology;
+    const isQuiet = (moves?.length ?? 0) === 0 && (cancelled?.length ?? 0) === 0 && !store.marks.slots.isFounded;
+    return isQuiet ? [] : moveTasks(options.shard, view, store.marks.slots);
+  }
+
+  #startTasks(port: MovePort, nowMs: number): void {
+    let given = 0;
+    for (const kind of this.#running.values()) if (kind === "give") given++;
+    let settling = this.#running.size - given;
+    const isUnderWay = given > 0 || nowMs < this.#restUntilMs;
+    if (!isUnderWay) this.#begunMs = nowMs;
+    const isPaused = this.#context.background.isPaused(nowMs);
+    for (const task of this.#tasks()) {
+      const { slot } = task.move;
+      // After a target had no room, only the next attempt to give the slot has to wait. Cancelling the move does not
+      // wait.
+      const mayWait = task.kind === "give" || !this.#noRoom.has(slot);
+      const isWaiting = mayWait && (this.#notBeforeMs.get(slot) ?? nowMs) > nowMs;
+      if (this.#running.has(slot) || this.#reports.has(slot) || isWaiting) continue;
+      if (task.kind === "give" ? isPaused || isUnderWay || given >= MOVES_AT_ONCE : settling >= SETTLED_AT_ONCE)
+        continue;
+      if (task.kind === "give") given++;
+      else settling++;
+      this.#running.set(slot, task.kind);
+      this.#start(port, task);
+    }
+  }
+
+  #start(port: MovePort, task: MoveTask): void {
+    const leadership = this.#leadership;
+    const { slot } = task.move;
+    // Starts the task after this turn. The task's steps run turns of their own, and turns do not nest.
+    Promise.resolve()
+      .then(() => this.#run(port, task, leadership))
+      .then(
+        () => this.#ended(task, leadership, undefined),
+        (error) => {
+          if (!(error instanceof BrokenOff)) this.#context.ports.restart(error);
+          else this.#ended(task, leadership, error);
+        },
+      )
+      .catch(this.#context.ports.restart);
+    this.#notBeforeMs.delete(slot);
+  }
+
+  #ended({ move: { slot } }: MoveTask, leadership: number, error: BrokenOff | undefined): void {
+    if (leadership !== this.#leadership) return;
+    const { counters, driver, ports } = this.#context;
+    const kind = this.#running.get(slot);
+    this.#running.delete(slot);
+    const nowMs = ports.timers.now();
+    if (kind === "give" && ![...this.#running.values()].includes("give")) {
+      const restMs = Math.min(nowMs - this.#begunMs, REST_MS_MAX);
+      this.#restUntilMs = nowMs + restMs;
+      this.#lookIn(restMs);
+    }
+    this.#copies.delete(slot);
+    if (error instanceof NoRoom) this.#noRoom.set(slot, error.message);
+    else this.#noRoom.delete(slot);
+    if (error === undefined) this.#inVain.delete(slot);
+    else {
+      counters.moves_broken_off++;
+      const doublings = Math.min(this.#inVain.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
+      const retryMs = error instanceof NoRoom ? NO_ROOM_RETRY_MS : RETRY_MS * 2 ** doublings;
+      this.#notBeforeMs.set(slot, nowMs + retryMs);
+      this.#lookIn(retryMs);
+    }
+    // Runs a turn at once, in which writers that waited for the slot continue, and other tasks may start.
+    this.#lastLookMs = Number.NEGATIVE_INFINITY;
+    driver.backgroundTurn();
+  }
+
+  /**
+   * Checks the tasks after `ms`. There is one timer, for the earliest check. While the group sleeps, the check waits
+   * until it wakes.
+   */
+  #lookIn(ms: number): void {
+    const { core, driver, ports } = this.#context;
+    const atMs = ports.timers.now() + ms;
+    if (this.#timer !== undefined && this.#timer.atMs <= atMs) return;
+    this.#timer?.cancel();
+    const cancel = ports.timers.after(ms, () => {
+      this.#timer = undefined;
+      this.#lastLookMs = Number.NEGATIVE_INFINITY;
+      if (core.role === "leader" && !core.asleep) driver.backgroundTurn();
+    });
+    this.#timer = { atMs, cancel };
+  }
+
+  async #run(port: MovePort, task: MoveTask, leadership: number): Promise<void> {
+    const isCurrent = () => this.#leadership === leadership;
+    this.#calls ??= new MoveCalls(this.#context, port, isCurrent);
+    const steps = new Steps(this.#context, this.#writes, this.#calls, task.move, isCurrent);
+    switch (task.kind) {
+      case "give":
+        await this.#give(steps, task.move);
+        break;
+      case "thaw":
+        await this.#thaw(steps, task.move.slot);
+        break;
+      case "finish":
+        await this.#finish(steps, task.move);
+        break;
+      case "call_off": {
+        const { slot, epoch: move } = task.move;
+        const outcome = await steps.own({ step: "call_off", slot, move });
+        // If `isDone` is false, the move was decided before it was cancelled. A later task then finishes the move.
+        if (!outcome.isDone) break;
+        await steps.target({ kind: "move", step: "drop", slot, move });
+        this.#report("settleCancelled", task.move);
+      }
+    }
+  }
+
+  async #thaw(steps: Steps, slot: number): Promise<void> {
+    const record = this.#context.store.marks.slots.record(slot);
+    steps.isUrgent = true;
+    if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
+  }
+
+  async #give(steps: Steps, move: SlotMove): Promise<void> {
+    const { slot, epoch, from, to } = move;
+    const { ports } = this.#context;
+    const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
+    const id: MoveId = { slot, move: epoch, attempt };
+    const copy = new SlotCopy(this.#context.store, ports.storage, slot, this.#context.options.copy);
+    this.#copies.set(slot, copy);
+    const sender = new CopySender(this.#context, this.#writes, steps, id, copy);
+    await sender.begin(from);
+    await sender.sendWhileWritten();
+    await this.#untilFreezable(steps, slot);
+    if (!this.#isWanted(move)) throw new BrokenOff();
+    const frozenMs = ports.timers.now();
+    steps.isUrgent = true;
+    const inVain = this.#inVain.get(slot) ?? 0;
+    const freezeMs = inVain === 0 ? FREEZE_MS_FIRST : FREEZE_MS_MAX;
+    steps.frozenUntilMs = frozenMs + freezeMs;
+    try {
+      const isInTime = () => ports.timers.now() - frozenMs < freezeMs;
+      await sender.freeze(isInTime);
+      if (!isInTime()) throw new BrokenOff();
+      steps.frozenUntilMs = undefined;
+    } catch (error) {
+      steps.frozenUntilMs = undefined;
+      this.#inVain.set(slot, inVain + 1);
+      if (error instanceof BrokenOff) await steps.own({ step: "thaw", ...id });
+      throw error;
+    }
+    await steps.ownDone({ step: "out", ...id });
+    this.#context.counters.slots_given++;
+    await this.#finish(steps, move);
+    this.#longestPauseMs = Math.max(this.#longestPauseMs, ports.timers.now() - frozenMs);
+  }
+
+  /**
+   * Whether the topology still wants the move. This is not checked after the freeze, because finishing the move is then
+   * as fast as cancelling it.
+   */
+  #isWanted({ slot, epoch, from }: SlotMove): boolean {
+    const { view } = this.#context.ports.ownership;
+    return view.movesFrom(from).some((listed) => listed.slot === slot && listed.epoch === epoch);
+  }
+
+  /** Waits until no purge waits, and the rows of the slot's rate limits have everything that was taken from memory. */
+  async #untilFreezable(steps: Steps, slot: number): Promise<void> {
+    while (this.#writes.hasWaitingPurge || !this.#writes.limits.isSettled(slot)) await steps.pause(LOOK_INTERVAL_MS);
+  }
+
+  async #finish(steps: Steps, move: SlotMove): Promise<void> {
+    const { core, options, store } = this.#context;
+    const { slots } = store.marks;
+    const record = slots.record(move.slot);
+    if (record?.state !== "moved" || record.move !== move.epoch) throw new BrokenOff();
+    const { slot, attempt, revision } = record;
+    // `past`: log positions of all earlier owners. A client that has seen the target's `own` entry has also seen this
+    // log up to `appliedIndex`, and the older logs up to the positions that this shard knows.
+    const before = slots.past.filter(({ shard }) => shard !== move.to);
+    // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
+    await this.#context.held.settled([slot]);
+    const past = [...before, { shard: options.shard, index: core.appliedIndex }];
+    const records = [...store.marks.transactions.records.values()].filter((one) => one.slot === slot);
+    steps.isUrgent = true;
+    // Until the target owns the slot, no shard serves it.
+    await steps.targetDone({
+      mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, past, records },
+    });
+    this.#report("completeMoves", move);
+  }
+
+  // --- reports ---
+
+  #report(kind: Report["kind"], move: SlotMove): void {
+    this.#reports.set(move.slot, { kind, move });
+    this.#lookIn(REPORT_INTERVAL_MS / 2);
+  }
+
+  #maybeReport(port: MovePort, nowMs: number): void {
+    if (this.#isReporting || this.#reports.size === 0) return;
+    if (nowMs - this.#lastReportMs < REPORT_INTERVAL_MS) {
+      // Keeps the group awake until the report is sent.
+      this.#context.core.lastActivityMs = nowMs;
+      this.#lookIn(REPORT_INTERVAL_MS / 2);
+      return;
+    }
+    this.#isReporting = true;
+    this.#lastReportMs = nowMs;
+    const leadership = this.#leadership;
+    const reports = [...this.#reports.values()];
+    Promise.resolve()
+      .then(() => this.#send(port, reports))
+      .then((isTold) => {
+        if (leadership !== this.#leadership) return;
+        this.#isReporting = false;
+        // Forgets the reports even if the Directory has refused them. The topology lists the moves that are still to be
+        // done, and each of them becomes a new task.
+        if (isTold) for (const report of reports) this.#reports.delete(report.move.slot);
+        if (this.#reports.size > 0) this.#lookIn(REPORT_INTERVAL_MS / 2);
+        this.#lastLookMs = Number.NEGATIVE_INFINITY;
+        this.#context.driver.backgroundTurn();
+      })
+      .catch(this.#context.ports.restart);
+  }
+
+  /**
+   * Reports moves to the Directory. False: the Directory is unreachable. The reports are sent again later, which is
+   * harmless.
+   */
+  async #send(port: MovePort, reports: readonly Report[]): Promise<boolean> {
+    const { timers } = this.#context.ports;
+    for (const kind of ["completeMoves", "settleCancelled"] as const) {
+      const moves = reports.filter((report) => report.kind === kind).map(({ move }) => move);
+      if (moves.length === 0) continue;
+      const reply: MovesReply | undefined = await inTime(port[kind](moves), STEP_MS_MAX, timers);
+      if (reply === undefined) return false;
+      // The Directory has never planned one of these moves, so the tasks are planned again. The counter shows that this
+      // happened.
+      if (reply.status === "invalid") this.#context.counters.moves_broken_off++;
+      else port.learned(reply.topology);
+    }
+    return true;
+  }
+}

@@ -1,0 +1,171 @@
+// Reads at a read replica. It answers from memory while its data is fresh enough, and asks the leader for news before it
+// is not. With a lease, its data is fresh enough for strong reads. Platform-free.
+
+import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
+import { OBSERVED_MS } from "../../raft/read-replicas/observers.ts";
+import { RecentMinimum } from "../../raft/recent-minimum.ts";
+import type { Refusal } from "../../wire/protocol.ts";
+import { type Answer, isOfNoTerm, type RoutedFreshness } from "../reads/answer.ts";
+import { WAITING_READS_MAX } from "../reads/read-queue.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/**
+ * Greatest age of the data in any answer, `eventual` ones included. At most OBSERVED_MS: a replica that is read then
+ * asks before its leader forgets it.
+ */
+export const OBSERVED_AGE_MS_MAX = OBSERVED_MS;
+
+/**
+ * Share of the greatest age at which a read makes the replica ask for news, without waiting for them. So reads that
+ * come at least this often never wait.
+ */
+const ASK_AT_AGE = 0.5;
+
+/**
+ * For `bounded` reads, the replica asks this many round trips before the data is too old, if that is later. Bounds are
+ * short, so each question more would cost a noticeable number of calls.
+ */
+const ASK_AHEAD_TRIPS = 1.5;
+
+/**
+ * How long a read waits for an entry that the leader has probably just sent. The leader sends it at the moment at which
+ * it answers the writer. After this time the replica asks.
+ */
+const ENTRY_DUE_MS = 20;
+
+/** How long a read waits beyond a round trip: enough for the leader to start and to confirm its leadership. */
+const LEADER_START_MS = 300;
+
+interface WaitingRead {
+  readonly sinceMs: number;
+  readonly deadlineMs: number;
+  readonly isStrong: boolean;
+  /** Greatest age of the data, in milliseconds. Strong reads need data that is newer than the read, or leased. */
+  readonly ageMsMax: number;
+  readonly index: number;
+  readonly settle: (isFresh: boolean) => void;
+}
+
+export class ObservedReads {
+  readonly #context: ReplicaContext;
+  #waiting: WaitingRead[] = [];
+  /** The last question that has no answer yet. `isRedirected`: another replica has named its receiver as the leader. */
+  #asked: { readonly to: string; readonly atMs: number; readonly isRedirected: boolean } | undefined;
+  /** The leader that did not answer, until news come from any leader. */
+  #silentLeader: string | undefined;
+  /** Number of questions to members that were not known to lead. Such questions go to the members in turn. */
+  #guesses = 0;
+  #freshAsOfMs = Number.NEGATIVE_INFINITY;
+  /** How old the data is when news arrive, in milliseconds: about a round trip to the leader. */
+  readonly #newsAgeMs = new RecentMinimum();
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  get waiting(): number {
+    return this.#waiting.length;
+  }
+
+  /** Like `ReadPath.serve`. Refuses what only the leader can answer, and names the leader. */
+  serve<T>(request: RoutedFreshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
+    const { core, driver, ports } = this.#context;
+    const { level, after, epoch = 0, boundMs = 0 } = request;
+    if (epoch > ports.ownership.epoch) return this.#context.notLeader();
+    const nowMs = ports.timers.now();
+    core.lastActivityMs = nowMs;
+    const isStrong = level === "strong";
+    if (isStrong) core.strongReadMs = nowMs;
+    const ageMsMax = isStrong ? 0 : level === "bounded" ? Math.min(boundMs, OBSERVED_AGE_MS_MAX) : OBSERVED_AGE_MS_MAX;
+    const ageMs = this.#ageAt(nowMs, isStrong);
+    const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;
+    if (this.#isQuestionDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
+    // The replica knows the shard's term only while it is fresh. The leader has to judge a bookmark of an unlikely term.
+    const fresh = (): T | Refusal | Promise<T> =>
+      isOfNoTerm(after, core) ? this.#context.notLeader() : answer(level, ports.timers.now());
+    if (ageMs <= ageMsMax && core.appliedIndex >= index) return fresh();
+    // News never arrive fresh enough for a bound below the round trip.
+    const isTooStrict = !isStrong && Number.isFinite(this.#newsAgeMs.value) && ageMsMax < this.#newsAgeMs.value;
+    if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#context.notLeader();
+    const waited = new Promise<boolean>((settle) => {
+      const deadlineMs = nowMs + core.config.roundTripMsMax + LEADER_START_MS;
+      this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, index, settle });
+    });
+    // The timer also makes the driver check the deadlines of waiting reads.
+    ports.timers.after(ENTRY_DUE_MS, () => driver.backgroundTurn());
+    return waited.then((isFresh) => (isFresh ? fresh() : this.#context.notLeader()));
+  }
+
+  /**
+   * Age of the data in milliseconds. 0: a lease promises that the data is as new as what any other replica may show.
+   */
+  #ageAt(nowMs: number, isLeasable: boolean): number {
+    const { freshAsOfMs, leasedUntilMs } = this.#context.core;
+    return isLeasable && nowMs < leasedUntilMs ? 0 : nowMs - freshAsOfMs;
+  }
+
+  /** Whether to ask for news now, so that later reads do not have to wait for them. */
+  #isQuestionDue(level: ConsistencyLevel, ageMsMax: number, ageMs: number, nowMs: number): boolean {
+    const askAheadMs = ASK_AHEAD_TRIPS * this.#newsAgeMs.value;
+    if (level === "strong") return nowMs >= this.#context.core.leasedUntilMs - askAheadMs;
+    const aheadMs = level === "bounded" ? askAheadMs : ageMsMax;
+    return ageMs > Math.max(ageMsMax * ASK_AT_AGE, ageMsMax - aheadMs);
+  }
+
+  /** Called at the end of a turn. Answers the reads for which the data is fresh enough now, and asks for the others. */
+  turnEnded(nowMs: number): void {
+    const { core } = this.#context;
+    if (core.freshAsOfMs > this.#freshAsOfMs) {
+      this.#freshAsOfMs = core.freshAsOfMs;
+      this.#newsAgeMs.note(nowMs - core.freshAsOfMs);
+      if (this.#asked !== undefined && core.freshAsOfMs >= this.#asked.atMs) this.#asked = undefined;
+      this.#silentLeader = undefined;
+    }
+    if (this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = waiting.filter((read) => !this.#maybeSettle(read, nowMs));
+    const isDue = this.#waiting.some(
+      ({ sinceMs, isStrong, ageMsMax }) => this.#ageAt(nowMs, isStrong) > ageMsMax || nowMs - sinceMs >= ENTRY_DUE_MS,
+    );
+    if (isDue && this.#mayAsk(nowMs)) this.#ask(nowMs);
+  }
+
+  #maybeSettle(read: WaitingRead, nowMs: number): boolean {
+    const { sinceMs, deadlineMs, isStrong, ageMsMax, index, settle } = read;
+    const { appliedIndex, freshAsOfMs } = this.#context.core;
+    // News that left the leader after the read came show everything that the read must see.
+    const isNew = isStrong && freshAsOfMs >= sinceMs;
+    const isFresh = appliedIndex >= index && (isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax);
+    // Everything that was acknowledged when the read came is here, but not the entry that it asks for. The leader has
+    // to judge such a bookmark.
+    const isUnknown = appliedIndex < index && freshAsOfMs >= sinceMs;
+    if (!isFresh && !isUnknown && nowMs < deadlineMs) return false;
+    settle(isFresh);
+    return true;
+  }
+
+  /** Whether no question is under way, or the last one was answered with the name of another leader. */
+  #mayAsk(nowMs: number): boolean {
+    const { config, leader } = this.#context.core;
+    const asked = this.#asked;
+    if (asked === undefined) return true;
+    if (nowMs - asked.atMs >= config.roundTripMsMax) {
+      if (asked.to === leader) this.#silentLeader = leader;
+      return true;
+    }
+    return !asked.isRedirected && leader !== undefined && leader !== asked.to && leader !== this.#silentLeader;
+  }
+
+  /** Must run within a turn. Asks the leader. If it is silent or not known, asks the members in turn. */
+  #ask(nowMs: number): void {
+    const { core, options, ports } = this.#context;
+    const leader = core.leader === this.#silentLeader ? undefined : core.leader;
+    const { members } = ports.ownership.listed(options.shard);
+    const to = leader ?? members[this.#guesses++ % members.length];
+    // Race: the shard was removed while the read waited. Its deadline ends the wait.
+    if (to === undefined) return;
+    const isRedirected = leader !== undefined && this.#asked !== undefined;
+    this.#asked = { to, atMs: nowMs, isRedirected };
+    core.follow(to, nowMs, this.#silentLeader);
+  }
+}

@@ -1,0 +1,117 @@
+// How a shard begins in a new era (routing/topology/incarnation.ts): its first replica takes over the copy that another region has of the
+// lost home. That replica is then the only voter, and adds the others as its log says. If they voted from the start, two
+// empty ones could elect a leader without the data. Platform-free.
+
+import { continuedIn, eraNumberOf } from "../../../routing/topology/incarnation.ts";
+import { ownershipEpochOf } from "../../../routing/topology/recovery.ts";
+import { slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
+import { compareMarks } from "../../storage/lsm/checkpoint-codec.ts";
+import { decodeBatch } from "../../store/codec/codec.ts";
+import {
+  decodeSnapshotChunk,
+  encodeSnapshotChunk,
+  SNAPSHOT_CHUNK_BYTES_TARGET,
+  type SnapshotChunk,
+} from "../../store/codec/snapshot-codec.ts";
+import type { Mark } from "../../store/entry.ts";
+import { withAdoptedSlots } from "../../store/recovered-slots.ts";
+import { markBytes } from "../../store/sizes.ts";
+import { Store, type StoreOptions } from "../../store/store.ts";
+import type { ReplicaStorage, SnapshotCursor } from "../ports.ts";
+
+/** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
+export interface CopyPart {
+  /** Log index up to which the copy has the shard's state, and the term of that entry. */
+  readonly index: number;
+  readonly term: number;
+  readonly bytes: Uint8Array;
+  /** Where the next part begins. Undefined: this is the last part. */
+  readonly next: SnapshotCursor | undefined;
+}
+
+/**
+ * Applies the log of a standby to its checkpoint, which is then the whole copy. That log is short, and all its entries
+ * are committed. No replica may run on the storage.
+ */
+export function completeCopy<Copy extends ReplicaStorage>(copy: Copy, options?: StoreOptions): Copy {
+  const { checkpointIndex, commitIndex } = copy;
+  if (commitIndex <= checkpointIndex) return copy;
+  const store = new Store(copy, copy.checkpointState, options);
+  for (const { kind, data } of copy.entries(checkpointIndex + 1, commitIndex, Number.POSITIVE_INFINITY)) {
+    if (kind === "batch") store.apply(decodeBatch(data));
+  }
+  copy.stageRows(store.checkpointDelta());
+  copy.saveCheckpoint(store.state, commitIndex);
+  return copy;
+}
+
+/** Reads a part of a complete copy. `after`: `next` of the part before. */
+export function copyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined): CopyPart {
+  const index = copy.checkpointIndex;
+  return { index, term: copy.term(index) ?? copy.snapshot.term, ...copy.exportChunk(after) };
+}
+
+/** The replica that takes over a copy. */
+export interface Successor {
+  /** Its id in its group. */
+  readonly member: string;
+  readonly shard: number;
+  /** A topology of the new era from its Directory. No slot of this shard can move before the shard has started. */
+  readonly topology: Topology;
+}
+
+/** Fills the successor's empty storage with the copy. If this is interrupted, it begins again. */
+export async function takeOver(
+  storage: ReplicaStorage,
+  { member, shard, topology }: Successor,
+  readPart: (after: SnapshotCursor | undefined) => Promise<CopyPart>,
+): Promise<void> {
+  const era = eraNumberOf(topology.epoch);
+  let part = await readPart(undefined);
+  storage.beginImport();
+  // A snapshot begins with its marks. They are collected, because they are rewritten as a whole.
+  let marks: Mark[] | undefined = [];
+  for (;;) {
+    const chunk = decodeSnapshotChunk(part.bytes);
+    const state = inNewEra(chunk.state, era);
+    marks?.push(...chunk.marks);
+    const hasRows = chunk.entries.length + chunk.idempotency.length > 0;
+    if (marks !== undefined && (hasRows || part.next === undefined)) {
+      const epoch = Math.min(topology.epoch, ownershipEpochOf(era));
+      const adoption = { slots: slotsOfShard(topology, shard), epoch, revision: state.revision };
+      importMarks(storage, state, withAdoptedSlots(marks, adoption));
+      marks = undefined;
+    }
+    if (hasRows) storage.importChunk(encodeSnapshotChunk({ ...chunk, state, marks: [] }));
+    if (part.next === undefined) break;
+    part = await readPart(part.next);
+  }
+  const term = continuedIn(era, part.term);
+  storage.saveHardState({ term, quiesced: true });
+  storage.finishImport({ index: continuedIn(era, part.index), term, membership: { voters: [member], learners: [] } });
+}
+
+/**
+ * Versions and lock tokens continue far above all that the lost home can have given. Its last purges may be missing, so
+ * they count as forgotten: values that were loaded under its fill tokens are refused.
+ */
+function inNewEra(state: SnapshotChunk["state"], era: number): SnapshotChunk["state"] {
+  const revision = continuedIn(era, state.revision);
+  return { ...state, revision, forgottenPurge: revision };
+}
+
+/** Imports the marks in the order of the tree, in chunks of the usual size. A larger mark has a chunk of its own. */
+function importMarks(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly Mark[]): void {
+  let marks: Mark[] = [];
+  let bytes = 0;
+  const flush = () => storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], marks }));
+  for (const mark of all.toSorted(compareMarks)) {
+    if (bytes > 0 && bytes + markBytes(mark) > SNAPSHOT_CHUNK_BYTES_TARGET) {
+      flush();
+      [marks, bytes] = [[], 0];
+    }
+    marks.push(mark);
+    bytes += markBytes(mark);
+  }
+  flush();
+}

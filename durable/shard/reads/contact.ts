@@ -1,0 +1,64 @@
+// What a replica knows of its leader's present, for reads that do not ask it. In a sleeping group no message comes, so a
+// replica could miss the newest write for ever, and its clock could fall behind. Platform-free.
+
+import { inTime } from "../../../common/time/in-time.ts";
+import { askingOrder } from "../../raft/quiescence/quiet.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/** How long after the last contact a replica answers `eventual` reads without asking another replica. */
+export const EVENTUAL_AGE_MS_MAX = 60_000;
+
+/**
+ * How long after the leader's last message a follower knows the shard's time. Its clock may lag by CLOCK_DRIFT_MAX of
+ * this, so that a value may appear again for half a second after its expiry.
+ */
+export const TIME_KNOWN_MS = 10_000;
+
+/** How long an `eventual` read waits for the other replica. Without an answer, it gets what is here. */
+const ANSWER_MS_MAX = 250;
+
+export class Contact {
+  readonly #context: ReplicaContext;
+  #checkedMs = Number.NEGATIVE_INFINITY;
+  #check: Promise<boolean> | undefined;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** Whether this replica knows what has expired by now. */
+  knowsTime(nowMs: number): boolean {
+    const { leaderClock, role } = this.#context.core;
+    return role === "leader" || (leaderClock !== undefined && nowMs - leaderClock.receivedMs < TIME_KNOWN_MS);
+  }
+
+  /** Whether this replica may have missed writes for longer than an `eventual` read allows. */
+  isLost(nowMs: number): boolean {
+    const { core } = this.#context;
+    const heardMs = core.leaderState?.quorumAckMs(core) ?? core.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
+    return nowMs - Math.max(heardMs, this.#checkedMs) >= EVENTUAL_AGE_MS_MAX;
+  }
+
+  /**
+   * Asks the replica that most probably has the newest entry. Returns whether this replica lacks an entry, or does not know
+   * that it is committed. Reads that arrive meanwhile share the question.
+   */
+  isBehind(): Promise<boolean> {
+    this.#check ??= this.#ask().finally(() => {
+      this.#check = undefined;
+    });
+    return this.#check;
+  }
+
+  async #ask(): Promise<boolean> {
+    const { core, ports } = this.#context;
+    const startedMs = ports.timers.now();
+    const peer = core.likelyLeader ?? askingOrder(core)[0];
+    if (peer === undefined) return false;
+    const pong = await inTime(ports.transport.ping(peer), ANSWER_MS_MAX, ports.timers);
+    if (pong === undefined) return false;
+    if (pong.term > core.term || pong.lastIndex > core.appliedIndex) return true;
+    this.#checkedMs = startedMs;
+    return false;
+  }
+}

@@ -1,0 +1,370 @@
+// Reads at each consistency level: from memory under the leader's lease, from a follower that is fresh enough, or after
+// a round with a majority. Platform-free.
+
+import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
+import { partKey } from "../../../common/keys/keyspace.ts";
+import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import { isQuietGroup } from "../../raft/config.ts";
+import { encodeBatch } from "../../store/codec/codec.ts";
+import { bytesOf } from "../../store/commands/target.ts";
+import type { Entry } from "../../store/entry.ts";
+import { isAccessDue } from "../../store/lifetime.ts";
+import type {
+  Freshness,
+  HotHint,
+  PartReply,
+  PartRequest,
+  ReadEntry,
+  ReadOk,
+  ReadReply,
+  ReadRequest,
+  Refusal,
+} from "../../wire/protocol.ts";
+import { LEADER_WAIT_MS } from "../ports.ts";
+import { ObservedReads } from "../read-replicas/observed-reads.ts";
+import { RegionReads } from "../read-replicas/region-reads.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { type Claim, LOCKED_REASON, readClaim } from "../transactions/lock-queue.ts";
+import { type Answer, isOfNoTerm, type RoutedFreshness } from "./answer.ts";
+import { Contact } from "./contact.ts";
+import { ReadQueue } from "./read-queue.ts";
+
+/** How long a session read waits for its bookmark. After that, the client is sent to the leader. */
+const SESSION_WAIT_MS = 60;
+/**
+ * If a follower lacks more entries than this, a session read does not wait: they would not arrive within
+ * SESSION_WAIT_MS.
+ */
+const SESSION_ENTRIES_MAX = 1_000;
+/** How long a linearizable read without a lease waits for a majority. */
+const READ_INDEX_WAIT_MS = 1_000;
+/** How long a read waits for an intent. This is less than an edge waits, which then asks again. */
+const LOCK_WAIT_MS = 800;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export class ReadPath {
+  readonly #context: ReplicaContext;
+  readonly #queue = new ReadQueue();
+  readonly #regions: RegionReads;
+  readonly #contact: Contact;
+  /** Present if this is a read replica. */
+  readonly #observed: ObservedReads | undefined;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+    this.#regions = new RegionReads(context);
+    this.#contact = new Contact(context);
+    this.#observed = context.isReadReplica ? new ObservedReads(context) : undefined;
+  }
+
+  get waiting(): number {
+    return this.#queue.size + (this.#observed?.waiting ?? 0);
+  }
+
+  /** Answers a read. The method is not async, so that a read without a wait needs no promise. */
+  read(request: ReadRequest): ReadReply | Promise<ReadReply> {
+    const refusal = this.#context.headerRefusal(request, request.key);
+    if (refusal !== undefined) return refusal;
+    const { held, locks, store } = this.#context;
+    const answer = (level: ConsistencyLevel, nowMs: number) =>
+      locks.isIdle && !this.#isUndecided([request.key], level, nowMs, request.maxStaleMs)
+        ? this.#answer(request, level, nowMs)
+        : this.#amongLocks(request, level, nowMs);
+    const isEverywhere = () => held.isServedEverywhere(request.key);
+    return this.serve<ReadReply>(request, answer, isEverywhere, () =>
+      isWithoutLifetime(store.find(request.slot, request.key)),
+    );
+  }
+
+  /**
+   * An `eventual` read passes an intent that is young, or cannot be resolved. Its reply may lack a committed write, so edges
+   * must not keep a copy.
+   */
+  #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
+    const { ports, store } = this.#context;
+    const intent = store.marks.transactions.locks.get(request.key);
+    const claim = readClaim([request.key], request.level);
+    const wait = this.unlocked(claim, (met, atMs) => this.#answer(request, met, atMs), request.maxStaleMs);
+    if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
+    const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
+    if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();
+    return Promise.resolve(wait(level, nowMs)).then((reply) => (reply.status === "unavailable" ? pass() : reply));
+  }
+
+  /**
+   * Delays `answer` until no intent locks the keys: its transaction may be committed, and visible in other shards. Only the
+   * leader waits. The level still holds then, because the state only gets newer. If the claim lists its keys, also waits
+   * until their expiry is decided (expiry-guard.ts). `maxStaleMs`: as in `ReadRequest`.
+   */
+  unlocked<T>(claim: Claim, answer: Answer<T>, maxStaleMs?: number): Answer<T | Refusal> {
+    const { core, driver, locks, ports } = this.#context;
+    const keys = typeof claim.keys === "function" ? [] : claim.keys;
+    const whenDecided: Answer<T | Refusal> = (level, nowMs) =>
+      this.#isUndecided(keys, level, nowMs, maxStaleMs)
+        ? this.afterOpenEntries(level, nowMs, whenFree)
+        : answer(level, nowMs);
+    const whenFree: Answer<T | Refusal> = (level, nowMs) => {
+      if (locks.isIdle || locks.isFree(claim)) return whenDecided(level, nowMs);
+      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
+      return new Promise((resolve) => {
+        const settle = (isFree: boolean) =>
+          resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
+        locks.wait({ ...claim, deadlineMs: nowMs + LOCK_WAIT_MS, settle });
+        driver.backgroundTurn();
+      });
+    };
+    return whenFree;
+  }
+
+  #isUndecided(keys: readonly string[], level: ConsistencyLevel, nowMs: number, maxStaleMs?: number): boolean {
+    const time = { level, clockMs: this.#context.clockAt(nowMs), maxStaleMs };
+    return keys.some((key) => this.#context.expiry.isUndecided(key, time));
+  }
+
+  /**
+   * Calls `answer` when the leader has applied all entries that were stamped before `nowMs`. The read keeps that time, so
+   * later writes cannot delay it again. Other replicas refer the read to the leader.
+   */
+  async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
+    const { core, driver, ports } = this.#context;
+    const { leaderState } = core;
+    // The caller may be inside a turn, and turns do not nest.
+    await Promise.resolve();
+    if (leaderState === undefined) return this.#fromLeader({ level: "strong" }, answer);
+    if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+    let applied: Promise<boolean> | undefined;
+    driver.turn((turnMs) => {
+      // A leader that was elected while its group slept has no entry of its term yet.
+      if (core.leaderState === leaderState && core.log.lastIndex < leaderState.termStartIndex) {
+        core.propose("batch", encodeBatch({ stampMs: turnMs, mutations: [] }), turnMs, { isClients: false });
+      }
+      const index = Math.max(core.log.lastIndex, leaderState.termStartIndex);
+      applied = this.#queue.waitFor(index, ports.timers.now() + READ_INDEX_WAIT_MS);
+    });
+    const isDecided = (await applied) === true && core.leaderState === leaderState;
+    return isDecided ? answer(level, nowMs) : this.#context.notApplied("no majority has stored the last write in time");
+  }
+
+  /** Returns one part of a large value. */
+  part(request: PartRequest): PartReply | Promise<PartReply> {
+    const { slot, key, upload, part, epoch } = request;
+    const refusal = this.#context.headerRefusal(request, key);
+    if (refusal !== undefined) return refusal;
+    const reply = (): Extract<PartReply, { status: "ok" }> => {
+      const bytes = this.#context.store.find(slot, partKey(key, upload, part))?.value;
+      return { status: "ok", bytes, from: this.#context.provenance(epoch) };
+    };
+    const found = reply();
+    // Race: the reader found the value at a replica that is ahead of this one, so the part may not have arrived here
+    // yet. A part never changes, so any replica that has it may return it. Only a strong read can say that the part was
+    // deleted.
+    if (found.bytes !== undefined) return found;
+    // Race: the slot may have moved while the reader waited, and the part may have been written at the new owner.
+    return this.serve({ level: "strong" }, () => this.#context.ownerRefusal(slot) ?? reply());
+  }
+
+  /**
+   * Calls `answer` as soon as the store is as fresh as the request asks. `answer` runs in the same turn in which that
+   * becomes known. `isEverywhere`: whether read replicas may answer the request at level `strong`. Absent: they may not.
+   * `isTimeless`: whether the answer is the same at any time. Absent: it may depend on what has expired.
+   */
+  serve<T>(
+    request: RoutedFreshness,
+    answer: Answer<T>,
+    isEverywhere?: () => boolean,
+    isTimeless: () => boolean = () => false,
+  ): T | Refusal | Promise<T | Refusal> {
+    const { core, counters, driver, ports } = this.#context;
+    const nowMs = ports.timers.now();
+    counters.reads++;
+    if (this.#observed !== undefined) {
+      if (request.level !== "strong") return this.#observed.serve(request, answer);
+      if (isEverywhere === undefined) return this.#context.notLeader();
+      // A new read replica learns only with its first news which namespaces it may serve.
+      return this.#observed.serve<T | Refusal>(request, (level, atMs) => {
+        return isEverywhere() ? answer(level, atMs) : this.#context.notLeader();
+      });
+    }
+    if (driver.serveFromLease(nowMs)) {
+      if (isBeyond(request, core)) return futureBookmark(request, core);
+      return answer("strong", nowMs);
+    }
+    if (request.level !== "strong") core.readMs = nowMs;
+    switch (request.level) {
+      case "eventual":
+        return this.#contact.isLost(nowMs) ? this.#afterContact(request, answer) : answer("eventual", nowMs);
+      case "bounded":
+        if (nowMs - core.freshAsOfMs <= (request.boundMs ?? 0)) return answer("bounded", nowMs);
+        return this.#fromLeader(request, answer);
+      case "session": {
+        const { after: seen, isAcknowledged } = request;
+        const after = seen?.index ?? 0;
+        const isNews = isAcknowledged === true && core.appliedIndex < after;
+        if (isNews && seen !== undefined) driver.turn(() => core.learnCommitted(seen));
+        // The client has seen a newer topology than this replica could get. In that topology, another shard may own the
+        // slot, although the log applied here does not show it yet. The leader knows.
+        if ((request.epoch ?? 0) > ports.ownership.epoch) return this.#fromLeader(request, answer);
+        if (isOfNoTerm(seen, core)) return this.#fromLeader(request, answer);
+        // Race: the session may have seen a value expire elsewhere. A follower that has restarted while its group sleeps
+        // does not know the time, and would show the value again.
+        if (!this.#contact.knowsTime(nowMs) && !isTimeless()) return this.#fromLeader(request, answer);
+        if (core.appliedIndex >= after) return answer("session", nowMs);
+        return core.role === "leader"
+          ? this.#fromLeader(request, answer)
+          : this.#afterIndex(request, after, nowMs, answer);
+      }
+      case "strong":
+        return this.#fromLeader(request, answer);
+    }
+  }
+
+  /** Called when a majority has confirmed the leadership. The read with this id must reflect the log up to `index`. */
+  confirm(id: number, index: number): void {
+    this.#queue.confirmReadIndex(id, index);
+  }
+
+  leadershipLost(): void {
+    this.#queue.refuseUnconfirmed();
+  }
+
+  turnEnded(nowMs: number): void {
+    this.#queue.settleApplied(this.#context.core.appliedIndex);
+    this.#observed?.turnEnded(nowMs);
+  }
+
+  expire(nowMs: number): void {
+    this.#queue.expire(nowMs);
+  }
+
+  /** Answers an `eventual` read of a replica that has not heard of its leader for long. */
+  async #afterContact<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
+    const { core, ports } = this.#context;
+    if (core.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(request, answer);
+    return answer("eventual", ports.timers.now());
+  }
+
+  async #fromLeader<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
+    const { core, driver, ports } = this.#context;
+    const { term } = core;
+    if (core.role !== "leader") {
+      const elsewhere = await this.#context.awaitLeadership(ports.timers.now() + LEADER_WAIT_MS);
+      if (elsewhere !== undefined) return elsewhere;
+    }
+    if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+    // Race: the leadership may end again before this line runs.
+    if (core.role !== "leader") return this.#context.notLeader();
+    const { id, applied } = this.#queue.waitForReadIndex(ports.timers.now() + READ_INDEX_WAIT_MS);
+    driver.turn((nowMs) => core.readIndex(id, nowMs, term));
+    if (!(await applied)) {
+      if (core.role !== "leader") return this.#context.notLeader();
+      return this.#context.unavailable("no majority confirmed the leadership in time");
+    }
+    if (isBeyond(request, core)) return futureBookmark(request, core);
+    return answer("strong", ports.timers.now());
+  }
+
+  async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
+    const { core, driver, ports } = this.#context;
+    // A leader that spares this follower sends the entry only with the next one.
+    const isSpared = core.asleep || (isQuietGroup(core) && !core.hasToldOfReaders);
+    if (isSpared || this.#queue.isFull || index - core.appliedIndex > SESSION_ENTRIES_MAX)
+      return core.likelyLeader === undefined ? this.#fromLeader(request, answer) : this.#context.notLeader();
+    const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
+    driver.turn();
+    if (await waited) return answer("session", ports.timers.now());
+    return this.#context.unavailable(`this replica has applied ${core.appliedIndex}, not yet ${index}`);
+  }
+
+  #answer(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply {
+    const { counters, eviction, hits, hotKeys, locks, store } = this.#context;
+    // Race: the slot may have moved while the read waited for its consistency level.
+    const elsewhere = this.#context.ownerRefusal(request.slot);
+    if (elsewhere !== undefined) return elsewhere;
+    const clockMs = this.#context.clockAt(nowMs);
+    const entry = locks.read(request.slot, request.key, clockMs);
+    if (level === "strong" && this.#context.mayHaveChanged(entry, nowMs)) {
+      return this.#context.notLeader();
+    }
+    eviction.noteRead(request.key, entry !== undefined, store.usage.keys);
+    hotKeys.noteRead(request.key, nowMs, request.alsoFor);
+    const found =
+      entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
+    hits.note(request.key, found !== undefined, nowMs, request.alsoFor);
+    if (found === undefined) counters.reads_missed++;
+    else counters.reads_hit++;
+    if (request.alsoFor !== undefined) counters.reads_copied += request.alsoFor;
+    let reply: ReadOk = {
+      status: "ok",
+      entry: found,
+      level,
+      clockMs,
+      from: this.#context.provenance(request.epoch),
+    };
+    const { region, alsoFor = 0 } = request;
+    if (region !== undefined && this.#regions.note(region, 1 + alsoFor, nowMs)) {
+      reply = { ...reply, hasReadReplica: true };
+    }
+    if (request.alsoFor === undefined || !hotKeys.isReadHot(request.key, nowMs)) return reply;
+    return { ...reply, hot: this.#hint(reply, nowMs) };
+  }
+
+  #hint({ entry, level, clockMs }: ReadOk, nowMs: number): HotHint {
+    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#context.core.freshAsOfMs);
+    const changesAtMs = Math.min(entry?.expiresMs ?? NEVER, entry?.extras?.staleMs ?? NEVER);
+    return {
+      staleMs: Number.isFinite(staleMs) ? staleMs : undefined,
+      sameForMs: Number.isFinite(changesAtMs) ? Math.max(0, changesAtMs - clockMs) : undefined,
+    };
+  }
+}
+
+type LogState = Pick<ReplicaContext["core"], "appliedIndex" | "term">;
+
+function isBeyond({ level, after }: Freshness, log: LogState): boolean {
+  return level === "session" && ((after?.index ?? 0) > log.appliedIndex || isOfNoTerm(after, log));
+}
+
+/**
+ * Refuses a bookmark that is ahead of the leader. The leader has applied everything that was ever acknowledged, so such
+ * a bookmark belongs to another shard's log.
+ */
+function futureBookmark({ after }: Freshness, { appliedIndex, term }: LogState): Refusal {
+  return {
+    status: "invalid",
+    code: "foreign_bookmark",
+    reason: `the bookmark is at term ${after?.term}, index ${after?.index}, but this shard is at ${term}, ${appliedIndex}`,
+  };
+}
+
+function isWithoutLifetime(entry: Entry | undefined): boolean {
+  return entry?.expiresMs === undefined && entry?.extras?.staleMs === undefined;
+}
+
+function isOmitted(entry: Entry, request: ReadRequest): boolean {
+  return request.omitValue === true || request.omitValueOfVersions?.includes(entry.version) === true;
+}
+
+/** The entry as the reader gets it. Undefined: the entry has been stale for longer than the reader accepts. */
+export function shown(
+  entry: Entry,
+  isOmitted: boolean,
+  maxStaleMs: number | undefined,
+  clockMs: number,
+): ReadEntry | undefined {
+  const read = readEntryOf(entry, isOmitted);
+  const { extras } = entry;
+  if (extras === undefined) return read;
+  // Tells the edge that an access should be recorded, which extends the expiry. An entry that was purged softly stays
+  // stale.
+  const plain = isAccessDue(entry, clockMs) ? { ...read, isAccessDue: true } : read;
+  if (extras.staleMs === undefined || clockMs < extras.staleMs) return plain;
+  const staleForMs = clockMs - extras.staleMs;
+  if (staleForMs < (extras.staleWhileRevalidateMs ?? 0)) return { ...plain, stale: "revalidate" };
+  return staleForMs <= (maxStaleMs ?? -1) ? { ...plain, stale: "accepted" } : undefined;
+}
+
+export function readEntryOf(entry: Entry, isOmitted: boolean): ReadEntry {
+  const { version, contentType, value, modifiedMs, expiresMs, extras } = entry;
+  const size = bytesOf(entry);
+  return { version, contentType, value: isOmitted ? undefined : value, size, modifiedMs, expiresMs, extras };
+}

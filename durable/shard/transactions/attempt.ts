@@ -1,0 +1,161 @@
+// One attempt of a coordinator to commit a transaction: two-phase commit, in which the coordinator's own part is the
+// last agent (Samaras et al., "Two-Phase Commit Optimizations and Tradeoffs in the Commercial Environment", 1993).
+// Platform-free.
+//
+// No deadlock is possible: an attempt waits for keys of a shard only while it has none in a shard with a higher number.
+
+import type { TransactionMutation } from "../../store/command.ts";
+import { keysOf } from "../../store/commands/transaction.ts";
+import { mutationBytes } from "../../store/mutations.ts";
+import { bytesReturned } from "../../store/sizes.ts";
+import type { Attempt } from "../../store/transactions/marks.ts";
+import type { DecideMutation, Votes } from "../../store/transactions/steps.ts";
+import type { Refusal, WriteReply } from "../../wire/protocol.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WritePath } from "../writes/write-path.ts";
+import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
+import { type Latch, latchPart } from "./claims.ts";
+import { type Ballot, type Part, votesOf } from "./parts.ts";
+import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
+
+export interface Plan {
+  readonly attempt: Attempt;
+  readonly whole: TransactionMutation;
+  readonly own: Part;
+  readonly others: readonly Part[];
+  readonly deadlineMs: number;
+  readonly urgency: number | undefined;
+  /** Maximum number of bytes of the values in all votes together. */
+  readonly voteBytesMax: number;
+}
+
+export const TOO_LARGE: Refusal = {
+  status: "invalid",
+  code: "value_too_large",
+  reason:
+    "the transaction writes and returns too many bytes; expected at most 1 MiB in both branches together; nothing was changed",
+};
+
+export class CommitAttempt {
+  readonly #context: ReplicaContext;
+  readonly #writes: WritePath;
+  readonly #calls: ShardCalls;
+  readonly #plan: Plan;
+  readonly #hasElse: boolean;
+  readonly #ballots: Ballot[] = [];
+  /** The parts that may have an intent. */
+  readonly #prepared = new Set<Part>();
+  #latch: Latch | undefined;
+  /** Why a participant will not take its part. */
+  #refusal: Refusal | undefined;
+  /** Number of bytes of the values in the votes so far, also in those that were withheld. */
+  voteBytes = 0;
+
+  constructor(context: ReplicaContext, writes: WritePath, calls: ShardCalls, plan: Plan) {
+    this.#context = context;
+    this.#writes = writes;
+    this.#calls = calls;
+    this.#plan = plan;
+    this.#hasElse = plan.whole.onFailure.length > 0;
+  }
+
+  /** Returns the reply for the client. Undefined: nothing was changed, and another attempt may succeed. */
+  async run(isParallel: boolean): Promise<WriteReply | undefined> {
+    try {
+      await (isParallel ? this.#prepareAtOnce() : this.#prepareInOrder());
+      const reply = await this.#decide();
+      // Race: a decision that is not known to be applied may still commit. The participants then ask for the record.
+      if (reply?.status !== "unknown") this.#abortUnlessCommitted();
+      return reply;
+    } finally {
+      this.#unlatch();
+    }
+  }
+
+  #unlatch(): void {
+    this.#latch?.release();
+    this.#latch = undefined;
+  }
+
+  async #prepareAtOnce(): Promise<void> {
+    const { own, others } = this.#plan;
+    if (!(await this.#latchOwn())) return;
+    const highest = Math.max(own.shard, ...others.map(({ shard }) => shard));
+    const bytesEach = Math.floor(this.#plan.voteBytesMax / others.length);
+    await Promise.all(others.map((part) => this.#prepare(part, part.shard === highest, bytesEach)));
+  }
+
+  async #prepareInOrder(): Promise<void> {
+    const { own, others } = this.#plan;
+    for (const part of [own, ...others].sort((one, other) => one.shard - other.shard)) {
+      const bytesLeft = this.#plan.voteBytesMax - this.voteBytes;
+      if (!(await (part === own ? this.#latchOwn() : this.#prepare(part, true, bytesLeft)))) return;
+    }
+  }
+
+  /** Returns whether further parts are worth preparing. */
+  async #latchOwn(): Promise<boolean> {
+    const { own, deadlineMs } = this.#plan;
+    this.#latch = await latchPart(this.#context, own.transaction, this.#hasElse, deadlineMs);
+    return this.#latch?.isFutile === false;
+  }
+
+  /** Returns whether further parts are worth preparing. */
+  async #prepare(part: Part, mayWait: boolean, voteBytesMax: number): Promise<boolean> {
+    const { attempt, deadlineMs, urgency } = this.#plan;
+    const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
+    const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
+    const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
+    // Race: whatever the answer, an earlier copy of the step may have made an intent.
+    this.#prepared.add(part);
+    // `shedFrom` would make the edge avoid this shard, which has room.
+    if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
+    else if (answer?.status !== "ok") this.#refusal ??= answer;
+    else if (answer.outcome.kind === "too_large") this.voteBytes += answer.outcome.bytes;
+    else if (answer.outcome.kind === "vote") {
+      this.voteBytes += bytesReturned(answer.outcome);
+      this.#ballots.push({ part, vote: answer.outcome, from: answer.from });
+      if (answer.outcome.stamp !== undefined) return true;
+      this.#prepared.delete(part);
+    }
+    return false;
+  }
+
+  async #decide(): Promise<WriteReply | undefined> {
+    const { whole, own, others } = this.#plan;
+    if (this.#refusal !== undefined) return this.#refusal;
+    const votes = votesOf(whole, this.#ballots);
+    // Without `else`, one failed comparison is the whole outcome. It is logged for the idempotency key.
+    if (this.#latch?.isFutile === true) return this.#log(own.transaction, undefined);
+    if (!votes.holds && !this.#hasElse) {
+      const logged = this.#log({ ...own.transaction, compare: [], onSuccess: [] }, { ...votes, participants: [] });
+      this.#unlatch();
+      return logged;
+    }
+    if (this.voteBytes > BATCH_BYTES_MAX) return TOO_LARGE;
+    if (this.#latch === undefined || this.#ballots.length < others.length) return undefined;
+    // A purge that waits here may have passed the other shards before their intents were made.
+    if (this.#context.locks.unwanted()(keysOf(own.transaction))) return undefined;
+    return this.#log(own.transaction, votes);
+  }
+
+  async #log(transaction: TransactionMutation, votes: Votes | undefined): Promise<WriteReply | undefined> {
+    const { attempt, deadlineMs } = this.#plan;
+    const step: DecideMutation = { kind: "decide", attempt, transaction, votes };
+    if (mutationBytes(step) > BATCH_BYTES_MAX) return TOO_LARGE;
+    if (this.#context.ports.timers.now() >= deadlineMs) return undefined;
+    const reply = await this.#writes.logStep(step, deadlineMs);
+    if (reply.status !== "ok") return reply.status === "unknown" ? reply : undefined;
+    return ["conflict", "moving", "moved"].includes(reply.outcome.kind) ? undefined : reply;
+  }
+
+  /** Frees the participants' keys early. If a message is lost, the participant asks after a second. */
+  #abortUnlessCommitted(): void {
+    const { ports, store } = this.#context;
+    const { id } = this.#plan.attempt;
+    if (store.marks.transactions.records.has(id)) return;
+    for (const { transaction } of this.#prepared) {
+      this.#calls.tell({ kind: "finish", id, slot: transaction.slot }).catch(ports.restart);
+    }
+  }
+}

@@ -1,0 +1,191 @@
+// Runs transactions whose keys are in several shards. The leader of the first key's shard coordinates, so a distant edge
+// pays one round trip, as for any write. docs/understand/transactions.md explains the protocol. Platform-free.
+
+import { COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
+import { pause } from "../../../common/time/in-time.ts";
+import { slotOf } from "../../../routing/slots.ts";
+import type { TransactionMutation } from "../../store/command.ts";
+import { isReadOnly, keysOf, placeOf, targetsOf } from "../../store/commands/transaction.ts";
+import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { Shares } from "../../store/shares.ts";
+import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
+import { LEADER_WAIT_MS } from "../ports.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WritePath } from "../writes/write-path.ts";
+import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
+import { CommitAttempt, type Plan } from "./attempt.ts";
+import type { PartReader } from "./part-reader.ts";
+import { type Part, partsOf } from "./parts.ts";
+import { ReadAttempt, replyOf } from "./read-attempt.ts";
+import { RESEND_MS, type ShardCalls } from "./shard-calls.ts";
+
+/** Maximum number of transactions that one replica coordinates at a time, and of their bytes. */
+export const COORDINATED_MAX = 1_024;
+const COORDINATED_BYTES_MAX = 4 * 1024 * 1024;
+/** Number of bytes of values that the votes of any attempt may have. More must be reserved, out of `VOTES_BYTES_MAX`. */
+const SMALL_VOTES_BYTES = 16 * 1024;
+const VOTES_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Number of attempts of a read-only transaction that writers must have spoiled before it may lock its keys. */
+const CONFLICTS_BEFORE_LOCKING = 2;
+
+const OVERLOADED: Refusal = { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+
+/** How an attempt has ended. `reply`: for the client; undefined if another attempt may succeed. */
+interface Tried {
+  readonly reply: WriteReply | undefined;
+  readonly voteBytes?: number;
+  readonly hasConflict?: boolean;
+}
+
+export class Coordinator {
+  readonly #context: ReplicaContext;
+  readonly #writes: WritePath;
+  readonly #reader: PartReader;
+  readonly #calls: ShardCalls;
+  readonly #shares = new Shares(COORDINATED_MAX, COORDINATED_BYTES_MAX);
+  readonly #voteShares = new Shares(COORDINATED_MAX, VOTES_BYTES_MAX);
+  /** Keys of the read-only transactions that take locks at the moment. */
+  readonly #lockedForReading = new Set<string>();
+  #attempts = 0;
+  running = 0;
+
+  constructor(context: ReplicaContext, writes: WritePath, reader: PartReader, calls: ShardCalls) {
+    this.#reader = reader;
+    this.#context = context;
+    this.#writes = writes;
+    this.#calls = calls;
+  }
+
+  /** Carries out any transaction. If this shard has all keys, it is an ordinary write or read. */
+  async run(request: WriteRequest, whole: TransactionMutation): Promise<WriteReply> {
+    const problem = mutationProblem(whole) ?? slotProblem(whole);
+    if (problem !== undefined) return { status: "invalid", reason: problem };
+    const isLocal = targetsOf(whole).every(
+      ({ slot }) => slot === whole.slot || this.#context.ownerRefusal(slot) === undefined,
+    );
+    if (isLocal && !needsNoEntry(whole)) return this.#writes.write(request);
+    if (isLocal) return this.#context.headerRefusal(request, whole.key) ?? this.#readLocally(request, whole);
+    const reply = this.#context.headerRefusal(request, whole.key) ?? (await this.#admit(request, whole));
+    return reply.status === "ok" ? reply : (this.#writes.firstAnswer(request) ?? reply);
+  }
+
+  async #readLocally({ epoch }: WriteRequest, transaction: TransactionMutation): Promise<WriteReply> {
+    const reply = await this.#reader.read({ kind: "read", transaction, omitsResults: false });
+    if (reply.status !== "ok" || reply.outcome.kind !== "vote") return reply;
+    const from = this.#context.provenance(epoch);
+    const ballot = { part: { shard: from.shard, transaction }, vote: reply.outcome, from };
+    return replyOf(this.#context, transaction, [ballot], { ...reply, from });
+  }
+
+  async #admit(request: WriteRequest, whole: TransactionMutation): Promise<WriteReply> {
+    const deadlineMs = this.#context.ports.timers.now() + Math.min(request.deadlineMs, TRANSACTION_MS_MAX);
+    const bytes = mutationBytes(whole);
+    const elsewhere = await this.#writes.leadFor(bytes, deadlineMs, request.urgency);
+    if (elsewhere !== undefined) return elsewhere;
+    const { records } = this.#context.store.marks.transactions;
+    // A caller's readers have a share of their own, so they leave room for its writers, even those of an administrator.
+    const owner = isReadOnly(whole) ? `${whole.owner} reads` : whole.owner;
+    if (!this.#shares.hasRoom(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
+      return OVERLOADED;
+    }
+    this.#shares.take(owner, bytes);
+    this.#context.locks.bytes += bytes;
+    this.running++;
+    try {
+      return await this.#commit(request, whole, deadlineMs);
+    } finally {
+      this.#shares.giveBack(owner, bytes);
+      this.#context.locks.bytes -= bytes;
+      this.running--;
+    }
+  }
+
+  /**
+   * The first attempt prepares all parts at once. Later ones queue at one shard after the other, so they cannot starve.
+   * A read-only transaction takes no locks, unless writers keep changing its keys.
+   */
+  async #commit(request: WriteRequest, whole: TransactionMutation, deadlineMs: number): Promise<WriteReply> {
+    const { core, options, ports } = this.#context;
+    let voteBytesMax = SMALL_VOTES_BYTES;
+    let conflicts = 0;
+    let isParallel = true;
+    for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
+      // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
+      const known = this.#writes.firstAnswer(request) ?? this.#context.ownerRefusal(whole.slot);
+      if (known !== undefined) return known;
+      if (core.role !== "leader") return this.#context.notLeader();
+      const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
+      if (first === undefined) throw new Error("halo: a transaction has a key");
+      const refusal = shardsRefusal(whole, others);
+      if (refusal !== undefined) return refusal;
+      // A slot that is on its way here counts as this shard's, but cannot be used yet.
+      if (targetsOf(first.transaction).every(({ slot }) => this.#context.ownerRefusal(slot) === undefined)) {
+        const id = `${options.shard}.${core.term}.${++this.#attempts}`;
+        const attempt = { id, slot: whole.slot, since: this.#context.store.revision };
+        const plan = { attempt, whole, own: first, others, deadlineMs, urgency: request.urgency, voteBytesMax };
+        // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.
+        const mayLock =
+          conflicts >= CONFLICTS_BEFORE_LOCKING && !keysOf(whole).some((key) => this.#lockedForReading.has(key));
+        const tried = await this.#withRoomForVotes(plan, () =>
+          needsNoEntry(whole) && !mayLock ? this.#tryReading(plan, isParallel) : this.#tryLocking(plan, failed === 0),
+        );
+        if (tried.reply !== undefined) return tried.reply;
+        if (tried.hasConflict === true) conflicts++;
+        const { voteBytes = 0 } = tried;
+        // Race: the values may grow before the next attempt. Doubling keeps the attempts few.
+        if (voteBytes > voteBytesMax) voteBytesMax = Math.min(2 * voteBytes, BATCH_BYTES_MAX);
+        isParallel &&= tried.hasConflict === true;
+      }
+      if (failed > 0) await pause(Math.min(RESEND_MS * failed, deadlineMs - ports.timers.now()), ports.timers);
+    }
+    return this.#context.notApplied("the transaction did not get the keys of all its shards in time");
+  }
+
+  async #tryReading(plan: Plan, isParallel: boolean): Promise<Tried> {
+    const attempt = new ReadAttempt(this.#context, this.#reader, this.#calls, plan);
+    const reply = await attempt.run(isParallel);
+    return { reply, voteBytes: attempt.voteBytes, hasConflict: attempt.hasConflict };
+  }
+
+  async #tryLocking(plan: Plan, isParallel: boolean): Promise<Tried> {
+    const admitted = this.#context.admission.admit(plan.own.transaction, plan.whole);
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    if (admitted.status !== "admitted") return { reply: admitted };
+    const own = { ...plan.own, transaction: admitted.mutation };
+    const attempt = new CommitAttempt(this.#context, this.#writes, this.#calls, { ...plan, own });
+    const read = needsNoEntry(plan.whole) ? keysOf(plan.whole) : [];
+    for (const key of read) this.#lockedForReading.add(key);
+    try {
+      const reply = await attempt.run(isParallel);
+      return { reply, voteBytes: attempt.voteBytes };
+    } finally {
+      for (const key of read) this.#lockedForReading.delete(key);
+    }
+  }
+
+  async #withRoomForVotes({ whole, voteBytesMax }: Plan, run: () => Promise<Tried>): Promise<Tried> {
+    if (voteBytesMax <= SMALL_VOTES_BYTES) return run();
+    if (!this.#voteShares.hasRoom(whole.owner, voteBytesMax)) return { reply: OVERLOADED };
+    this.#voteShares.take(whole.owner, voteBytesMax);
+    return run().finally(() => this.#voteShares.giveBack(whole.owner, voteBytesMax));
+  }
+}
+
+/** Whether the transaction changes nothing, and the log need not remember its outcome. */
+function needsNoEntry(whole: TransactionMutation): boolean {
+  return isReadOnly(whole) && whole.idempotency === undefined;
+}
+
+function slotProblem(whole: TransactionMutation): string | undefined {
+  const wrong = targetsOf(whole).find(({ slot, key }) => slot !== slotOf(key));
+  return wrong && `slot ${wrong.slot} is not the slot of the key`;
+}
+
+function shardsRefusal(whole: TransactionMutation, others: readonly Part[]): Refusal | undefined {
+  const surplus = others[TRANSACTION_SHARDS_MAX - 1];
+  if (surplus === undefined) return undefined;
+  const place = placeOf(whole, ({ key }) => key === surplus.transaction.key);
+  const reason = `${place}: expected keys of at most ${TRANSACTION_SHARDS_MAX} shards; give related keys one hash tag`;
+  return { status: "invalid", code: "too_many_shards", reason };
+}

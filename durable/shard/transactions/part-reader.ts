@@ -1,0 +1,77 @@
+// Reads this shard's part of a read-only transaction at one moment, like a strong read of several keys. It takes no locks
+// and writes no log entry. Platform-free.
+
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { Outcome, TransactionMutation } from "../../store/command.ts";
+import { returnedValue } from "../../store/commands/target.ts";
+import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
+import type { RowPosition } from "../../store/entry.ts";
+import type { Refusal, WriteReply } from "../../wire/protocol.ts";
+import type { ReadStep } from "../../wire/transaction-step.ts";
+import type { ReadPath } from "../reads/read-path.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { failsNow } from "./claims.ts";
+
+export type PartReply = Extract<WriteReply, { status: "ok" }> | Refusal;
+
+export class PartReader {
+  readonly #context: ReplicaContext;
+  readonly #reads: ReadPath;
+
+  constructor(context: ReplicaContext, reads: ReadPath) {
+    this.#context = context;
+    this.#reads = reads;
+  }
+
+  /** Waits for intents of the keys, and for read replicas that may still show older values. */
+  async read(step: ReadStep): Promise<PartReply> {
+    const { held } = this.#context;
+    const claim = { keys: keysOf(step.transaction), mode: "read" } as const;
+    const answer = this.#reads.unlocked(claim, (_, nowMs) => this.#answer(step, nowMs));
+    const reply = await this.#reads.serve({ level: "strong" }, answer);
+    return held.hold(reply, () => held.slotsServed(targetsOf(step.transaction)));
+  }
+
+  #answer({ transaction, omitsResults }: ReadStep, nowMs: number): PartReply {
+    const targets = [...new Map(targetsOf(transaction).map((one) => [one.key, one])).values()];
+    // Race: a slot may have moved while the read waited.
+    const elsewhere = targets.map(({ slot }) => this.#context.ownerRefusal(slot)).find((one) => one !== undefined);
+    if (elsewhere !== undefined) return elsewhere;
+    const clockMs = this.#context.clockAt(nowMs);
+    const versions = JSON.stringify(targets.map((target) => this.#versionOf(target, clockMs)));
+    const outcome = omitsResults ? NO_RESULTS : this.#vote(transaction, clockMs);
+    return { status: "ok", outcome, versions, from: this.#context.provenance(0), clockMs };
+  }
+
+  /**
+   * Identifies the state of a key. Race: an absent key may be written and deleted between two reads, here or at another
+   * owner of its slot. So it is identified by everything that such a write would change.
+   */
+  #versionOf({ slot, key }: RowPosition, clockMs: number): unknown {
+    const { changes, slots, transactions } = this.#context.store.marks;
+    const entry = this.#context.locks.read(slot, key, clockMs);
+    return entry?.version ?? [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
+  }
+
+  #vote(transaction: TransactionMutation, clockMs: number): Outcome {
+    const holds = !failsNow(this.#context, transaction, clockMs);
+    const onSuccess = holds ? this.#results(transaction.onSuccess, clockMs) : [];
+    return { kind: "vote", holds, onSuccess, onFailure: this.#results(transaction.onFailure, clockMs) };
+  }
+
+  /** The results of a branch, up to its first failure. */
+  #results(gets: readonly RowPosition[], clockMs: number): readonly Outcome[] {
+    const results: Outcome[] = [];
+    let bytes = 0;
+    for (const { slot, key } of gets) {
+      const entry = this.#context.locks.read(slot, key, clockMs);
+      bytes += entry?.value.byteLength ?? 0;
+      const tooLarge = entry?.extras?.parts?.bytes ?? (bytes > VALUE_BYTES_MAX ? bytes : undefined);
+      if (tooLarge !== undefined) return [...results, { kind: "too_large", bytes: tooLarge }];
+      results.push({ kind: "value", found: entry && returnedValue(entry) });
+    }
+    return results;
+  }
+}
+
+const NO_RESULTS: Outcome = { kind: "vote", holds: true, onSuccess: [], onFailure: [] };

@@ -1,0 +1,102 @@
+// One attempt of a coordinator to run a read-only transaction without locks. It reads all parts twice, and succeeds if
+// no key has changed: the "double collect" of Afek et al., "Atomic Snapshots of Shared Memory", 1993. Platform-free.
+//
+// Each read of a part is linearizable, and waits for intents. Every first read ends before any second read begins. So
+// at a moment in between, all keys had the returned values, and the transaction takes effect at that moment. One part
+// need not be read twice if its read lies between the two rounds. So a transaction over two shards costs one call.
+
+import type { TransactionMutation } from "../../store/command.ts";
+import { commitBranch } from "../../store/commands/transaction.ts";
+import { bytesReturned } from "../../store/sizes.ts";
+import type { Refusal, WriteReply } from "../../wire/protocol.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
+import { type Plan, TOO_LARGE } from "./attempt.ts";
+import type { PartReader } from "./part-reader.ts";
+import { type Ballot, type Part, votesOf, withPlaces } from "./parts.ts";
+import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
+
+type Answered = Extract<WriteReply, { status: "ok" }>;
+
+export class ReadAttempt {
+  readonly #context: ReplicaContext;
+  readonly #reader: PartReader;
+  readonly #calls: ShardCalls;
+  readonly #plan: Plan;
+  /** The `versions` that each part had at its first read. */
+  readonly #versions = new Map<Part, string | undefined>();
+  readonly #ballots: Ballot[] = [];
+  /** Why a participant will not read its part. */
+  #refusal: Refusal | undefined;
+  /** Number of bytes of the values in the other shards' replies, also in those that were withheld. */
+  voteBytes = 0;
+  /** Whether a key has changed between its two reads. */
+  hasConflict = false;
+
+  constructor(context: ReplicaContext, reader: PartReader, calls: ShardCalls, plan: Plan) {
+    this.#context = context;
+    this.#reader = reader;
+    this.#calls = calls;
+    this.#plan = plan;
+  }
+
+  /**
+   * Returns the reply for the client. Undefined: another attempt may succeed. `isParallel`: whether the other shards are
+   * asked for values at once, each for an equal share of `voteBytesMax`.
+   */
+  async run(isParallel: boolean): Promise<WriteReply | undefined> {
+    const { own, others, whole } = this.#plan;
+    const first = others.length > 1 ? [own, ...others] : [own];
+    const versions = await Promise.all(first.map((part) => this.#read(part, true)));
+    const last = versions.every(Boolean) && (await this.#readOthers(isParallel)) && (await this.#read(own, false));
+    if (last) return replyOf(this.#context, whole, this.#ballots, last);
+    return this.#refusal ?? (this.voteBytes > BATCH_BYTES_MAX ? TOO_LARGE : undefined);
+  }
+
+  async #readOthers(isParallel: boolean): Promise<boolean> {
+    const { others, voteBytesMax } = this.#plan;
+    if (isParallel) {
+      const bytesEach = Math.floor(voteBytesMax / others.length);
+      return (await Promise.all(others.map((part) => this.#read(part, false, bytesEach)))).every(Boolean);
+    }
+    for (const part of others) if (!(await this.#read(part, false, voteBytesMax - this.voteBytes))) return false;
+    return true;
+  }
+
+  /** Undefined: the attempt has failed. */
+  async #read(part: Part, omitsResults: boolean, voteBytesMax?: number): Promise<Answered | undefined> {
+    const { own, deadlineMs, urgency } = this.#plan;
+    const step = { kind: "read", transaction: part.transaction, omitsResults } as const;
+    const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
+    const answer = await (part === own
+      ? this.#reader.read(step)
+      : this.#calls.ask(part.shard, { step, voteBytesMax, urgency }, untilMs));
+    // `shedFrom` would make the edge avoid this shard, which may have room.
+    if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
+    if (answer?.status === "invalid") this.#refusal = answer;
+    if (answer?.status !== "ok") return undefined;
+    const { outcome, versions, from } = answer;
+    if (part !== own) this.voteBytes += outcome.kind === "too_large" ? outcome.bytes : bytesReturned(outcome);
+    if (outcome.kind !== "vote") return undefined;
+    if (omitsResults) this.#versions.set(part, versions);
+    else this.#ballots.push({ part, vote: outcome, from });
+    const hasChanged = this.#versions.has(part) && this.#versions.get(part) !== versions;
+    this.hasConflict ||= hasChanged;
+    return hasChanged ? undefined : answer;
+  }
+}
+
+/** The reply to a read-only transaction, from the votes of all its parts. `own`: the last reply for this shard's part. */
+export function replyOf(
+  { store }: ReplicaContext,
+  whole: TransactionMutation,
+  ballots: readonly Ballot[],
+  { from, clockMs }: Answered,
+): WriteReply {
+  const { holds, onSuccess, onFailure, places } = votesOf(whole, ballots);
+  // Without operations of its own, the branch only puts the results in order and checks their size.
+  const branch = commitBranch(store, { ...whole, onSuccess: [], onFailure: [] }, holds, holds ? onSuccess : onFailure);
+  const others = places.filter(({ shard }) => shard !== from.shard);
+  const outcome = branch.kind === "transaction" && ballots.length > 1 ? { ...branch, places: others } : branch;
+  return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs };
+}

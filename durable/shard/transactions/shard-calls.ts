@@ -1,0 +1,138 @@
+// Sends steps of transactions to the leader of the shard that owns a slot. A step may arrive twice. Platform-free.
+
+import { inTime, pause } from "../../../common/time/in-time.ts";
+import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import { type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
+import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
+import { ANSWER_MS_MIN } from "../leadership/leader-probe.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/** Longest time for one step. It may have to wait for an abandoned intent, or for the lease of a read replica. */
+export const STEP_MS_MAX = 2_500;
+/** Pause before the next call, if no replica has named a leader that answers. */
+export const RESEND_MS = 20;
+/** Maximum number of calls for one step. */
+const CALLS_MAX = 12;
+
+/** A reply that another replica of the shard would give, too. */
+export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" }>;
+
+type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
+
+interface Heard {
+  readonly from: ReplicaView;
+  /** Undefined: the call has failed. */
+  readonly reply: WriteReply | undefined;
+}
+
+export class ShardCalls {
+  readonly #context: ReplicaContext;
+  /** By shard: name of the replica that led when it last answered. */
+  readonly #leaders = new Map<number, string>();
+  /** By slot: where its former owner says that it went. The topology records a move some time later. */
+  readonly #moved = new Map<number, MovedSlot>();
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** The shard that owns the slot, as far as this replica knows. */
+  ownerOf(slot: number): number {
+    const { options, ports } = this.#context;
+    if (this.#context.ownerRefusal(slot) === undefined) return options.shard;
+    const { view } = ports.ownership;
+    let newest = { shard: view.ownerOf(slot).shard, epoch: view.movedAt(slot) };
+    for (const moved of [this.#context.movedSlot(slot), this.#moved.get(slot)]) {
+      if (moved !== undefined && moved.epoch > newest.epoch) newest = moved;
+    }
+    return newest.shard;
+  }
+
+  /** Sends a step that ends something, and follows its slot. Undefined: the step may not be logged. */
+  async tell(step: StepRequest["step"]): Promise<Extract<StepAnswer, { status: "ok" }>["outcome"] | undefined> {
+    const untilMs = this.#context.ports.timers.now() + STEP_MS_MAX;
+    const slot = slotOfStep(step);
+    const asked = new Set<number>();
+    for (let shard = this.ownerOf(slot); !asked.has(shard); shard = this.ownerOf(slot)) {
+      asked.add(shard);
+      const answer = await this.ask(shard, { step }, untilMs);
+      if (answer?.status === "ok") return answer.outcome;
+    }
+    return undefined;
+  }
+
+  /**
+   * Sends a step to a shard. While a replica is silent, the next one is asked as well, and checks the silent one.
+   * Undefined: no leader has answered by `untilMs`, or the shard does not own the slots.
+   */
+  async ask(shard: number, asked: Asked, untilMs: number): Promise<StepAnswer | undefined> {
+    const { core, ports } = this.#context;
+    const { ownership, timers } = ports;
+    const patienceMs = ANSWER_MS_MIN + 2 * core.config.roundTripMsMax;
+    // A replica is in `idle` or in `open`. The first idle one is asked next.
+    const idle = [...ownership.placed(shard)];
+    const open = new Map<ReplicaView, Promise<Heard>>();
+    moveToFront(idle, ({ name }) => name === this.#leaders.get(shard));
+    let suspect: StepRequest["suspect"];
+    for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs; calls++) {
+      const to = idle.shift();
+      if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspect }, untilMs));
+      const listen = () => inTime(Promise.race(open.values()), Math.min(patienceMs, untilMs - timers.now()), timers);
+      let heard = await listen();
+      // The silent replica may still lead, and only wait for a lock.
+      while (heard !== undefined && open.size > 1 && namesOneOf(heard, open.keys())) {
+        open.delete(heard.from);
+        idle.push(heard.from);
+        heard = await listen();
+      }
+      if (heard === undefined) {
+        const [silent] = open.keys();
+        suspect = silent && { leader: silent.replica, evidence: "silent" };
+        continue;
+      }
+      const { from, reply } = heard;
+      open.delete(from);
+      if (reply === undefined) suspect = { leader: from.replica, evidence: "refused" };
+      else if (reply.status === "wrong_owner") {
+        if (this.#maybeLearn(reply)) return undefined;
+      } else if ("term" in reply) moveToFront(idle, ({ replica }) => replica === reply.leader);
+      else {
+        this.#leaders.set(shard, from.name);
+        return reply;
+      }
+      idle.push(from);
+      if (calls > 1) await pause(Math.min(RESEND_MS * calls, untilMs - timers.now()), timers);
+    }
+    this.#leaders.delete(shard);
+    ports.topologyDoubted?.();
+    return undefined;
+  }
+
+  async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspect">, untilMs: number): Promise<Heard> {
+    const { driver, ports } = this.#context;
+    const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
+    driver.callsSent++;
+    const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() });
+    return { from: to, reply: await sent?.catch(() => undefined) };
+  }
+
+  /** Returns whether the refusal says more than that its sender has left the shard. */
+  #maybeLearn({ topology, moved }: Extract<WriteReply, { status: "wrong_owner" }>): boolean {
+    const { ownership, shards } = this.#context.ports;
+    const isNewer = topology.epoch > ownership.epoch;
+    if (isNewer) shards?.learned(topology);
+    if (moved !== undefined && moved.epoch > (this.#moved.get(moved.slot)?.epoch ?? 0))
+      this.#moved.set(moved.slot, moved);
+    return isNewer || moved !== undefined;
+  }
+}
+
+/** Whether the reply names another one of these replicas as the leader. */
+function namesOneOf({ from, reply }: Heard, replicas: Iterable<ReplicaView>): boolean {
+  return reply?.status === "not_leader" && [...replicas].some((one) => one !== from && one.replica === reply.leader);
+}
+
+function moveToFront<T>(list: T[], isWanted: (one: T) => boolean): void {
+  const at = list.findIndex(isWanted);
+  if (at > 0) list.unshift(...list.splice(at, 1));
+}

@@ -1,0 +1,311 @@
+// Runs many operations on one shard in one call. The mutations go into the log together, and the reads are answered
+// after them. Platform-free.
+
+import type { GetOperation, KeyMutation } from "../../store/command.ts";
+import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { bytesReturned, shownBytes } from "../../store/sizes.ts";
+import {
+  BATCH_OPERATIONS_MAX,
+  type BatchItem,
+  type BatchMutation,
+  type BatchOk,
+  type BatchReply,
+  type BatchRequest,
+  type Refusal,
+} from "../../wire/protocol.ts";
+import { type ReadPath, shown } from "../reads/read-path.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { readClaim } from "../transactions/lock-queue.ts";
+import { mayReturnValues } from "./read-estimates.ts";
+import type { WritePath } from "./write-path.ts";
+import type { WriteResult } from "./write-queue.ts";
+
+/** Maximum number of bytes of values in one reply: half of what the platform lets a call return. */
+export const BATCH_REPLY_BYTES_MAX = 16 * 1024 * 1024;
+
+const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost, or the key stayed locked" };
+
+const NO_ROOM_IN_REPLY: BatchItem = { kind: "not_done", reason: "the reply has no room for the previous value" };
+const OUTCOME_LEFT_OUT: BatchItem = { kind: "unknown", reason: "the reply has no room for the first outcome" };
+
+const AWAITS_EVICTION: BatchItem = { kind: "not_done", reason: "room is being made; try again a little later" };
+
+const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try again a little later" };
+const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
+
+type Operation = GetOperation | BatchMutation;
+
+export class BatchPath {
+  readonly #context: ReplicaContext;
+  readonly #reads: ReadPath;
+  readonly #writes: WritePath;
+
+  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath) {
+    this.#context = context;
+    this.#reads = reads;
+    this.#writes = writes;
+  }
+
+  async run(request: BatchRequest): Promise<BatchReply> {
+    return this.withFirstAnswers(request, await this.#run(request));
+  }
+
+  /**
+   * Adds the first outcomes of mutations that were done before and cannot be repeated now (`WritePath.firstAnswer`). If
+   * the whole batch was refused because of overload, one known outcome is enough to replace the refusal: the other
+   * mutations get the item `SHED`. Any other refusal is replaced only if all outcomes are known. If the refusal stays,
+   * the edge sends the batch again.
+   */
+  withFirstAnswers(request: BatchRequest, reply: BatchReply): BatchReply {
+    const { epoch, operations } = request;
+    const isDone = (item: BatchItem | undefined) => item !== undefined && !NOT_DONE_KINDS.has(item.kind);
+    if (reply.status === "ok" && reply.items.every(isDone)) return reply;
+    if (this.#refusalOf(request) !== undefined) return reply;
+    const { store } = this.#context;
+    const items = reply.status === "ok" ? reply.items : operations.map(() => SHED);
+    let found = 0;
+    let bytes = returnedBytesOf(items);
+    const answered = operations.map((operation, at): BatchItem => {
+      const item = items[at] ?? SHED;
+      const outcome = isDone(item) || operation.kind === "get" ? undefined : store.answerBefore(operation);
+      if (outcome === undefined) return item;
+      found += 1;
+      const size = bytesReturned(outcome);
+      if (bytes + size > BATCH_REPLY_BYTES_MAX) return OUTCOME_LEFT_OUT;
+      bytes += size;
+      return { kind: "outcome", outcome };
+    });
+    if (reply.status === "ok") return found === 0 ? reply : { ...reply, items: answered };
+    const isEnough = reply.status === "overloaded" ? found > 0 : found === operations.length;
+    if (!isEnough) return reply;
+    const from = this.#context.provenance(epoch);
+    return { status: "ok", items: answered, level: "strong", clockMs: store.clockMs, from };
+  }
+
+  /** `hasWaited`: the batch has waited for eviction, which it does only once. */
+  async #run(request: BatchRequest, hasWaited = false): Promise<BatchReply> {
+    const refusal = this.#refusalOf(request);
+    if (refusal !== undefined) return refusal;
+    const { operations } = request;
+    const items = new Array<BatchItem | undefined>(operations.length).fill(undefined);
+    const mutations = this.#valid(operations, items);
+    const read = operations.filter(({ kind }) => kind === "get").map(({ key }) => key);
+    if (mutations.length === 0) {
+      const { held, store } = this.#context;
+      return this.#reads.serve(
+        request,
+        this.#reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
+          // Race: a slot may have moved while the reads waited for their consistency level.
+          const refusal = this.#ownerRefusal(operations);
+          if (refusal !== undefined) return refusal;
+          const isForLeader = ({ slot, key }: Operation) => this.#context.mayHaveChanged(store.find(slot, key), nowMs);
+          if (level === "strong" && operations.some(isForLeader)) return this.#context.notLeader();
+          return this.#finish(request, items, level, nowMs);
+        }),
+        () => operations.every(({ key }) => held.isServedEverywhere(key)),
+      );
+    }
+    const early = await this.#write(request, mutations, items, hasWaited);
+    if (early !== undefined) return early;
+    const { timers } = this.#context.ports;
+    if (read.length === 0) return this.#finish(request, items, "strong", timers.now());
+    // This replica leads, so its reads see what it has just applied.
+    const reply = await this.#reads.serve(
+      { level: "strong" },
+      this.#reads.unlocked(readClaim(read, request.level), (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
+    );
+    if (reply.status === "ok") return reply;
+    // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,
+    // and the writes would be done twice.
+    const missed = operations.map((_, at) => items[at] ?? NOT_READ);
+    return this.#finish(request, missed, "strong", timers.now());
+  }
+
+  #refusalOf(request: BatchRequest): Refusal | undefined {
+    const { operations } = request;
+    const refusal = this.#context.shardRefusal(request);
+    if (refusal !== undefined) return refusal;
+    if (operations.length === 0 || operations.length > BATCH_OPERATIONS_MAX) {
+      return {
+        status: "invalid",
+        reason: `operations: expected 1 to ${BATCH_OPERATIONS_MAX}, got ${operations.length}`,
+      };
+    }
+    for (const { slot, key } of operations) {
+      const elsewhere = this.#context.slotRefusal(slot, key);
+      if (elsewhere !== undefined) return elsewhere;
+    }
+    return undefined;
+  }
+
+  #ownerRefusal(operations: readonly Operation[]): Refusal | undefined {
+    for (const { slot } of operations) {
+      const elsewhere = this.#context.ownerRefusal(slot);
+      if (elsewhere !== undefined) return elsewhere;
+    }
+    return undefined;
+  }
+
+  /** Returns the valid mutations. For each invalid one, writes into `items` what is wrong. */
+  #valid(
+    operations: readonly Operation[],
+    items: (BatchItem | undefined)[],
+  ): { mutation: BatchMutation; at: number }[] {
+    const mutations: { mutation: BatchMutation; at: number }[] = [];
+    for (const [at, operation] of operations.entries()) {
+      if (operation.kind === "get") continue;
+      const problem = mutationProblem(operation);
+      if (problem === undefined) mutations.push({ mutation: operation, at });
+      else items[at] = { kind: "invalid", reason: problem };
+    }
+    return mutations;
+  }
+
+  /** Writes the mutations' results into `items`. Returns the reply instead if the batch was refused, or has run again. */
+  async #write(
+    request: BatchRequest,
+    mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
+    items: (BatchItem | undefined)[],
+    hasWaited: boolean,
+  ): Promise<BatchReply | undefined> {
+    const { operations } = request;
+    const { timers } = this.#context.ports;
+    const deadlineMs = timers.now() + request.deadlineMs;
+    const bytes = mutations.reduce((sum, { mutation }) => sum + mutationBytes(mutation), 0);
+    const lead = this.#writes.leadFor(bytes, deadlineMs, request.urgency);
+    const elsewhere = lead instanceof Promise ? await lead : lead;
+    if (elsewhere !== undefined) return elsewhere;
+    const admitted = this.#admitted(mutations, items, replyLimit(request.replyBytesMax));
+    const waiting = mutations.filter(({ at }) => items[at] === AWAITS_EVICTION).map(({ mutation }) => mutation);
+    if (waiting.length > 0 && !hasWaited) {
+      // All mutations wait, so that they stay in order.
+      await this.#writes.evictionWait.wait(waiting, bytes, deadlineMs);
+      // Race: the leader, the slots' owners and the free space may have changed meanwhile, so all checks run again.
+      return this.#run({ ...request, deadlineMs: Math.max(0, deadlineMs - timers.now()) }, true);
+    }
+    const results = await Promise.all(
+      this.#writes.submit(
+        admitted.map(({ mutation }) => mutation),
+        deadlineMs,
+      ),
+    );
+    // If no mutation was applied and this replica does not lead any more, the edge can send the whole batch to the next
+    // leader.
+    if (
+      results.length > 0 &&
+      results.every(({ status }) => status === "not_applied") &&
+      this.#context.core.role !== "leader"
+    ) {
+      return this.#context.notLeader();
+    }
+    // If all slots of the batch have moved, the edge can send the whole batch to their new owner.
+    const [first] = results;
+    if (first?.status === "moved" && results.length === operations.length && results.every(isMoved)) {
+      return this.#writes.movedReply(first.slot);
+    }
+    for (const [position, { at }] of admitted.entries()) items[at] = this.#itemOf(results[position]);
+    return undefined;
+  }
+
+  #itemOf(result: WriteResult | undefined): BatchItem {
+    switch (result?.status) {
+      case "applied":
+        return { kind: "outcome", outcome: result.outcome };
+      case "unknown":
+        return { kind: "unknown", reason: result.reason };
+      case "not_applied":
+        return { kind: "not_done", reason: result.reason };
+      case "moved":
+        return this.#movedItem(result.slot);
+      case undefined:
+        throw new Error("halo: a mutation got no result");
+    }
+  }
+
+  #movedItem(slot: number): BatchItem {
+    const reason = "the key has moved to another shard just now";
+    return { kind: "not_done", reason, moved: this.#context.movedSlot(slot) ?? "elsewhere" };
+  }
+
+  /**
+   * Returns the mutations for which there is room. For each other one, writes into `items` why there is none.
+   */
+  #admitted(
+    mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
+    items: (BatchItem | undefined)[],
+    replyBytesMax: number,
+  ): { mutation: KeyMutation; at: number }[] {
+    const admitted: { mutation: KeyMutation; at: number }[] = [];
+    const nowMs = this.#context.ports.timers.now();
+    const clockMs = this.#context.clockAt(nowMs);
+    const releases: (() => void)[] = [];
+    let returnedBytes = 0;
+    for (const { mutation, at } of mutations) {
+      // The leader holds all outcomes of the batch until it replies. The first value always fits, so that a retry of
+      // the refused operations makes progress.
+      const bytes = mayReturnValues(mutation) ? this.#writes.estimates.of(mutation) : 0;
+      if (bytes > 0 && returnedBytes > 0 && returnedBytes + bytes > replyBytesMax) {
+        items[at] = NO_ROOM_IN_REPLY;
+        continue;
+      }
+      returnedBytes += bytes;
+      this.#context.hotKeys.noteWrite(mutation.key, nowMs);
+      const filled = this.#context.fills.admit(mutation, clockMs);
+      if ("outcome" in filled) {
+        items[at] = { kind: "outcome", outcome: filled.outcome };
+        continue;
+      }
+      const answer = this.#context.admission.admit(filled.mutation);
+      if (answer.status === "full" || answer.status === "overloaded") this.#context.askForRoom();
+      if (answer.status === "admitted") releases.push(this.#context.admission.reserve(answer.mutation));
+      if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
+      else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };
+      else if (answer.status === "invalid") items[at] = { kind: "invalid", reason: answer.reason, code: answer.code };
+      else items[at] = AWAITS_EVICTION;
+    }
+    // The write path reserves the room again, in this turn.
+    for (const release of releases) release();
+    return admitted;
+  }
+
+  #finish(
+    { epoch, operations, replyBytesMax, omitValues }: BatchRequest,
+    done: readonly (BatchItem | undefined)[],
+    level: BatchOk["level"],
+    nowMs: number,
+  ): BatchOk {
+    const { eviction, hits, hotKeys, locks, store } = this.#context;
+    const clockMs = this.#context.clockAt(nowMs);
+    const bytesMax = replyLimit(replyBytesMax);
+    let bytes = returnedBytesOf(done);
+    const items = operations.map((operation, at): BatchItem => {
+      const item = done[at];
+      if (item !== undefined) return item;
+      if (this.#context.ownerRefusal(operation.slot) !== undefined) return this.#movedItem(operation.slot);
+      const stored = locks.read(operation.slot, operation.key, clockMs);
+      eviction.noteRead(operation.key, stored !== undefined, store.usage.keys);
+      hotKeys.noteRead(operation.key, nowMs);
+      const entry = stored === undefined ? undefined : shown(stored, omitValues === true, undefined, clockMs);
+      hits.note(operation.key, entry !== undefined, nowMs);
+      if (entry === undefined) return { kind: "entry" };
+      const size = shownBytes(entry);
+      // A smaller value after this one may still fit.
+      if (bytes + size > bytesMax) return { kind: "left_out", size: entry.size };
+      bytes += size;
+      return { kind: "entry", entry };
+    });
+    return { status: "ok", items, level, clockMs, from: this.#context.provenance(epoch) };
+  }
+}
+
+function returnedBytesOf(items: readonly (BatchItem | undefined)[]): number {
+  return items.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
+}
+
+function replyLimit(replyBytesMax = BATCH_REPLY_BYTES_MAX): number {
+  return Math.min(replyBytesMax, BATCH_REPLY_BYTES_MAX);
+}
+
+function isMoved({ status }: WriteResult): boolean {
+  return status === "moved";
+}

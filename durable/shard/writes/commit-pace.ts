@@ -1,0 +1,135 @@
+// Decides when the next batch may leave: how long it waits for more writes, and whether it may leave before the last
+// one is committed. Platform-free.
+//
+// Near replicas answer as soon as their disk has flushed. One batch at a time is best there: waiting writes join the
+// next batch, and more batches would only mean more flushes. Far replicas answer after a round trip. A write that has
+// just missed a batch would wait for the whole round trip, so several batches leave per round trip.
+//
+// The shortest recent round trip shows whether replicas are near or far. A slow disk or a long queue does not change
+// this minimum. So near replicas with a slow disk still get one batch at a time: more and smaller batches would make
+// them even slower.
+
+import { FAR_ROUND_TRIP_MS } from "../../raft/config.ts";
+
+/**
+ * How long clients may need after a commit to send their next writes. A busy isolate accepts all their requests before
+ * it forwards the first.
+ */
+const RETURN_MS = 32;
+/** Time between a commit and the next batch that no wait for more writes explains. */
+const LEFT_MS = 2 * RETURN_MS;
+
+/**
+ * How long a batch waits for more writes, counted from the last commit and again from each new write. It waits because
+ * every batch costs each replica a flush and a call. It leaves earlier once it has as many writes as the larger of the
+ * last two batches. A write that comes more than RETURN_MS after the last commit does not wait at all, nor does a
+ * single writer.
+ */
+const LINGER_MS = 4;
+/** Longest time that a batch waits for more writes, however many arrive. */
+const LINGER_MAX_MS = 12;
+
+/**
+ * After this many commits, a batch waits for all writers. Writers that miss a batch wait while it is committed. They
+ * can become a second group that takes turns with the first for ever, with two small batches instead of a large one. So
+ * this batch waits for both groups: the writes that already wait, and those that return. The number is odd, so that
+ * these commits belong to the two groups in turn. If there is only one group, this changes nothing.
+ */
+const COMMITS_PER_MERGE = 5;
+
+/**
+ * How long a small batch waits on a busy machine, as a multiple of the mean excess. The excess is the time that a
+ * commit takes beyond the network round trip. It shows that the machine is busy, with batches of this group or of other
+ * groups on the same thread and disk. A small batch costs as much as a large one. So a batch of fewer than THICK_WRITES
+ * writes leaves no earlier than this after the last commit (at most RETURN_MS). With no queue, that wait is short. A
+ * larger batch does not wait: its cost per write is already low.
+ */
+const PACE_PER_EXCESS = 3;
+const THICK_WRITES = 8;
+/** Weight of the newest commit in the mean excess. */
+const EXCESS_WEIGHT = 1 / 8;
+/**
+ * Share of the remembered number of writers that remains after each commit. Without it, batches would keep waiting for
+ * writers who have left.
+ */
+const FORGETTING = 0.9;
+
+/** How many batches leave during one round trip to far replicas. */
+const BATCHES_PER_ROUND_TRIP = 4;
+
+export interface Commit {
+  readonly writes: number;
+  /** Number of writes in the queue at the time of the commit. */
+  readonly waiting: number;
+  /** Time from the proposal of the batch until its commit. */
+  readonly tookMs: number;
+  /** Network round trip to a majority. Infinite: not known. */
+  readonly roundTripMs: number;
+}
+
+export class CommitPace {
+  #roundTripMs = Number.POSITIVE_INFINITY;
+  #commits = 0;
+  #lastWrites = 0;
+  #expectedWrites = 0;
+  /** Number of active writers, estimated from recent batches. */
+  #writersMax = 0;
+  #excessMs = 0;
+  /** Whether the last commit came within RETURN_MS of the one before. */
+  #isSteady = false;
+  #lastCommitMs = Number.NEGATIVE_INFINITY;
+  /** Time until which a batch waits for more writes. */
+  #companyUntilMs = Number.NEGATIVE_INFINITY;
+  /** When the current wait for more writes began. */
+  #waitingSinceMs = Number.NEGATIVE_INFINITY;
+
+  noteCommit({ writes, waiting, tookMs, roundTripMs }: Commit, nowMs: number): void {
+    this.#excessMs += (Math.max(0, tookMs - roundTripMs) - this.#excessMs) * EXCESS_WEIGHT;
+    this.#isSteady = nowMs <= this.#lastCommitMs + RETURN_MS;
+    // After such a pause the earlier writers have left, and no batch should wait for them.
+    if (nowMs - tookMs > this.#lastCommitMs + LEFT_MS) {
+      this.#lastWrites = 0;
+      this.#writersMax = 0;
+    }
+    const expected = Math.max(writes, this.#lastWrites);
+    this.#expectedWrites = this.#commits === 0 ? Math.max(expected, writes + waiting) : expected;
+    this.#writersMax = Math.max(this.#expectedWrites, this.#writersMax * FORGETTING);
+    this.#lastWrites = writes;
+    this.#lastCommitMs = nowMs;
+    this.#waitingSinceMs = nowMs;
+    this.#companyUntilMs = nowMs + LINGER_MS;
+    this.#roundTripMs = roundTripMs;
+    this.#commits = (this.#commits + 1) % COMMITS_PER_MERGE;
+  }
+
+  /** Called when a write has arrived. `waiting`: number of writes that are now in the queue. */
+  noteArrival(waiting: number, nowMs: number): void {
+    if (waiting === 1) this.#waitingSinceMs = nowMs;
+    if (nowMs > this.#lastCommitMs + RETURN_MS) return;
+    const untilMs = Math.min(nowMs + LINGER_MS, this.#waitingSinceMs + LINGER_MAX_MS);
+    this.#companyUntilMs = Math.max(this.#companyUntilMs, untilMs);
+  }
+
+  /**
+   * When the next batch will probably have left. The leader tells the followers of a commit with the next batch, if one
+   * is expected. Undefined: none is expected, so the followers must be told at once. This is so for a single writer,
+   * because it may read from a follower next.
+   */
+  get nextExpectedMs(): number | undefined {
+    return this.#isSteady && this.#writersMax > 1 ? this.#lastCommitMs + RETURN_MS : undefined;
+  }
+
+  /** How much longer a batch of `waiting` writes should wait for more, if no batch is in flight. 0: it may leave. */
+  lingerMs(waiting: number, nowMs: number): number {
+    if (waiting >= this.#writersMax) return 0;
+    const paceMs = waiting >= THICK_WRITES ? 0 : Math.min(PACE_PER_EXCESS * this.#excessMs, RETURN_MS);
+    const companyMs = waiting >= this.#expectedWrites ? 0 : this.#companyUntilMs - nowMs;
+    return Math.max(0, this.#lastCommitMs + paceMs - nowMs, companyMs);
+  }
+
+  /** Minimum time between two batches if the first one is not committed yet. Infinite for near replicas. */
+  get intervalMs(): number {
+    const isFar = Number.isFinite(this.#roundTripMs) && this.#roundTripMs >= FAR_ROUND_TRIP_MS;
+    return isFar ? this.#roundTripMs / BATCHES_PER_ROUND_TRIP : Number.POSITIVE_INFINITY;
+  }
+}

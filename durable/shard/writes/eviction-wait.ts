@@ -1,0 +1,54 @@
+// Lets a write wait while the leader evicts values for it. A cache is full in normal operation, and every value that is
+// larger than the free space needs an eviction first. Refusing all those writes would use up the clients' retry budgets.
+// Platform-free.
+
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { pause } from "../../../common/time/in-time.ts";
+import type { KeyMutation } from "../../store/command.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+
+/** Longest wait. An edge would take a longer silence (250 ms) for a dead replica. */
+const EVICTION_WAIT_MS = 150;
+/** Pause between two checks: about the time to commit an eviction. */
+const CHECK_INTERVAL_MS = 25;
+/** Maximum number of waiting writes and batches, and of their bytes. Further writes are refused at once. */
+export const EVICTION_WAITERS_MAX = 16;
+const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
+
+export class EvictionWait {
+  readonly #context: ReplicaContext;
+  #waiting = 0;
+  #bytes = 0;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  get waiting(): number {
+    return this.#waiting;
+  }
+
+  /**
+   * Resolves to true if the mutations should be admitted again, and to false if eviction is still behind. `bytes`: the size
+   * of their whole request, which stays in memory meanwhile.
+   */
+  async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
+    const { admission, core, driver, ports } = this.#context;
+    if (this.#waiting >= EVICTION_WAITERS_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
+    const endMs = Math.min(deadlineMs, ports.timers.now() + EVICTION_WAIT_MS);
+    this.#waiting += 1;
+    this.#bytes += bytes;
+    try {
+      while (ports.timers.now() + CHECK_INTERVAL_MS < endMs) {
+        // Housekeeping runs at the end of turns, and has no timer of its own.
+        driver.backgroundTurn();
+        await pause(CHECK_INTERVAL_MS, ports.timers);
+        if (core.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;
+      }
+      return false;
+    } finally {
+      this.#waiting -= 1;
+      this.#bytes -= bytes;
+    }
+  }
+}

@@ -1,0 +1,72 @@
+// Purges: removes or makes stale what is in given scopes of the shard. Platform-free.
+
+import { PURGE_SCOPES_MAX } from "../../../common/keys/limits.ts";
+import type { Mutation, Outcome } from "../../store/command.ts";
+import { mutationProblem } from "../../store/mutations.ts";
+import type { PurgeReply, PurgeRequest, Refusal } from "../../wire/protocol.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { WritePath } from "./write-path.ts";
+
+const NO_MORE_PURGES: Refusal = {
+  status: "full",
+  reason: "this caller has as many purges as the shard remembers for one caller: try again in a minute",
+  isTable: true,
+};
+
+export class PurgePath {
+  readonly #context: ReplicaContext;
+  readonly #writes: WritePath;
+
+  constructor(context: ReplicaContext, writes: WritePath) {
+    this.#context = context;
+    this.#writes = writes;
+  }
+
+  /** Removes what is in the scopes and was written before the purge. Each scope is one mutation. */
+  async purge(request: PurgeRequest): Promise<PurgeReply> {
+    const { core, options, ports } = this.#context;
+    const { isSoft, scopes, owner } = request;
+    const isCountable = scopes.length >= 1 && scopes.length <= PURGE_SCOPES_MAX;
+    const mutations = scopes.map((scope, at): Mutation => {
+      // The id names the shard, because a move copies idempotency records to another shard, which has its own purge to do.
+      const attempt = request.attempt && { ...request.attempt, id: `${request.attempt.id} ${options.shard} ${at}` };
+      return { kind: "purge", scope, isSoft, owner, attempt };
+    });
+    const problem = isCountable
+      ? mutations.map(mutationProblem).find((found) => found !== undefined)
+      : `scopes: expected 1 to ${PURGE_SCOPES_MAX}`;
+    const refusal = this.#context.shardRefusal(request) ?? invalid(problem);
+    if (refusal !== undefined) return refusal;
+    const deadlineMs = ports.timers.now() + request.deadlineMs;
+    const lead = this.#writes.leadFor(0, deadlineMs);
+    const elsewhere = lead instanceof Promise ? await lead : lead;
+    if (elsewhere !== undefined) return elsewhere;
+    // Checks the epoch in the turn in which the purge is proposed. Race: a caller that does not know of a move purges
+    // the source, but not the target. If the slot has already left the source, the purge would miss its rows. If the
+    // move begins after this purge, it comes later in the log and finds the rows purged.
+    const { ownership } = ports;
+    const { marks } = this.#context.store;
+    const { slots } = marks;
+    const isOutdated = slots.isFounded ? request.epoch < slots.newestMove : request.epoch !== ownership.epoch;
+    if (isOutdated) return ownership.wrongOwner();
+    // Checks the room for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
+    // may still use up the room. A refusal here needs no log entry.
+    if (!marks.hasRoomForPurges(scopes, owner)) {
+      this.#context.askForRoom();
+      return NO_MORE_PURGES;
+    }
+    const outcomes: Outcome[] = [];
+    for (const result of await Promise.all(this.#writes.submit(mutations, deadlineMs))) {
+      if (result.status === "unknown") return { status: "unknown", reason: result.reason, term: core.term };
+      if (result.status === "not_applied") return this.#context.notApplied(result.reason);
+      if (result.status === "moved") throw new Error("halo: a purge has no slot that could move");
+      outcomes.push(result.outcome);
+    }
+    this.#context.counters.purges += scopes.length;
+    return { status: "ok", outcomes, from: this.#context.provenance(request.epoch) };
+  }
+}
+
+function invalid(reason: string | undefined): Refusal | undefined {
+  return reason === undefined ? undefined : { status: "invalid", reason };
+}

@@ -1,0 +1,441 @@
+// Writes of one replica. The leader queues them, proposes them in batches, and answers them when they are applied.
+// Every replica applies the committed entries here. Platform-free.
+
+import type { LogEntry } from "../../raft/log/entry.ts";
+import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
+import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
+import { slotsRefusal } from "../../store/commands/change.ts";
+import { commandOf } from "../../store/commands/table.ts";
+import { targetsOf } from "../../store/commands/transaction.ts";
+import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
+import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
+import { MoveWaiters } from "../migration/move-waiters.ts";
+import { LEADER_WAIT_MS } from "../ports.ts";
+import { KeyWatch } from "../reads/key-watch.ts";
+import { type ReplicaContext, replicaOf } from "../replica-context.ts";
+import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
+import { withPlaces } from "../transactions/parts.ts";
+import type { WaitingWork } from "../waiting-work.ts";
+import { BatchTiming, isUrgent } from "./batch-timing.ts";
+import { EvictionWait } from "./eviction-wait.ts";
+import { type Known, LimitPath } from "./limit-path.ts";
+import { shedAt } from "./load-gate.ts";
+import { mayReturnValues, ReadEstimates } from "./read-estimates.ts";
+import { type PendingWrite, WriteQueue, type WriteResult } from "./write-queue.ts";
+
+/**
+ * How long a write waits for the news that this shard owns its slot. A write may arrive before that news, which usually
+ * takes a call and a log entry. An edge would take a longer silence (250 ms) for a dead replica. The end of the wait is
+ * noticed in the next turn.
+ */
+export const OWNER_WAIT_MS = 150;
+
+interface Proposed {
+  readonly term: number;
+  readonly batch: Batch;
+  /**
+   * When the batch was proposed. Undefined for batches of housekeeping: no client waits for them, so they do not count
+   * for the pace of writes.
+   */
+  readonly proposedMs: number | undefined;
+}
+
+export interface SubmitOptions {
+  /**
+   * Marks the mutations as steps of moves or transactions. Their turn runs a moment later, so that steps
+   * submitted together share a log entry. `urgent`: writers wait for the step, so it does not wait for more writes or
+   * for the batch before it.
+   */
+  readonly step?: "bulk" | "urgent" | undefined;
+}
+
+export class WritePath {
+  readonly #context: ReplicaContext;
+  readonly #queue: WriteQueue;
+  readonly #moving = new MoveWaiters();
+  readonly evictionWait: EvictionWait;
+  readonly limits: LimitPath;
+  /**
+   * By log index: batches that this replica has proposed, so that it need not decode them again when they are
+   * committed.
+   */
+  readonly #proposed = new Map<number, Proposed>();
+  readonly #timing: BatchTiming;
+  readonly estimates: ReadEstimates;
+  /** Wakes callers that wait for a key to change. */
+  readonly watch = new KeyWatch();
+  /** Called with all applied mutations, in the turn in which they are applied. */
+  onApplied: (mutations: readonly Mutation[]) => void = () => undefined;
+  /** `traceparent` of a traced write in the queue. The next batch carries it. */
+  #waitingTrace: string | undefined;
+  #isTurnDue = false;
+  /** Number of bytes of writes that wait for a leader. They use memory like those in the queue. */
+  #parkedBytes = 0;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+    this.#queue = new WriteQueue(context.options.queue);
+    this.evictionWait = new EvictionWait(context);
+    this.estimates = new ReadEstimates(context);
+    this.#timing = new BatchTiming(context, this.#queue);
+    this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
+      this.#submitOne(mutation, deadlineMs, isBackground ? { step: "bulk" } : {}),
+    );
+  }
+
+  get isBusy(): boolean {
+    const waiting = this.#queue.waiting + this.#moving.size + this.#context.locks.waiting;
+    return waiting > 0 || this.#queue.inFlight > 0 || this.limits.isBusy;
+  }
+
+  get waitingWork(): WaitingWork {
+    return {
+      "queued writes": this.#queue.waiting,
+      "bytes of queued writes": this.#queue.waitingBytes,
+      "batches in flight": this.#queue.inFlight,
+      "bytes of writes that wait for a leader": this.#parkedBytes,
+      "writes that wait for a move": this.#moving.size,
+      "bytes of writes that wait for a move": this.#moving.bytes,
+      "writes that wait for eviction": this.evictionWait.waiting,
+      "callers that watch a key": this.watch.size,
+      "requests that wait for their rate limit": this.limits.waiting,
+    };
+  }
+
+  get hasWaitingPurge(): boolean {
+    return this.#moving.hasPurge;
+  }
+
+  /** `hasWaited`: the write has waited for eviction, which it does only once. */
+  async write(request: WriteRequest, hasWaited = false): Promise<WriteReply> {
+    const { ports } = this.#context;
+    const { mutation } = request;
+    const refusal = this.#context.headerRefusal(request, mutation.key);
+    // The shard that gives a slot away sends its writers here as soon as the move is decided. This shard may learn of
+    // the decision a moment later. So the write waits for that.
+    const isAwaited = refusal?.status === "unavailable" && this.#context.store.marks.slots.isSealed(mutation.slot);
+    if (refusal !== undefined && !isAwaited) return refusal;
+    const problem = !isClients(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
+    if (problem !== undefined) return { status: "invalid", reason: problem };
+    const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
+    const deadlineMs = ports.timers.now() + waitMs;
+    const bytes = mutationBytes(mutation);
+    const lead = this.leadFor(bytes, deadlineMs, request.urgency);
+    const elsewhere = lead instanceof Promise ? await lead : lead;
+    if (elsewhere !== undefined) return this.firstAnswer(request) ?? elsewhere;
+    const clockMs = this.#context.clockAt(ports.timers.now());
+    const filled = this.#context.fills.admit(mutation, clockMs);
+    // One of the callers that wait for the value may get the right now.
+    if (mutation.kind === "release_fill") this.watch.wake(mutation.key);
+    if ("outcome" in filled) return this.#replyOf({ status: "known", clockMs, ...filled }, request.epoch);
+    this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
+    const admitted = this.#context.admission.admit(filled.mutation);
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    const mayWait = admitted.status === "overloaded" && !hasWaited;
+    if (mayWait && (await this.evictionWait.wait([mutation], bytes, deadlineMs))) {
+      // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
+      return this.write({ ...request, deadlineMs: Math.max(0, deadlineMs - ports.timers.now()) }, true);
+    }
+    if (admitted.status !== "admitted") return admitted;
+    if (request.trace !== undefined) this.#waitingTrace = request.trace;
+    const { mutation: wanted } = admitted;
+    const result = await (wanted.kind === "limit"
+      ? this.limits.take(wanted, deadlineMs)
+      : this.#submitOne(wanted, deadlineMs));
+    if (result.status === "overloaded") return result;
+    const reply = this.#replyOf(result, request.epoch);
+    return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
+  }
+
+  /** Writes a step of a transaction into the log. */
+  async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
+    const result = this.#submitOne(step, deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
+    // A repetition may come through an edge with any topology, so the reply names all former owners.
+    return this.#replyOf(await result, 0);
+  }
+
+  /**
+   * The outcome of a write that was done before and cannot be repeated now. A refusal would wrongly say that nothing
+   * was changed. Applied entries are committed, so the outcome is true whichever replica leads. Undefined: no outcome
+   * is remembered.
+   */
+  firstAnswer(request: WriteRequest): Extract<WriteReply, { status: "ok" }> | undefined {
+    const { epoch, mutation } = request;
+    // Only the slot's owner remembers outcomes.
+    if (mutation.idempotency === undefined || this.#context.headerRefusal(request, mutation.key) !== undefined) return;
+    const { store } = this.#context;
+    const outcome = store.answerBefore(mutation);
+    if (outcome === undefined) return undefined;
+    return {
+      status: "ok",
+      outcome,
+      from: withPlaces(this.#context.provenance(epoch), outcome),
+      clockMs: store.clockMs,
+    };
+  }
+
+  /**
+   * Refuses a write of `bytes` if the queue is too full, and waits until a leader is known. Undefined: this replica
+   * leads.
+   */
+  leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
+    const { locks, store } = this.#context;
+    const bytesElsewhere = this.#parkedBytes + this.#moving.bytes + locks.bytes + store.marks.transactions.bytes;
+    const fill = this.#queue.fillFor(bytes, bytesElsewhere);
+    const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
+    if (shed !== undefined) return shed;
+    // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before
+    // the first of them is in the queue.
+    return this.#context.core.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
+  }
+
+  async #park(bytes: number, deadlineMs: number): Promise<Refusal | undefined> {
+    this.#parkedBytes += bytes;
+    const elsewhere = await this.#context.awaitLeadership(deadlineMs);
+    this.#parkedBytes -= bytes;
+    return elsewhere;
+  }
+
+  #replyOf(result: WriteResult | Known, epoch: number): WriteReply {
+    const { core, store } = this.#context;
+    switch (result.status) {
+      case "known": {
+        const { outcome, clockMs } = result;
+        return { status: "ok", outcome, clockMs, from: this.#context.provenance(epoch) };
+      }
+      case "applied": {
+        const { outcome, term, index } = result;
+        const from = { ...this.#context.provenance(epoch), term, index };
+        return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs: store.clockMs };
+      }
+      case "unknown":
+        return { status: "unknown", reason: result.reason, term: core.term, leader: replicaOf(core.leader) };
+      case "not_applied":
+        return this.#context.notApplied(result.reason);
+      case "moved":
+        return this.movedReply(result.slot);
+    }
+  }
+
+  /** The reply for a write whose slot has moved. The slot may have come back since. */
+  movedReply(slot: number): Refusal {
+    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("a slot has moved just now");
+  }
+
+  /** Applies one committed entry to the store, and answers the writes that were proposed here. */
+  apply(entry: LogEntry): void {
+    const { counters, store } = this.#context;
+    const own = this.#proposed.get(entry.index);
+    this.#proposed.delete(entry.index);
+    this.#context.expiry.applied(entry.index);
+    if (entry.kind !== "batch") {
+      this.#queue.settleApplied(entry.index, entry.term, []);
+      return;
+    }
+    const isOwn = own?.term === entry.term;
+    if (isOwn && own.proposedMs !== undefined) this.#timing.noteCommit(own.batch, own.proposedMs);
+    const batch = isOwn ? own.batch : decodeBatch(entry.data);
+    const outcomes = store.apply(batch);
+    counters.mutations += outcomes.length;
+    this.#context.held.applied(entry, batch.mutations);
+    this.#queue.settleApplied(entry.index, entry.term, outcomes);
+    this.watch.applied(batch.mutations, outcomes);
+    this.onApplied(batch.mutations);
+  }
+
+  /**
+   * Called when a snapshot has replaced the log up to `index`. The snapshot may or may not contain what was proposed
+   * here.
+   */
+  replacedBySnapshot(index: number): void {
+    this.#queue.settleReplaced(index);
+    this.#proposed.clear();
+    this.#context.expiry.applied(index);
+  }
+
+  leadershipWon(): void {
+    this.#queue.settleCutOff(this.#context.core.log.lastIndex);
+  }
+
+  leadershipLost(): void {
+    this.#timing.hasUrgent = false;
+    this.#queue.refuseWaiting("this replica is not the leader any more");
+    this.#moving.refuse("this replica is not the leader any more");
+  }
+
+  expire(nowMs: number): void {
+    this.#queue.expire(nowMs);
+    this.#moving.expire(nowMs);
+  }
+
+  /**
+   * Called at the end of a turn. Ends the wait of writes whose slot was about to move. If the slot has stayed, they go
+   * into the log. If it has moved, their callers are sent to the new owner.
+   */
+  settleMoved(): void {
+    if (this.#moving.size === 0) return;
+    const { slots } = this.#context.store.marks;
+    for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
+      const { mutation } = write;
+      if (isClients(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
+      else this.#enqueueUnlocked([write]);
+    }
+  }
+
+  #mustWait(mutation: Mutation): boolean {
+    const { slots } = this.#context.store.marks;
+    if (mutation.kind === "purge") return slots.hasFrozen;
+    if (!isClients(mutation)) return false;
+    const refusal = slotsRefusal(this.#context.store.marks, mutation);
+    return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
+  }
+
+  /** Remembers a batch that housekeeping has proposed. */
+  noteHousekeeping(index: number, term: number, batch: Batch): void {
+    this.#proposed.set(index, { term, batch, proposedMs: undefined });
+  }
+
+  /** Whether a mutation that is queued, proposed or committed, but not applied yet, may change rows of the slot. */
+  mayChange(slot: number): boolean {
+    const { core, locks } = this.#context;
+    if (!locks.isIdle || locks.waiting > 0) return true;
+    for (let index = core.appliedIndex + 1; index <= core.log.lastIndex; index++) {
+      const own = this.#proposed.get(index);
+      // Another leader proposed this entry, or it is not a batch. Its mutations are not known here, so it may change
+      // the slot.
+      if (own?.term !== core.term) return true;
+      if (own.batch.mutations.some((mutation) => concerns(mutation, slot))) return true;
+    }
+    return this.#queue.hasWaiting((mutation) => concerns(mutation, slot));
+  }
+
+  /** Called at the end of a turn. Proposes the queued writes that may leave. */
+  proposeBatches(nowMs: number): void {
+    const { core, counters, driver, store } = this.#context;
+    while (this.#queue.waiting > 0 && core.canPropose) {
+      if (!this.#timing.mayPropose(nowMs)) return;
+      const writes = this.#queue.takeBatch();
+      const batch: Batch = {
+        // Race: a read of this turn may have seen a later time than `nowMs`, and found a value expired.
+        stampMs: Math.max(this.#context.ports.timers.now(), store.clockMs),
+        mutations: writes.map(({ mutation }) => mutation),
+      };
+      const proposal = core.propose("batch", encodeBatch(batch), nowMs);
+      if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
+      this.#queue.noteProposed(proposal.index, proposal.term, writes);
+      this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
+      this.#context.expiry.proposed(proposal.index, batch);
+      this.#timing.noteProposal(nowMs);
+      counters.batches++;
+      if (this.#waitingTrace !== undefined) {
+        driver.trace = this.#waitingTrace;
+        this.#waitingTrace = undefined;
+      }
+    }
+  }
+
+  /** Queues mutations. They go into the log in this order, and each gets its own result. */
+  submit(
+    mutations: readonly Mutation[],
+    deadlineMs: number,
+    { step }: SubmitOptions = {},
+  ): readonly Promise<WriteResult>[] {
+    const { core, driver, ports } = this.#context;
+    if (core.role !== "leader") {
+      const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
+      return mutations.map(() => Promise.resolve(lost));
+    }
+    // Computes the sizes before any promise exists. Race: if a newer instance has replaced this one, the storage is
+    // lost, and this line fails. If promises existed by then, their rejections would have no handler.
+    const sized = mutations.map((mutation) => {
+      this.estimates.begin(mutation);
+      const readBytes = this.estimates.of(mutation);
+      const bytes = mutationBytes(mutation) + (mayReturnValues(mutation) ? readBytes : 0);
+      return { mutation, readBytes, bytes, release: this.#context.admission.reserve(mutation) };
+    });
+    const writes: PendingWrite[] = [];
+    const results = sized.map(
+      (write) => new Promise<WriteResult>((settle) => writes.push({ ...write, deadlineMs, settle })),
+    );
+    // A write may be settled twice, but its promise resolves once.
+    for (const [at, { mutation, release }] of sized.entries()) {
+      void results[at]?.then(() => {
+        release();
+        this.estimates.end(mutation);
+      });
+    }
+    this.#enqueueUnlocked(writes);
+    const nowMs = ports.timers.now();
+    this.#timing.noteArrival(nowMs);
+    if (step === "urgent") this.#timing.hasUrgent = true;
+    // While a batch is in flight, the next turn comes with its commit. A turn for each write would find nothing to do.
+    if (!this.#timing.mayPropose(nowMs)) return results;
+    // The end of this turn calls `proposeBatches`. Housekeeping and membership changes propose entries there too, so
+    // that one append to each follower carries all of them.
+    if (step !== undefined) this.#turnSoon();
+    else driver.turn();
+    return results;
+  }
+
+  #submitOne(mutation: Mutation, deadlineMs: number, options?: SubmitOptions): Promise<WriteResult> {
+    const [result] = this.submit([mutation], deadlineMs, options);
+    if (result === undefined) throw new Error("halo: a mutation got no result");
+    return result;
+  }
+
+  #turnSoon(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    Promise.resolve()
+      .then(() => {
+        this.#isTurnDue = false;
+        this.#context.driver.backgroundTurn();
+      })
+      .catch(this.#context.ports.restart);
+  }
+
+  #enqueue(write: PendingWrite): void {
+    // While a slot is about to move, the store would refuse the write, so it waits. Writes that are already in the log
+    // come back here through `#settle`.
+    if (this.#mustWait(write.mutation)) this.#waitForMove(write);
+    else this.#queue.add({ ...write, settle: (result) => this.#settle(write, result) });
+  }
+
+  #enqueueUnlocked(writes: readonly PendingWrite[]): void {
+    const isWaiting = whenUnlocked(this.#context.locks, writes, (write) => this.#enqueue(write));
+    if (isWaiting) this.#turnSoon();
+  }
+
+  #settle(write: PendingWrite, result: WriteResult): void {
+    const kind = result.status === "applied" && !isTransactionStep(write.mutation) ? result.outcome.kind : undefined;
+    if (kind === "moving") this.#waitForMove(write);
+    // Race: an earlier leader's intent was in the log, but not applied yet, when this write was queued.
+    else if (kind === "conflict") write.settle(LOCKED);
+    else if (kind === "moved" && isClients(write.mutation))
+      write.settle({ status: "moved", slot: write.mutation.slot });
+    else write.settle(result);
+  }
+
+  /**
+   * Lets the write wait until the move of its slot is decided. Race: if the caller was already told `unknown`, its
+   * write must not be done later.
+   */
+  #waitForMove(write: PendingWrite): void {
+    const isLate = write.deadlineMs <= this.#context.ports.timers.now();
+    if (isLate || !this.#moving.add(write)) {
+      write.settle({ status: "not_applied", reason: "the slot is about to move to another shard" });
+    }
+  }
+}
+
+function isClients(mutation: Mutation): mutation is KeyMutation {
+  return commandOf(mutation.kind) !== undefined;
+}
+
+function concerns(mutation: Mutation, slot: number): boolean {
+  if (mutation.kind === "reclaim") return mutation.rows.some((row) => row.slot === slot);
+  if (isClients(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
+  const isOfSlots = mutation.kind === "move" || mutation.kind === "import";
+  return isOfSlots ? mutation.slot === slot : true;
+}

@@ -1,0 +1,200 @@
+// Group commit: writes that arrive while a batch is in flight wait here for the next one. Each write is answered when
+// its batch is applied. If it is unclear whether that will happen, the answer is `unknown`. Platform-free.
+
+import { ENTRY_READ_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { Mutation, Outcome } from "../../store/command.ts";
+
+/** The result of one mutation. */
+export type WriteResult =
+  | { readonly status: "applied"; readonly outcome: Outcome; readonly term: number; readonly index: number }
+  /** Nothing was changed: the write was never proposed, or another entry has replaced it. */
+  | { readonly status: "not_applied"; readonly reason: string }
+  /** Nothing was changed: the slot belongs to another shard. */
+  | { readonly status: "moved"; readonly slot: number }
+  | { readonly status: "unknown"; readonly reason: string };
+
+export interface PendingWrite {
+  readonly mutation: Mutation;
+  /** Size of the mutation, and of the values that its outcome may return. */
+  readonly bytes: number;
+  /** Estimated size of the stored values that applying it reads: see read-estimates.ts. */
+  readonly readBytes: number;
+  readonly deadlineMs: number;
+  readonly settle: (result: WriteResult) => void;
+}
+
+interface ProposedBatch {
+  readonly index: number;
+  readonly term: number;
+  readonly writes: readonly PendingWrite[];
+}
+
+/** Maximum number of mutations in one log entry. This limits the time that applying an entry takes. */
+export const BATCH_MUTATIONS_MAX = 1_024;
+
+/** Maximum size of one log entry. A row holds 2 MB, so a mutation of the largest size always fits beside others. */
+export const BATCH_BYTES_MAX = 1_500_000;
+
+/** Maximum of the estimated reads of one log entry. The rest of the store's limit is for estimates that are too low. */
+export const BATCH_READ_BYTES_MAX = (3 / 4) * ENTRY_READ_BYTES_MAX;
+
+/** Maximum number of mutations that wait. Further ones are refused. */
+export const QUEUE_MUTATIONS_MAX = 8_192;
+/** Maximum number of bytes that wait: in the queue, for a leader, for slots that move, and in transactions. */
+export const QUEUE_BYTES_MAX = 6 * 1024 * 1024;
+/** Maximum size of a small write. Larger ones may not fill the whole queue. */
+export const SMALL_WRITE_BYTES_MAX = 64 * 1024;
+/**
+ * Share of QUEUE_BYTES_MAX that large writes may fill. The rest is for small writes. Otherwise a few uploads of large
+ * values would block all other writes, even the one that ends an upload by naming its parts.
+ */
+const LARGE_WRITES_SHARE = 2 / 3;
+
+/** Limits of one queue. Simulations use smaller ones, so that a few writes fill entries and queues. */
+export interface QueueLimits {
+  readonly batchMutationsMax: number;
+  readonly batchBytesMax: number;
+  readonly waitingMutationsMax: number;
+  readonly waitingBytesMax: number;
+}
+
+export const DEFAULT_QUEUE_LIMITS: QueueLimits = {
+  batchMutationsMax: BATCH_MUTATIONS_MAX,
+  batchBytesMax: BATCH_BYTES_MAX,
+  waitingMutationsMax: QUEUE_MUTATIONS_MAX,
+  waitingBytesMax: QUEUE_BYTES_MAX,
+};
+
+export class WriteQueue {
+  readonly limits: QueueLimits;
+  #waiting: PendingWrite[] = [];
+  #waitingBytes = 0;
+  /** By log index: batches that are proposed and not applied yet. */
+  readonly #proposed = new Map<number, ProposedBatch>();
+
+  constructor(limits = DEFAULT_QUEUE_LIMITS) {
+    this.limits = limits;
+  }
+
+  get waiting(): number {
+    return this.#waiting.length;
+  }
+
+  get waitingBytes(): number {
+    return this.#waitingBytes;
+  }
+
+  /** Number of batches that are proposed and not applied yet. */
+  get inFlight(): number {
+    return this.#proposed.size;
+  }
+
+  /**
+   * The share of the limits that is in use, for a write of `bytes`. 1 or more: the queue is full. `bytesElsewhere`:
+   * bytes of writes that wait outside the queue.
+   */
+  fillFor(bytes: number, bytesElsewhere = 0): number {
+    const { waitingMutationsMax, waitingBytesMax } = this.limits;
+    const bytesMax = waitingBytesMax * (bytes > SMALL_WRITE_BYTES_MAX ? LARGE_WRITES_SHARE : 1);
+    return Math.max(this.#waiting.length / waitingMutationsMax, (this.#waitingBytes + bytesElsewhere) / bytesMax);
+  }
+
+  add(write: PendingWrite): void {
+    this.#waiting.push(write);
+    this.#waitingBytes += write.bytes;
+  }
+
+  hasWaiting(isWanted: (mutation: Mutation) => boolean): boolean {
+    return this.#waiting.some(({ mutation }) => isWanted(mutation));
+  }
+
+  /** Removes the writes of the next batch from the queue and returns them, in order of arrival. */
+  takeBatch(): readonly PendingWrite[] {
+    const { batchMutationsMax, batchBytesMax } = this.limits;
+    let [bytes, readBytes, count] = [0, 0, 0];
+    for (const write of this.#waiting) {
+      bytes += write.bytes;
+      readBytes += write.readBytes;
+      if (count > 0 && (bytes > batchBytesMax || readBytes > BATCH_READ_BYTES_MAX || count >= batchMutationsMax)) break;
+      count++;
+    }
+    const batch = this.#waiting.splice(0, count);
+    for (const write of batch) this.#waitingBytes -= write.bytes;
+    return batch;
+  }
+
+  noteProposed(index: number, term: number, writes: readonly PendingWrite[]): void {
+    this.#proposed.set(index, { index, term, writes });
+  }
+
+  /**
+   * Called when the entry at `index` was applied. If it is the batch that was proposed here, its outcomes answer the
+   * writes.
+   */
+  settleApplied(index: number, term: number, outcomes: readonly Outcome[]): void {
+    const batch = this.#proposed.get(index);
+    if (batch === undefined) return;
+    this.#proposed.delete(index);
+    batch.writes.forEach((write, position) => {
+      const outcome = outcomes[position];
+      if (batch.term === term && outcome !== undefined) write.settle({ status: "applied", outcome, term, index });
+      // Another entry is committed at this index, so the batch can never be committed.
+      else write.settle({ status: "not_applied", reason: "a new leader replaced the write before it was committed" });
+    });
+  }
+
+  /**
+   * Called when a snapshot has replaced the log up to `index`. The snapshot may or may not contain the batches that
+   * were proposed there.
+   */
+  settleReplaced(index: number): void {
+    for (const batch of this.#proposed.values()) {
+      if (batch.index <= index) this.#abandon(batch, "the log was replaced by a snapshot");
+    }
+  }
+
+  /**
+   * Called when this replica leads again, and its log ends at `lastIndex`. Another leader has cut off the batches that
+   * were proposed after that index. New entries will take their indexes, and it is unknown whether another replica
+   * still has the old ones.
+   */
+  settleCutOff(lastIndex: number): void {
+    for (const batch of this.#proposed.values()) {
+      if (batch.index > lastIndex) this.#abandon(batch, "another leader cut the log before the write was committed");
+    }
+  }
+
+  /**
+   * Refuses the writes in the queue, because the leadership has ended. They were not proposed, so they can go to the
+   * next leader. Proposed writes keep waiting, because they may still be committed.
+   */
+  refuseWaiting(reason: string): void {
+    const refused = this.#waiting;
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    for (const write of refused) write.settle({ status: "not_applied", reason });
+  }
+
+  expire(nowMs: number): void {
+    const expired = this.#waiting.filter((write) => write.deadlineMs <= nowMs);
+    if (expired.length > 0) {
+      this.#waiting = this.#waiting.filter((write) => write.deadlineMs > nowMs);
+      for (const write of expired) {
+        this.#waitingBytes -= write.bytes;
+        write.settle({ status: "not_applied", reason: "the deadline passed before the write was proposed" });
+      }
+    }
+    for (const batch of this.#proposed.values()) {
+      const late = batch.writes.filter((write) => write.deadlineMs <= nowMs);
+      // Only the first result counts. So if a write was answered with `unknown`, the later outcome of its batch is
+      // ignored.
+      for (const write of late) write.settle({ status: "unknown", reason: "no majority answered before the deadline" });
+      if (late.length === batch.writes.length) this.#proposed.delete(batch.index);
+    }
+  }
+
+  #abandon(batch: ProposedBatch, reason: string): void {
+    this.#proposed.delete(batch.index);
+    for (const write of batch.writes) write.settle({ status: "unknown", reason });
+  }
+}

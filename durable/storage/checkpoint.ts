@@ -1,0 +1,349 @@
+// The last checkpoint: a tree of sorted blocks (store/tree/tree.ts), and the state that was saved with it. The value
+// `checkpoint` of `meta` names the parts of the tree that count. So whatever an instance leaves half written changes
+// nothing.
+
+import type { KeyRange } from "../../common/keys/keyspace.ts";
+import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { invariant } from "../raft/invariant.ts";
+import { DamagedStorageError } from "../shard/damage.ts";
+import {
+  decodeSnapshotChunk,
+  encodeSnapshotChunk,
+  SNAPSHOT_CHUNK_BYTES_TARGET,
+} from "../store/codec/snapshot-codec.ts";
+import type {
+  CheckpointReader,
+  CheckpointRows,
+  Entry,
+  EntryHead,
+  IdempotencyRecord,
+  Mark,
+  RecordName,
+  RowPosition,
+  StoredRow,
+  StoreState,
+} from "../store/entry.ts";
+import { OutcomeQueues } from "../store/idempotency/outcome-queues.ts";
+import { entryBytes, idempotencyRecordBytes, markBytes } from "../store/sizes.ts";
+import { RangeHashes } from "../store/slots/range-hashes.ts";
+import { EMPTY_STORE_STATE } from "../store/store.ts";
+import { BlockTables } from "./block-tables.ts";
+import {
+  ENTRIES,
+  entryFromRow,
+  headFromRow,
+  MARKS,
+  markFromRow,
+  RECORDS,
+  recordFromRow,
+  recordKey,
+  slotKey,
+  storedRowFromRow,
+  tableOf,
+  toTreeRows,
+} from "./lsm/checkpoint-codec.ts";
+import { successor } from "./lsm/row.ts";
+import type { RunWriter, Segment } from "./lsm/segment.ts";
+import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeLimits } from "./lsm/tree.ts";
+import type { MetaTable } from "./meta-table.ts";
+import type { MeteredSql } from "./metered-sql.ts";
+import type { SqlPort } from "./sql-port.ts";
+
+export interface CheckpointStorageLimits extends TreeLimits {
+  /** A chunk of a snapshot ends with the row that passes this size. */
+  readonly snapshotPartBytes: number;
+  /** Size from which on a value has a block of its own. Default: BODY_BYTES_MIN. */
+  readonly bodyBytes?: number;
+}
+
+export const DEFAULT_CHECKPOINT_STORAGE_LIMITS: CheckpointStorageLimits = {
+  ...DEFAULT_TREE_LIMITS,
+  snapshotPartBytes: SNAPSHOT_CHUNK_BYTES_TARGET,
+};
+
+interface Saved {
+  /** Log index of the last entry whose effect is in the checkpoint. */
+  readonly index: number;
+  readonly state: StoreState;
+  /** Indexes of the log's membership entries up to `index`, so that a start need not search that part of the log. */
+  readonly configs: readonly number[];
+}
+
+const NO_CHECKPOINT: Saved = { index: 0, state: EMPTY_STORE_STATE, configs: [] };
+
+/** The stored form. Keys are in base64. It fits into one row, because SEGMENTS_MAX limits its size. */
+interface StoredCheckpoint extends Saved {
+  readonly runs: readonly {
+    readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
+    readonly from?: string | undefined;
+  }[];
+}
+
+/**
+ * How much the tree may hold for each byte of living entries, and of remembered outcomes, before all its runs are merged.
+ * The second factor is lower, so that a day's outcomes do not hide the space of deleted values.
+ */
+const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
+
+const START_OF_ALL = new Uint8Array([MARKS]);
+const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
+const START_OF_RECORDS = new Uint8Array([RECORDS]);
+
+/** A snapshot whose chunks are arriving. */
+interface Import {
+  readonly writer: RunWriter;
+  readonly ranges: RangeHashes;
+  /** The state that the chunks contain. Undefined: no chunk has arrived. */
+  state: StoreState | undefined;
+}
+
+export class Checkpoint implements CheckpointReader {
+  readonly #storage: SqlPort;
+  readonly #meta: MetaTable;
+  readonly #limits: CheckpointStorageLimits;
+  readonly #tree: Tree;
+  #saved: Saved = NO_CHECKPOINT;
+  /** The queues of `#saved`. */
+  #outcomes: OutcomeQueues;
+  /** The rows of the next checkpoint, as far as they are written. */
+  #staged: RunWriter | undefined;
+  #import: Import | undefined;
+  /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
+  readonly isDamaged: boolean;
+
+  /** Opens the stored checkpoint. */
+  constructor(storage: SqlPort, sql: MeteredSql, meta: MetaTable, limits: CheckpointStorageLimits) {
+    this.#storage = storage;
+    this.#meta = meta;
+    this.#limits = limits;
+    const stored = intactOrUndefined(() => meta.get<StoredCheckpoint>("checkpoint") ?? { ...NO_CHECKPOINT, runs: [] });
+    if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
+    this.#outcomes = new OutcomeQueues(this.#saved.state.outcomes);
+    const { entries, outcomes } = SPACE_AMPLIFICATION;
+    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, {
+      isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
+      bytesMax: () => entries * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
+    });
+    this.isDamaged = stored === undefined || intactOrUndefined(() => this.marks()) === undefined;
+  }
+
+  get saved(): Saved {
+    return this.#saved;
+  }
+
+  // --- reading ---
+
+  entry(slot: number, key: string): Entry | undefined {
+    const row = this.#tree.get(slotKey(ENTRIES, slot, key));
+    return row && entryFromRow(row);
+  }
+
+  peek(slot: number, key: string): StoredRow | undefined {
+    const row = this.#tree.get(slotKey(ENTRIES, slot, key));
+    return row && storedRowFromRow(row);
+  }
+
+  idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
+    const row = this.#tree.get(recordKey(slot, key, id));
+    const record = row && recordFromRow(row);
+    return record === undefined || this.#isForgotten(record) ? undefined : record;
+  }
+
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
+    const records: RecordName[] = [];
+    const from = successor(recordKey(slot, after.key, after.id));
+    for (const row of this.#tree.scan(from, slotKey(RECORDS, slot + 1, ""))) {
+      if (records.length >= limit) break;
+      const record = recordFromRow(row);
+      if (!this.#isForgotten(record)) records.push({ key: record.key, id: record.id });
+    }
+    return records;
+  }
+
+  heads(slot: number, { from, to }: KeyRange, limit: number): readonly EntryHead[] {
+    const end = to === undefined ? slotKey(ENTRIES, slot + 1, "") : slotKey(ENTRIES, slot, to);
+    return this.#heads(slotKey(ENTRIES, slot, from), end, limit);
+  }
+
+  headsAfter({ slot, key }: RowPosition, limit: number): readonly EntryHead[] {
+    const from = slot < 0 ? START_OF_ENTRIES : successor(slotKey(ENTRIES, slot, key));
+    return this.#heads(from, START_OF_RECORDS, limit);
+  }
+
+  marks(): readonly Mark[] {
+    return Array.from(this.#tree.scan(START_OF_ALL, START_OF_ENTRIES), markFromRow);
+  }
+
+  #heads(from: Uint8Array, end: Uint8Array, limit: number): readonly EntryHead[] {
+    const heads: EntryHead[] = [];
+    for (const row of this.#tree.scan(from, end)) {
+      if (heads.length >= limit) break;
+      heads.push(headFromRow(row));
+    }
+    return heads;
+  }
+
+  /**
+   * Whether the record was forgotten when the checkpoint was saved. The tree may keep such a record until it is merged
+   * into the oldest run.
+   */
+  #isForgotten(record: IdempotencyRecord): boolean {
+    return this.#outcomes.isForgotten(record, this.#saved.state.clockMs);
+  }
+
+  // --- writing ---
+
+  stageRows(rows: CheckpointRows): void {
+    this.#staged ??= this.#tree.newRun();
+    for (const row of toTreeRows(rows, this.#limits.bodyBytes)) this.#staged.add(row);
+  }
+
+  save(saved: Saved): void {
+    invariant(saved.index >= this.#saved.index, "checkpoints move forward");
+    const staged = this.#staged;
+    this.#storage.transactionSync(() => {
+      if (staged !== undefined) this.#tree.add(staged);
+      this.#store(saved);
+    });
+    this.#staged = undefined;
+  }
+
+  /** Does a short part of merging and deleting. Returns whether more is due. */
+  tidy(): boolean {
+    return this.#storage.transactionSync(() => {
+      for (let steps = this.#tree.pace; steps > 0; steps--) {
+        const progress = this.#tree.tidy();
+        if (progress === "idle") return false;
+        if (progress === "changed") this.#store(this.#saved);
+      }
+      return true;
+    });
+  }
+
+  // --- snapshots ---
+
+  /**
+   * Returns the next chunk of the snapshot, with the rows from the key `from` on, and the first key of the chunk that
+   * follows. No key: this was the last chunk.
+   */
+  exportChunk(from: Uint8Array = START_OF_ALL): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
+    const [entries, idempotency, marks]: [Entry[], IdempotencyRecord[], Mark[]] = [[], [], []];
+    let bytes = 0;
+    let next: Uint8Array | undefined;
+    for (const row of this.#tree.scan(from)) {
+      // A chunk has room for the largest value at its end. An intent may be larger, and then begins the next chunk.
+      const needsOwnChunk = bytes > 0 && (row.value?.length ?? 0) > VALUE_BYTES_MAX;
+      if (bytes >= this.#limits.snapshotPartBytes || needsOwnChunk) {
+        next = new Uint8Array(row.key);
+        break;
+      }
+      switch (tableOf(row)) {
+        case MARKS:
+          bytes += markBytes(pushed(marks, markFromRow(row)));
+          break;
+        case ENTRIES:
+          bytes += entryBytes(pushed(entries, entryFromRow(row)));
+          break;
+        default: {
+          const record = recordFromRow(row);
+          if (!this.#isForgotten(record)) bytes += idempotencyRecordBytes(pushed(idempotency, record));
+        }
+      }
+    }
+    return { bytes: encodeSnapshotChunk({ state: this.#saved.state, entries, idempotency, marks }), next };
+  }
+
+  /** Begins to receive a snapshot, and gives up an earlier one that was never finished. */
+  beginImport(): void {
+    if (this.#import !== undefined) this.#tree.discard(this.#import.writer);
+    this.#import = { writer: this.#tree.newRun(), ranges: new RangeHashes(), state: undefined };
+  }
+
+  importChunk(bytes: Uint8Array): void {
+    const { writer, ranges } = this.#importing();
+    const { state, entries, idempotency, marks } = decodeSnapshotChunk(bytes);
+    const rows = {
+      upserts: entries,
+      idempotencyUpserts: idempotency,
+      markUpserts: marks,
+      removals: [],
+      markRemovals: [],
+    };
+    for (const row of toTreeRows(rows, this.#limits.bodyBytes)) writer.add(row);
+    for (const entry of entries) ranges.added(entry);
+    this.#import = { writer, ranges, state: { ...state, ranges: ranges.all() } };
+  }
+
+  /** Replaces the checkpoint by the received snapshot. `replaceLog` runs in the same transaction. */
+  finishImport(index: number, replaceLog: () => void): void {
+    const { writer, state } = this.#importing();
+    invariant(state !== undefined, "something was imported");
+    this.#storage.transactionSync(() => {
+      replaceLog();
+      this.#replaceTree(writer, { index, state, configs: [] });
+    });
+    this.#import = undefined;
+  }
+
+  /** Deletes everything. The caller opens the transaction. */
+  reset(): void {
+    this.#replaceTree(undefined, NO_CHECKPOINT);
+  }
+
+  #importing(): Import {
+    invariant(this.#import !== undefined, "an import has begun");
+    return this.#import;
+  }
+
+  #replaceTree(writer: RunWriter | undefined, saved: Saved): void {
+    if (this.#staged !== undefined) this.#tree.discard(this.#staged);
+    this.#staged = undefined;
+    this.#tree.replaceBy(writer);
+    this.#store(saved);
+  }
+
+  /** Stores which parts of the tree count, together with the state that they contain. */
+  #store(saved: Saved): void {
+    const stored: StoredCheckpoint = { ...saved, runs: this.#tree.runs.map(storedRunOf) };
+    this.#meta.set("checkpoint", stored);
+    this.#saved = saved;
+    this.#outcomes = new OutcomeQueues(saved.state.outcomes);
+  }
+}
+
+function pushed<T>(list: T[], item: T): T {
+  list.push(item);
+  return item;
+}
+
+function storedRunOf({ segments, from }: Run): StoredCheckpoint["runs"][number] {
+  return {
+    segments: segments.map((segment) => ({ ...segment, first: textOf(segment.first) })),
+    from: from && textOf(from),
+  };
+}
+
+function runOf({ segments, from }: StoredCheckpoint["runs"][number]): Run {
+  return {
+    segments: segments.map((segment) => ({ ...segment, first: bytesOf(segment.first) })),
+    from: from === undefined ? undefined : bytesOf(from),
+  };
+}
+
+function textOf(bytes: Uint8Array): string {
+  return btoa(String.fromCharCode(...bytes));
+}
+
+function bytesOf(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+}
+
+/** Returns undefined if `read` finds damage. */
+function intactOrUndefined<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof DamagedStorageError) return undefined;
+    throw error;
+  }
+}

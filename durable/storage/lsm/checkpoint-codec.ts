@@ -1,0 +1,176 @@
+// Pure. Encodes the rows of a checkpoint as rows of the tree. Their keys sort by table, slot and key:
+//
+//   0  kind of the mark  name                 marks, all of which are read when a replica starts
+//   1  slot (2 bytes)    key                  entries
+//   2  slot (2 bytes)    key  00  id          idempotency records
+
+import { compareKeys } from "../../../common/keys/keyspace.ts";
+import { decodeMark, encodeMark, extrasFromWire, extrasToWire, markKindNumber } from "../../store/codec/entry-codec.ts";
+import {
+  asArray,
+  asBytesCopy,
+  asCount,
+  asOptionalCount,
+  asString,
+  decodeFrame,
+  encodeFrame,
+  trimmed,
+} from "../../store/codec/framing.ts";
+import { rowChecksum } from "../../store/codec/row-checksum.ts";
+import { recordFromWire, recordToWire } from "../../store/codec/row-codec.ts";
+import type { CheckpointRows, Entry, EntryHead, IdempotencyRecord, Mark, StoredRow } from "../../store/entry.ts";
+import { compareBytes, type Row } from "./row.ts";
+import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./utf8.ts";
+
+export const MARKS = 0;
+export const ENTRIES = 1;
+export const RECORDS = 2;
+
+/** First byte of each encoded value. */
+const VALUE_CODEC_VERSION = 1;
+
+/** Size from which on a value has a block of its own. Scans then read only the entry's other fields. */
+export const BODY_BYTES_MIN = 8 * 1024;
+
+/** Content types that take one byte. The index of a type is its number in stored rows, so only append to this list. */
+const CONTENT_TYPES: readonly string[] = [
+  "",
+  "application/octet-stream",
+  "application/json",
+  "text/plain",
+  "text/plain;charset=UTF-8",
+  "text/plain;charset=utf-8",
+  "text/plain; charset=utf-8",
+  "text/html",
+  "text/html; charset=utf-8",
+];
+
+const POSITION_BYTES = 3;
+
+/** Room in which most keys are encoded. Allocating it for each key would cost more than the encoding. */
+const scratch = new Uint8Array(1_024);
+
+export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, key: string): Uint8Array {
+  const bytesMax = POSITION_BYTES + BYTES_PER_UNIT_MAX * key.length;
+  const bytes = bytesMax <= scratch.length ? scratch : new Uint8Array(bytesMax);
+  writePosition(bytes, table, slot);
+  return bytes.slice(0, writeUtf8(key, bytes, POSITION_BYTES));
+}
+
+/**
+ * Key of an idempotency record. Records sort by their entry's key first, also if keys contain NUL: the last code point
+ * follows it there, and an id never starts with that.
+ */
+export function recordKey(slot: number, key: string, id: string): Uint8Array {
+  return slotKey(RECORDS, slot, `${key.replaceAll("\u0000", "\u0000\u{10ffff}")}\u0000${id}`);
+}
+
+export function markKey({ kind, name }: Pick<Mark, "kind" | "name">): Uint8Array {
+  const bytes = new Uint8Array(2 + BYTES_PER_UNIT_MAX * name.length);
+  bytes[0] = MARKS;
+  bytes[1] = markKindNumber(kind);
+  return bytes.slice(0, writeUtf8(name, bytes, 2));
+}
+
+/** Compares marks in the order of the tree. */
+export function compareMarks(left: Pick<Mark, "kind" | "name">, right: Pick<Mark, "kind" | "name">): number {
+  return markKindNumber(left.kind) - markKindNumber(right.kind) || compareKeys(left.name, right.name);
+}
+
+function writePosition(bytes: Uint8Array, table: number, slot: number): void {
+  bytes[0] = table;
+  bytes[1] = slot >> 8;
+  bytes[2] = slot & 0xff;
+}
+
+export function tableOf({ key }: Row): number {
+  return key[0] ?? MARKS;
+}
+
+export function slotOfRow({ key }: Row): number {
+  return ((key[1] ?? 0) << 8) | (key[2] ?? 0);
+}
+
+/** Encodes the rows in the order of the tree. `bodyBytes`: as BODY_BYTES_MIN. */
+export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): readonly Row[] {
+  const { upserts, removals, idempotencyUpserts, markUpserts, markRemovals } = rows;
+  return [
+    ...markUpserts.map((mark) => ({ key: markKey(mark), value: encodeMark(mark) })),
+    ...markRemovals.map((mark) => ({ key: markKey(mark), value: undefined })),
+    ...upserts.map((entry) => entryToRow(entry, bodyBytes)),
+    ...removals.map(({ slot, key }) => ({ key: slotKey(ENTRIES, slot, key), value: undefined })),
+    ...idempotencyUpserts.map(recordToRow),
+  ].sort((left, right) => compareBytes(left.key, right.key));
+}
+
+function entryToRow(entry: Entry, bodyBytes: number): Row {
+  const { slot, key, version, value, contentType, createdMs, modifiedMs, expiresMs, extras } = entry;
+  const isApart = value.byteLength >= bodyBytes;
+  const laterMs = modifiedMs === createdMs ? undefined : modifiedMs;
+  const knownType = CONTENT_TYPES.indexOf(contentType);
+  const type = knownType === -1 ? contentType : knownType;
+  const fields = [version, isApart ? value.byteLength : value, type, createdMs, laterMs, expiresMs];
+  const wire = trimmed([...fields, extras && extrasToWire(extras), isApart ? rowChecksum(entry) : undefined]);
+  return {
+    key: slotKey(ENTRIES, slot, key),
+    value: encodeFrame(VALUE_CODEC_VERSION, wire),
+    body: isApart ? () => value : undefined,
+  };
+}
+
+/** Decodes an entry. The result shares no memory with the row. */
+export function entryFromRow(row: Row): Entry {
+  const { head, value } = fieldsOf(row);
+  return { ...head, value: row.body?.() ?? asBytesCopy("value", value) };
+}
+
+/** Decodes an entry without its value. */
+export function headFromRow(row: Row): EntryHead {
+  const { head, value } = fieldsOf(row);
+  return { ...head, size: value instanceof Uint8Array ? value.byteLength : asCount("size", value) };
+}
+
+/** Decodes an entry without reading a value that has a block of its own. */
+export function storedRowFromRow(row: Row): StoredRow {
+  if (row.body === undefined) return entryFromRow(row);
+  const { head, value, checksum } = fieldsOf(row);
+  return { ...head, size: asCount("size", value), checksum: asCount("checksum", checksum) };
+}
+
+function fieldsOf(row: Row): {
+  readonly head: Omit<Entry, "value">;
+  readonly value: unknown;
+  readonly checksum: unknown;
+} {
+  const fields = decodeFrame("entry", VALUE_CODEC_VERSION, row.value ?? NOTHING);
+  const [type, extras] = [fields[2], fields[6]];
+  const createdMs = asCount("createdMs", fields[3]);
+  const head = {
+    slot: slotOfRow(row),
+    key: readUtf8(row.key.subarray(POSITION_BYTES)),
+    version: asCount("version", fields[0]),
+    contentType: asString("contentType", typeof type === "number" ? CONTENT_TYPES[type] : type),
+    createdMs,
+    modifiedMs: asOptionalCount("modifiedMs", fields[4]) ?? createdMs,
+    expiresMs: asOptionalCount("expiresMs", fields[5]),
+    extras: extras === undefined || extras === null ? undefined : extrasFromWire(asArray("extras", extras)),
+  };
+  return { head, value: fields[1], checksum: fields[7] };
+}
+
+const NOTHING = new Uint8Array(0);
+
+function recordToRow(record: IdempotencyRecord): Row {
+  return {
+    key: recordKey(record.slot, record.key, record.id),
+    value: encodeFrame(VALUE_CODEC_VERSION, recordToWire(record)),
+  };
+}
+
+export function recordFromRow({ value }: Row): IdempotencyRecord {
+  return recordFromWire(decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING));
+}
+
+export function markFromRow({ value }: Row): Mark {
+  return decodeMark(value ?? NOTHING);
+}

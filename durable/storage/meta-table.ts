@@ -1,0 +1,48 @@
+// Stores the replica's own few values by name. Each is JSON with a checksum.
+
+import { hash32 } from "../../routing/hash.ts";
+import { DamagedStorageError } from "../shard/damage.ts";
+import type { MeteredSql } from "./metered-sql.ts";
+
+export type MetaName =
+  /** Term, vote and other promises of the replica (`HardState`). */
+  | "hard_state"
+  /** The entry before the first one of the log, with the members at that point (`SnapshotMeta`). */
+  | "compacted"
+  /** The last checkpoint: its index, its state, and the parts of the tree that count (`StoredCheckpoint`). */
+  | "checkpoint"
+  /** Present: damage was found, and the next instance must begin anew. */
+  | "condemned";
+
+export class MetaTable {
+  readonly #sql: MeteredSql;
+
+  constructor(sql: MeteredSql) {
+    this.#sql = sql;
+  }
+
+  /**
+   * Returns the value with this name. Undefined: there is none. Throws DamagedStorageError if the value does not match
+   * its checksum.
+   */
+  get<T>(name: MetaName): T | undefined {
+    const query = "SELECT value, checksum FROM meta WHERE name = ?";
+    const [row] = this.#sql.exec<{ value: string; checksum: number }>(query, name).toArray();
+    if (row === undefined) return undefined;
+    if (hash32(row.value) !== row.checksum) throw new DamagedStorageError(`the stored value ${name} is damaged`);
+    return JSON.parse(row.value) as T;
+  }
+
+  has(name: MetaName): boolean {
+    return this.#sql.exec("SELECT 1 FROM meta WHERE name = ?", name).toArray().length > 0;
+  }
+
+  set(name: MetaName, value: unknown): void {
+    const text = JSON.stringify(value);
+    this.#sql.run("INSERT OR REPLACE INTO meta (name, value, checksum) VALUES (?, ?, ?)", name, text, hash32(text));
+  }
+
+  delete(name: MetaName): void {
+    this.#sql.run("DELETE FROM meta WHERE name = ?", name);
+  }
+}

@@ -1,0 +1,301 @@
+// ReplicaStorage on a Durable Object's SQLite: log, checkpoint and the replica's own values. Everything is synchronous,
+// because the platform commits what is written between two awaits as one transaction.
+//
+// Everything has a checksum, which is checked whenever it is read. Opening the storage reads the log from the checkpoint
+// on, and nothing else that grows with the data. If a read finds damage, the instance ends, and the next one repairs the
+// storage when it opens it (`#recover`).
+
+import type { KeyRange } from "../../common/keys/keyspace.ts";
+import { invariant } from "../raft/invariant.ts";
+import type { LogEntry } from "../raft/log/entry.ts";
+import type { HardState } from "../raft/log/log-reader.ts";
+import { type Recovery, readRecord, recoveryOf } from "../raft/log/log-row.ts";
+import { decodeMembership, type Membership } from "../raft/membership/membership.ts";
+import type { SnapshotMeta } from "../raft/message.ts";
+import { DamagedStorageError } from "../shard/damage.ts";
+import type { ReplicaStorage, SnapshotCursor } from "../shard/ports.ts";
+import type {
+  CheckpointRows,
+  Entry,
+  EntryHead,
+  IdempotencyRecord,
+  Mark,
+  RecordName,
+  RowPosition,
+  StoredRow,
+  StoreState,
+} from "../store/entry.ts";
+import { Checkpoint, DEFAULT_CHECKPOINT_STORAGE_LIMITS } from "./checkpoint.ts";
+import { DEFAULT_LOG_LIMITS, LogTable } from "./log-table.ts";
+import { MetaTable } from "./meta-table.ts";
+import { MeteredSql } from "./metered-sql.ts";
+import { META_SCHEMA } from "./schema.ts";
+import type { SqlPort } from "./sql-port.ts";
+
+export const DEFAULT_STORAGE_LIMITS = { log: DEFAULT_LOG_LIMITS, checkpoint: DEFAULT_CHECKPOINT_STORAGE_LIMITS };
+
+export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS;
+
+export class SqlReplicaStorage implements ReplicaStorage {
+  readonly #storage: SqlPort;
+  readonly #sql: MeteredSql;
+  readonly #onDamage: (error: DamagedStorageError) => void;
+  readonly #meta: MetaTable;
+  readonly #log: LogTable;
+  readonly #checkpoint: Checkpoint;
+  #hardState: HardState;
+  #snapshot: SnapshotMeta;
+  #commitIndex: number;
+  readonly recovered: Recovery | undefined;
+
+  /**
+   * Opens the storage, and repairs damage (`#recover`). `bootstrap`: the first members, used only if the storage is
+   * empty. `onDamage` is called when a read finds damage: the instance must then end. Throws DamagedStorageError if the
+   * hard state or the start of the log is damaged: such a replica does not know what it has promised, so it must be
+   * replaced.
+   */
+  constructor(
+    storage: SqlPort,
+    bootstrap: Membership,
+    onDamage: (error: DamagedStorageError) => void = () => {},
+    limits: StorageLimits = DEFAULT_STORAGE_LIMITS,
+  ) {
+    this.#storage = storage;
+    this.#sql = new MeteredSql(storage.sql);
+    this.#onDamage = onDamage;
+    this.#sql.exec(META_SCHEMA);
+    this.#meta = new MetaTable(this.#sql);
+    this.#hardState = this.#meta.get<HardState>("hard_state") ?? { term: 0, quiesced: true };
+    this.#snapshot = this.#meta.get<SnapshotMeta>("compacted") ?? this.#bootstrap(bootstrap);
+    this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
+    this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint);
+    this.recovered = this.#recover();
+    this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.checkpointIndex);
+  }
+
+  get rowsWritten(): number {
+    return this.#sql.rowsWritten;
+  }
+
+  get rowsRead(): number {
+    return this.#sql.rowsRead;
+  }
+
+  get storedBytes(): number {
+    return this.#sql.bytes;
+  }
+
+  get logBytes(): number {
+    return this.#log.bytes;
+  }
+
+  logBytesAfter(index: number): number {
+    return this.#log.bytesAfter(index);
+  }
+
+  get hardState(): HardState {
+    return this.#hardState;
+  }
+
+  get snapshot(): SnapshotMeta {
+    return this.#snapshot;
+  }
+
+  get lastIndex(): number {
+    return this.#log.lastIndex;
+  }
+
+  get commitIndex(): number {
+    return this.#commitIndex;
+  }
+
+  get checkpointIndex(): number {
+    return this.#checkpoint.saved.index;
+  }
+
+  get checkpointState(): StoreState {
+    return this.#checkpoint.saved.state;
+  }
+
+  // --- log ---
+
+  term(index: number): number | undefined {
+    return this.entries(index, index, 0)[0]?.term;
+  }
+
+  entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
+    return this.#checked(() => this.#log.entries(from, to, bytesMax), from >= this.checkpointIndex);
+  }
+
+  configEntries(): readonly LogEntry[] {
+    return this.#configs(this.lastIndex).flatMap((index) => this.entries(index, index, 0));
+  }
+
+  /** Indexes of the log's membership entries up to `upTo`, which is at least the checkpoint's index. */
+  #configs(upTo: number): readonly number[] {
+    const { index, configs } = this.#checkpoint.saved;
+    return [...configs.filter((config) => config > this.#snapshot.index), ...this.#log.configs(index + 1, upTo)];
+  }
+
+  appendLog(entries: readonly LogEntry[], commitIndex: number): void {
+    this.#log.append(entries, commitIndex);
+  }
+
+  compactLog(meta: SnapshotMeta): void {
+    invariant(meta.index <= this.checkpointIndex, "the log is kept from the checkpoint on");
+    this.#storage.transactionSync(() => {
+      this.#log.deleteUpTo(meta.index);
+      this.#meta.set("compacted", meta);
+    });
+    this.#snapshot = meta;
+  }
+
+  saveHardState(state: HardState): void {
+    this.#meta.set("hard_state", state);
+    this.#hardState = state;
+  }
+
+  assertNotFenced(): void {
+    this.#sql.exec("SELECT value FROM meta WHERE name = 'hard_state'").toArray();
+  }
+
+  // --- checkpoint ---
+
+  entry(slot: number, key: string): Entry | undefined {
+    return this.#checked(() => this.#checkpoint.entry(slot, key));
+  }
+
+  peek(slot: number, key: string): StoredRow | undefined {
+    return this.#checked(() => this.#checkpoint.peek(slot, key));
+  }
+
+  idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined {
+    return this.#checked(() => this.#checkpoint.idempotency(slot, key, id));
+  }
+
+  records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
+    return this.#checked(() => this.#checkpoint.records(slot, after, limit));
+  }
+
+  heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[] {
+    return this.#checked(() => this.#checkpoint.heads(slot, range, limit));
+  }
+
+  headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
+    return this.#checked(() => this.#checkpoint.headsAfter(after, limit));
+  }
+
+  marks(): readonly Mark[] {
+    return this.#checked(() => this.#checkpoint.marks());
+  }
+
+  stageRows(rows: CheckpointRows): void {
+    this.assertNotFenced();
+    this.#checkpoint.stageRows(rows);
+  }
+
+  saveCheckpoint(state: StoreState, index: number): void {
+    this.#checkpoint.save({ state, index, configs: this.#configs(index) });
+  }
+
+  tidy(): boolean {
+    return this.#checked(() => this.#checkpoint.tidy());
+  }
+
+  // --- snapshots ---
+
+  exportChunk(after: SnapshotCursor | undefined): {
+    readonly bytes: Uint8Array;
+    readonly next: SnapshotCursor | undefined;
+  } {
+    return this.#checked(() => this.#checkpoint.exportChunk(after as Uint8Array | undefined));
+  }
+
+  beginImport(): void {
+    this.assertNotFenced();
+    this.#checkpoint.beginImport();
+  }
+
+  importChunk(bytes: Uint8Array): void {
+    this.assertNotFenced();
+    this.#checkpoint.importChunk(bytes);
+  }
+
+  finishImport(meta: SnapshotMeta): void {
+    this.#checkpoint.finishImport(meta.index, () => {
+      this.#log.restartAfter(meta.index);
+      this.#meta.set("compacted", meta);
+    });
+    this.#snapshot = meta;
+    this.#commitIndex = meta.index;
+  }
+
+  // --- opening, and damage ---
+
+  /** Stores the first members at once: later starts use them, even if the deployment's settings name others by then. */
+  #bootstrap(membership: Membership): SnapshotMeta {
+    const start: SnapshotMeta = { index: 0, term: 0, membership };
+    this.#meta.set("compacted", start);
+    return start;
+  }
+
+  condemn(): void {
+    this.#meta.set("condemned", true);
+  }
+
+  /**
+   * Repairs damage before anything is used. If only the end of the log is damaged, that end is deleted, and the leader
+   * sends it again. Otherwise everything is deleted, and the replica starts like a new one. In both cases it remembers
+   * how far it had acknowledged entries (`HardState.lost`).
+   */
+  #recover(): Recovery | undefined {
+    const hasDamagedMembers = this.#configs(this.checkpointIndex).some((index) => {
+      const record = this.#log.record(index);
+      return record === undefined || readRecord(record) === undefined;
+    });
+    const recovery = recoveryOf({
+      rows: this.#log.records(this.checkpointIndex),
+      compacted: this.#snapshot,
+      checkpointIndex: this.checkpointIndex,
+      hardState: this.#hardState,
+      isCondemned: this.#meta.has("condemned") || this.#checkpoint.isDamaged || hasDamagedMembers,
+    });
+    if (recovery === undefined) return undefined;
+    this.#storage.transactionSync(() => {
+      if (recovery.kind === "cut") this.#log.deleteFrom(recovery.from);
+      else this.#beginAnew();
+      this.saveHardState({ ...this.#hardState, lost: recovery.lost });
+    });
+    return recovery;
+  }
+
+  #beginAnew(): void {
+    // The newest members that can still be read. They may be outdated, which is harmless: the replica cannot be elected
+    // before it has caught up.
+    let { membership } = this.#snapshot;
+    for (const row of this.#log.records()) {
+      const entry = readRecord(row);
+      if (entry?.kind === "config") membership = decodeMembership(entry.data);
+    }
+    this.#meta.delete("condemned");
+    this.#checkpoint.reset();
+    this.#snapshot = this.#bootstrap(membership);
+    this.#log.restartAfter(this.#snapshot.index);
+  }
+
+  /**
+   * Runs a read. If it finds damage, the instance ends. `isCheckedAtStart`: whether the next instance will find the damage
+   * by itself. Otherwise the fact is stored.
+   */
+  #checked<T>(read: () => T, isCheckedAtStart = false): T {
+    try {
+      return read();
+    } catch (error) {
+      if (error instanceof DamagedStorageError) {
+        if (!isCheckedAtStart) this.condemn();
+        this.#onDamage(error);
+      }
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,36 @@
+// Pure. Encodes batches for log entries.
+//
+// During a rolling upgrade, replicas of one group run different releases. These rules keep them compatible:
+//
+// - A new release reads old bytes. So numbers of kinds are never reused, fields keep their position, and new fields are
+//   appended and optional.
+// - An old release refuses new bytes instead of skipping them: it throws at an unknown kind and at an additional field.
+//   So a new kind or field is written only one release after the one that can read it.
+// - CODEC_VERSION changes only if the frame itself changes.
+
+import type { Batch } from "../command.ts";
+import { mutationFromWire, mutationToWire } from "../mutations.ts";
+import { asArray, asCount, decodeFrame, encodeFrame, refuseNewerFields, WIRE_ARRAY_LENGTH_MAX } from "./framing.ts";
+
+export { MalformedBytesError, UnknownCodecVersionError } from "./framing.ts";
+
+/** Version of the format: the first byte of every encoded batch. */
+export const CODEC_VERSION = 1;
+
+/** Encodes a batch. Its mutations must be valid (`mutationProblem`). */
+export function encodeBatch(batch: Batch): Uint8Array {
+  const { mutations } = batch;
+  if (mutations.length > WIRE_ARRAY_LENGTH_MAX) {
+    throw new RangeError(`batch: expected at most ${WIRE_ARRAY_LENGTH_MAX} mutations, got ${mutations.length}`);
+  }
+  return encodeFrame(CODEC_VERSION, [batch.stampMs, mutations.map(mutationToWire)]);
+}
+
+/**
+ * Decodes a batch. Throws UnknownCodecVersionError or MalformedBytesError. The result shares no memory with `bytes`.
+ */
+export function decodeBatch(bytes: Uint8Array): Batch {
+  const wire = decodeFrame("batch", CODEC_VERSION, bytes);
+  refuseNewerFields("batch", wire, 2);
+  return { stampMs: asCount("stampMs", wire[0]), mutations: asArray("mutations", wire[1]).map(mutationFromWire) };
+}

@@ -1,0 +1,161 @@
+// Pure. The frame of all encoded data of the state machine: a version byte, then one MessagePack value.
+//
+//   ┌─────────┬───────────────────────────────────────────────┐
+//   │ version │ MessagePack array, fields by position         │
+//   └─────────┴───────────────────────────────────────────────┘
+//
+// Every JavaScript string is decoded exactly as it was encoded. The leader applies its own objects, and the other replicas
+// apply what they decode, so any difference would make their states diverge.
+//
+// A replica that cannot read its log must stop. So decoding errors are thrown, and never returned as values.
+
+import { Decoder, Encoder, ExtData, ExtensionCodec } from "@msgpack/msgpack";
+import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "../../storage/lsm/utf8.ts";
+
+/**
+ * Maximum number of items of an encoded array. A real batch has far fewer. Damaged bytes with this number still cannot
+ * cause an allocation of gigabytes.
+ */
+export const WIRE_ARRAY_LENGTH_MAX = 65_536;
+
+/**
+ * Size of a message after which encoder and decoder are replaced. The encoder's buffer never shrinks, and the decoder
+ * keeps its last input. So one large batch would occupy memory that all objects of the isolate share.
+ */
+const CODEC_RETAINED_BYTES_MAX = 256 * 1024;
+
+/** Thrown if a newer release wrote the bytes: they have a version, kind or field that this release does not know. */
+export class UnknownCodecVersionError extends Error {
+  override readonly name = "UnknownCodecVersionError";
+}
+
+/** Thrown if the bytes are truncated or damaged, or have another format. */
+export class MalformedBytesError extends Error {
+  override readonly name = "MalformedBytesError";
+}
+
+/** An encoded object: its fields by position. */
+export type Wire = readonly unknown[];
+
+/** MessagePack extension type of a string that the type `str` would alter. The payload is WTF-8 (tree/utf8.ts). */
+const EXACT_STRING_TYPE = 0;
+const BYTE_ORDER_MARK = 0xfeff;
+
+const extensionCodec = new ExtensionCodec();
+extensionCodec.register({ type: EXACT_STRING_TYPE, encode: () => null, decode: readUtf8 });
+const DECODER_OPTIONS = { maxArrayLength: WIRE_ARRAY_LENGTH_MAX, extensionCodec };
+
+let encoder = new Encoder();
+let decoder = new Decoder(DECODER_OPTIONS);
+
+/**
+ * Replaces the strings that the library would alter. It passes long strings through TextEncoder, which replaces lone
+ * surrogates, and TextDecoder, which removes a leading U+FEFF. Returns `wire` itself if it has no such string.
+ */
+function withExactStrings(wire: unknown): unknown {
+  if (typeof wire === "string") {
+    if (wire.charCodeAt(0) !== BYTE_ORDER_MARK && wire.isWellFormed()) return wire;
+    const bytes = new Uint8Array(wire.length * BYTES_PER_UNIT_MAX);
+    return new ExtData(EXACT_STRING_TYPE, bytes.subarray(0, writeUtf8(wire, bytes, 0)));
+  }
+  if (!Array.isArray(wire)) return wire;
+  let items: unknown[] = wire;
+  for (let at = 0; at < wire.length; at++) {
+    const item = withExactStrings(wire[at]);
+    if (Object.is(item, wire[at])) continue;
+    if (items === wire) items = wire.slice();
+    items[at] = item;
+  }
+  return items;
+}
+
+/** Encodes `version` and `wire` into a new buffer. */
+export function encodeFrame(version: number, wire: unknown): Uint8Array {
+  // `encodeSharedRef` returns a view of its own buffer, which saves a copy.
+  const body = encoder.encodeSharedRef(withExactStrings(wire));
+  const frame = new Uint8Array(1 + body.byteLength);
+  frame[0] = version;
+  frame.set(body, 1);
+  if (frame.byteLength > CODEC_RETAINED_BYTES_MAX) encoder = new Encoder();
+  return frame;
+}
+
+/** Returns the array after the version byte. Its binary fields are views into `frame`, so copy those that you keep. */
+export function decodeFrame(what: string, version: number, frame: Uint8Array): readonly unknown[] {
+  const found = frame[0];
+  if (found === undefined) throw new MalformedBytesError(`${what}: expected a version byte, got no bytes`);
+  if (found !== version) throw new UnknownCodecVersionError(`${what}: expected codec version ${version}, got ${found}`);
+  let wire: unknown;
+  try {
+    wire = decoder.decode(frame.subarray(1));
+  } catch (cause) {
+    throw new MalformedBytesError(`${what}: expected one whole MessagePack value`, { cause });
+  } finally {
+    if (frame.byteLength > CODEC_RETAINED_BYTES_MAX) decoder = new Decoder(DECODER_OPTIONS);
+  }
+  return asArray(what, wire);
+}
+
+/**
+ * Refuses a row with more than `known` fields, because a newer release wrote it. Writers leave out absent fields at the
+ * end, so each additional field has a value. A replica that ignored this value would get another state than the others.
+ */
+export function refuseNewerFields(what: string, row: readonly unknown[], known: number): void {
+  if (row.length > known) {
+    throw new UnknownCodecVersionError(`${what}: expected at most ${known} fields, got ${row.length}`);
+  }
+}
+
+/** Removes absent fields at the end. */
+export function trimmed(fields: Wire): Wire {
+  let length = fields.length;
+  while (length > 0 && fields[length - 1] === undefined) length--;
+  return length === fields.length ? fields : fields.slice(0, length);
+}
+
+export function asArray(what: string, wire: unknown): readonly unknown[] {
+  if (Array.isArray(wire)) return wire;
+  throw new MalformedBytesError(`${what}: expected an array`);
+}
+
+/** Whether `value` is a whole, exact number from 0. -0 is refused, because decoding would turn it into 0. */
+export function isCount(value: unknown): value is number {
+  return typeof value === "number" && Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0);
+}
+
+/** Decodes a counter, time or version. */
+export function asCount(what: string, wire: unknown): number {
+  if (isCount(wire)) return wire;
+  throw new MalformedBytesError(`${what}: expected a whole number from 0`);
+}
+
+export function asOptionalCount(what: string, wire: unknown): number | undefined {
+  return wire === undefined || wire === null ? undefined : asCount(what, wire);
+}
+
+export function asOptionalString(what: string, wire: unknown): string | undefined {
+  return wire === undefined || wire === null ? undefined : asString(what, wire);
+}
+
+export function asString(what: string, wire: unknown): string {
+  if (typeof wire === "string") return wire;
+  throw new MalformedBytesError(`${what}: expected a string`);
+}
+
+export function asBoolean(what: string, wire: unknown): boolean {
+  if (typeof wire === "boolean") return wire;
+  throw new MalformedBytesError(`${what}: expected a boolean`);
+}
+
+/** Copies bytes into a new buffer. A view would keep the whole frame in memory as long as the value is cached. */
+export function asBytesCopy(what: string, wire: unknown): Uint8Array {
+  // `slice()` would return a view if this is a Node Buffer.
+  if (wire instanceof Uint8Array) return new Uint8Array(wire);
+  throw new MalformedBytesError(`${what}: expected bytes`);
+}
+
+/** The error for an unknown kind. A newer release may have written a number; anything else is damage. */
+export function unknownKind(what: string, kind: unknown): Error {
+  if (typeof kind === "number") return new UnknownCodecVersionError(`${what}: unknown kind ${kind}`);
+  return new MalformedBytesError(`${what}: expected a kind number`);
+}

@@ -1,0 +1,266 @@
+// Pure. Which slots this shard owns, and how far moves of slots have come. The shards' logs decide this. The topology
+// only requests a move, and records it afterwards. As in two-phase commit, a single entry in the source's log (`out`)
+// decides a move. Late and repeated entries are checked when they are applied, and change nothing.
+//
+//   source   owned ──begin──▶ copying ──freeze──▶ frozen ──out──▶ moved          begin again: another attempt
+//              ▲                 │                  │
+//              └──── thaw, call_off ───────────────┘
+//
+//   target   (anything not owned) ──import──▶ importing ──seal──▶ sealed ──own──▶ owned
+//                     ▲                          │                  │
+//                  dropped ◀──────── drop ───────┴──────────────────┘
+//
+// The source's log numbers the attempts in ascending order. So when the target sees a new attempt, the source can no
+// longer decide an older one. The target may then discard an older copy, even a sealed one, and refuse late steps of an
+// earlier leader.
+
+import { SLOT_COUNT } from "../../../routing/slots.ts";
+import type { Entry, Mark } from "../entry.ts";
+import type { LogPlace, SlotState } from "../mutation.ts";
+
+/** State of a slot that has taken part in a move. */
+export type SlotMark = Extract<Mark, { kind: "slot" }>;
+export type FoundingMark = Extract<Mark, { kind: "founding" }>;
+export type PastMark = Extract<Mark, { kind: "past" }>;
+
+/**
+ * Maximum number of shards for which a log position is remembered. If more shards gave slots to this one, the positions
+ * of the oldest moves are forgotten.
+ */
+export const PAST_SHARDS_MAX = 64;
+const NO_PAST: readonly LogPlace[] = [];
+
+const BITMAP_BYTES = SLOT_COUNT / 8;
+
+/** States in which this shard owns the slot. */
+const OWNED: ReadonlySet<SlotState | undefined> = new Set<SlotState>(["owned", "copying", "frozen"]);
+
+export class SlotTable {
+  /**
+   * The slots that the shard owned before its first move, as a bitmap. Undefined: no slot ever moved, and ownership is
+   * not checked.
+   */
+  #founding: Uint8Array | undefined;
+  readonly #records = new Map<number, SlotMark>();
+  /** Positions in other shards' logs, by name of the mark. */
+  readonly #past = new Map<string, PastMark>();
+  #pastPlaces = NO_PAST;
+  readonly #dirty = new Map<string, FoundingMark | SlotMark | PastMark>();
+  #frozen = 0;
+  /** Number of changed records since this table was created. */
+  changes = 0;
+
+  constructor(marks: readonly Mark[]) {
+    for (const mark of marks) {
+      if (mark.kind === "founding") this.#founding = mark.slots;
+      if (mark.kind === "slot") this.#keep(mark);
+      if (mark.kind === "past") this.#past.set(mark.name, mark);
+    }
+    this.#pastPlaces = [...this.#past.values()];
+  }
+
+  /**
+   * Whether the log records which slots this shard owns. It does so from the first move of a slot on. Before that, the
+   * store does not check who owns a slot.
+   */
+  get isFounded(): boolean {
+    return this.#founding !== undefined;
+  }
+
+  get dirty(): number {
+    return this.#dirty.size;
+  }
+
+  /**
+   * Whether a slot is frozen: no more writes of it are applied here, and its move is not decided yet. Purges must wait,
+   * because the copy would not reflect them.
+   */
+  get hasFrozen(): boolean {
+    return this.#frozen > 0;
+  }
+
+  /** Records the slots that the shard owned before its first move. Only the first call has an effect. */
+  recordFounding(slots: Uint8Array): void {
+    if (this.#founding !== undefined) return;
+    this.#founding = slots;
+    this.#dirty.set("founding", { kind: "founding", name: "", slots });
+  }
+
+  record(slot: number): SlotMark | undefined {
+    return this.#records.get(slot);
+  }
+
+  records(): Iterable<SlotMark> {
+    return this.#records.values();
+  }
+
+  /** State of a slot. Undefined: the slot belongs to another shard, or the log does not record slots. */
+  stateOf(slot: number): SlotState | undefined {
+    return this.#records.get(slot)?.state ?? (this.#isFounding(slot) ? "owned" : undefined);
+  }
+
+  /**
+   * Whether this shard owns the slot. Always true if the log does not record slots, because then only the topology
+   * decides.
+   */
+  owns(slot: number): boolean {
+    return this.#founding === undefined || OWNED.has(this.stateOf(slot));
+  }
+
+  /** Why mutations of the slot are refused. Undefined: they are allowed. */
+  refusal(slot: number): "moving" | "moved" | undefined {
+    if (this.#founding === undefined) return undefined;
+    const state = this.stateOf(slot);
+    if (state === "frozen") return "moving";
+    return OWNED.has(state) ? undefined : "moved";
+  }
+
+  /** Whether the shard is receiving the slot, or waits for the decision of its move. */
+  isArriving(slot: number): boolean {
+    const state = this.#records.get(slot)?.state;
+    return state === "importing" || state === "sealed";
+  }
+
+  /** Whether all rows of the slot have arrived, so that the source may give it away. */
+  isSealed(slot: number): boolean {
+    return this.#records.get(slot)?.state === "sealed";
+  }
+
+  /** Epoch of the move with which the slot came. 0: the shard owned it from the start. */
+  ownedSince(slot: number): number {
+    return this.#records.get(slot)?.since ?? 0;
+  }
+
+  /** Revision with which the slot came from another shard. 0: it was here from the start. */
+  arrivedAt(slot: number): number {
+    return this.#records.get(slot)?.revision ?? 0;
+  }
+
+  /** Whether rows from another shard may have arrived after `revision`. */
+  hasArrivalsSince(revision: number): boolean {
+    return [...this.#records.keys()].some(
+      (slot) => this.isArriving(slot) || (this.owns(slot) && this.arrivedAt(slot) > revision),
+    );
+  }
+
+  /**
+   * Whether the row belongs to the slot as it is now. If false, the row is left over from an earlier time in which the
+   * slot was here, or from an abandoned copy.
+   */
+  isOfPresent(row: Pick<Entry, "slot" | "version" | "extras">): boolean {
+    if (this.#records.size === 0) return true;
+    const base = this.#records.get(row.slot)?.base;
+    return base === undefined || revisionOf(row) >= base;
+  }
+
+  /**
+   * Revision at which the oldest copy began that is still arriving. The rows of this copy cannot be swept yet, so later
+   * purges must be remembered.
+   */
+  get importsSince(): number {
+    let since = Number.POSITIVE_INFINITY;
+    for (const { slot, base } of this.#records.values()) if (this.isArriving(slot)) since = Math.min(since, base);
+    return since;
+  }
+
+  /**
+   * Positions in the logs of shards that owned any of these slots before. There is one position for each shard, the
+   * latest. A client that has seen this log has also seen those logs up to these positions. Returns the same array
+   * until another slot arrives.
+   */
+  get past(): readonly LogPlace[] {
+    return this.#pastPlaces;
+  }
+
+  /** Notes the positions that came with a slot. `move`: epoch of its move. */
+  notePast(past: readonly LogPlace[], move: number): void {
+    for (const { shard, index } of past) {
+      const marks = [...this.#past.values()];
+      const known = marks.find((mark) => mark.shard === shard);
+      if (known !== undefined && known.index >= index) continue;
+      const name = known?.name ?? this.#pastName(marks);
+      const mark: PastMark = { kind: "past", name, shard, index, move };
+      this.#past.set(name, mark);
+      this.#dirty.set(`past ${name}`, mark);
+    }
+    this.#pastPlaces = [...this.#past.values()];
+  }
+
+  #pastName(marks: readonly PastMark[]): string {
+    if (marks.length < PAST_SHARDS_MAX) return String(marks.length);
+    // Replaces the position of the oldest move. The choice depends only on data that is equal on all replicas, so that
+    // all of them forget the same position.
+    return marks.reduce((oldest, mark) =>
+      mark.move < oldest.move || (mark.move === oldest.move && mark.shard < oldest.shard) ? mark : oldest,
+    ).name;
+  }
+
+  set(mark: SlotMark): void {
+    this.changes += 1;
+    this.#keep(mark);
+    this.#dirty.set(mark.name, mark);
+  }
+
+  /** Epoch of the latest move in which this shard took part. A topology with a lower epoch is outdated. */
+  get newestMove(): number {
+    let newest = 0;
+    for (const { move } of this.#records.values()) newest = Math.max(newest, move);
+    return newest;
+  }
+
+  all(): readonly Mark[] {
+    const founding: readonly Mark[] =
+      this.#founding === undefined ? [] : [{ kind: "founding", name: "", slots: this.#founding }];
+    return [...founding, ...this.#records.values(), ...this.#past.values()];
+  }
+
+  delta(): readonly Mark[] {
+    return [...this.#dirty.values()];
+  }
+
+  markClean(written: ReadonlySet<Mark>): void {
+    for (const [id, mark] of this.#dirty) if (written.has(mark)) this.#dirty.delete(id);
+  }
+
+  #keep(mark: SlotMark): void {
+    if (this.#records.get(mark.slot)?.state === "frozen") this.#frozen -= 1;
+    if (mark.state === "frozen") this.#frozen += 1;
+    this.#records.set(mark.slot, mark);
+  }
+
+  #isFounding(slot: number): boolean {
+    return this.#founding !== undefined && hasSlot(this.#founding, slot);
+  }
+}
+
+/** Whether the slot table keeps this mark. */
+export function isOfSlots(mark: Mark): mark is FoundingMark | SlotMark | PastMark {
+  return mark.kind === "founding" || mark.kind === "slot" || mark.kind === "past";
+}
+
+/**
+ * The revision that purges compare. For a row from another shard, this is the revision at its arrival, because the
+ * other shard gave the version.
+ */
+export function revisionOf({ version, extras }: Pick<Entry, "version" | "extras">): number {
+  return extras?.purgeRevision ?? version;
+}
+
+export function slotBitmap(slots: Iterable<number>): Uint8Array {
+  const bitmap = new Uint8Array(BITMAP_BYTES);
+  for (const slot of slots) setBit(bitmap, slot, true);
+  return bitmap;
+}
+
+export function isSlotBitmap(value: unknown): value is Uint8Array {
+  return value instanceof Uint8Array && value.byteLength === BITMAP_BYTES;
+}
+
+export function hasSlot(bitmap: Uint8Array, slot: number): boolean {
+  return ((bitmap[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0;
+}
+
+function setBit(bitmap: Uint8Array, slot: number, isSet: boolean): void {
+  const bits = bitmap[slot >> 3] ?? 0;
+  bitmap[slot >> 3] = isSet ? bits | (1 << (slot & 7)) : bits & ~(1 << (slot & 7));
+}

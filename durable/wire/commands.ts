@@ -1,0 +1,26 @@
+// Pure. The part of the store that belongs to the wire contract: the commands that an edge sends, their outcomes, and
+// the rules by which both sides check, size and order them. The edge imports nothing else of the store.
+
+export { encodeBatch } from "../store/codec/codec.ts";
+export { isCount } from "../store/codec/framing.ts";
+export type {
+  Comparison,
+  GetOperation,
+  KeyMutation,
+  LogPlace,
+  Outcome,
+  Parts,
+  PurgeAttempt,
+  PurgeScope,
+  PutMutation,
+  ReturnedValue,
+  TransactionMutation,
+  TransactionOperation,
+} from "../store/command.ts";
+export { NUMBER_CHARS_MAX } from "../store/commands/increment.ts";
+export type { OperationMutation } from "../store/commands/operations.ts";
+export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/commands/transaction.ts";
+export type { EntryExtras, RowPosition } from "../store/entry.ts";
+export { mutationBytes, mutationProblem } from "../store/mutations.ts";
+export { compareRows } from "../store/rows.ts";
+export { bytesReturned, shownBytes } from "../store/sizes.ts";

@@ -1,0 +1,68 @@
+// Finds the namespaces of Halo's Durable Objects. A deployment needs no bindings for them: a Worker reaches the classes
+// that it exports through `exports`. A local cluster runs each region as a Worker of its own, or as several. Such a
+// Worker binds the objects of the others as HALO_DIRECTORY and HALO_REPLICA_<REGION> (HALO_REPLICA_APAC_NE, ...). A
+// region of several Workers has a further binding for each replica number: HALO_REPLICA_APAC_NE_1.
+
+import { exports } from "cloudflare:workers";
+import { DIRECTORY_BINDING, replicaBindingName } from "../../../routing/regions/region.ts";
+import type { ReplicaPlacement } from "../../../routing/topology/topology.ts";
+import type { DirectoryRpc } from "./directory-rpc.ts";
+import type { ReplicaRpc } from "./replica-rpc.ts";
+
+export type ReplicaNamespace = DurableObjectNamespace<ReplicaRpc>;
+export type DirectoryNamespace = DurableObjectNamespace<DirectoryRpc>;
+
+/** The environment of a Worker that exports Halo's classes. The rest of it belongs to the Worker's author. */
+export type HaloEnv = object;
+
+/** Names of the classes in the Worker's exports and in its Wrangler configuration. */
+export const REPLICA_CLASS = "HaloReplica";
+export const DIRECTORY_CLASS = "HaloDirectory";
+
+/** Returns the namespace that has the object of the replica. */
+export function replicaNamespace(
+  env: HaloEnv,
+  { region, replica }: Pick<ReplicaPlacement, "region" | "replica">,
+): ReplicaNamespace {
+  const ofMachine = replicaBindingName(region, replica);
+  const binding = ofMachine in env ? ofMachine : replicaBindingName(region);
+  return namespaceOf(env, binding, REPLICA_CLASS) as ReplicaNamespace;
+}
+
+export function directoryNamespace(env: HaloEnv): DirectoryNamespace {
+  return namespaceOf(env, DIRECTORY_BINDING, DIRECTORY_CLASS) as DirectoryNamespace;
+}
+
+/** Whether each region is a Worker with objects of its own, as in a local cluster of several processes. */
+export function areRegionsApart(env: HaloEnv): boolean {
+  return DIRECTORY_BINDING in env;
+}
+
+/** What is missing in the Worker's entry file or configuration, one sentence each. */
+export function missingClasses(env: HaloEnv): string[] {
+  return areRegionsApart(env) ? [] : [REPLICA_CLASS, DIRECTORY_CLASS].flatMap((name) => problemWith(name) ?? []);
+}
+
+function namespaceOf(env: HaloEnv, binding: string, className: string): unknown {
+  const bound = (env as Readonly<Record<string, unknown>>)[binding];
+  if (bound !== undefined) return bound;
+  const problem = problemWith(className);
+  if (problem !== undefined) throw new Error(problem);
+  return exported(className);
+}
+
+function problemWith(className: string): string | undefined {
+  if (exports === undefined)
+    return 'expected "compatibility_date": "2025-11-17" or later in the Wrangler configuration';
+  const found = exported(className);
+  if (found === undefined) {
+    return `the Worker's entry file does not export ${className}: add \`export { ${REPLICA_CLASS}, ${DIRECTORY_CLASS}, HaloEntrypoint } from "halo-cache/worker"\``;
+  }
+  // A class without storage of its own is exported too, but is no namespace.
+  if ("getByName" in (found as object)) return undefined;
+  return `${className} is not a Durable Object of this Worker: \`npx halo-cache init\` adds it to the Wrangler configuration`;
+}
+
+function exported(className: string): unknown {
+  return (exports as unknown as Readonly<Record<string, unknown>>)[className];
+}

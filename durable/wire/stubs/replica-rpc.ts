@@ -1,0 +1,78 @@
+// What a replica's Durable Object (cache-replica.ts) answers to edges, other replicas and operators. Each call carries
+// the object's name, because an object of a local cluster cannot read its own.
+
+import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
+import type { Message } from "../../raft/message.ts";
+import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../../shard/ports.ts";
+import type { CopyPart } from "../../shard/read-replicas/takeover.ts";
+import type { Packed } from "../codec.ts";
+import type { EdgeReport } from "../edge-report.ts";
+import type {
+  EdgeCall,
+  MoveReply,
+  MoveRequest,
+  ReadReplicaReport,
+  ReplicaStatus,
+  StatusRequest,
+  SuspectRequest,
+} from "../protocol.ts";
+import type { CopyStatus } from "../status.ts";
+
+/**
+ * The reply to `retire`. `wiped`: the object holds no data any more. `ending`: the object is about to restart; ask
+ * again. `refused`: the topology document does not list the object as removed, or cannot be read.
+ */
+export type RetireReply = "wiped" | "ending" | "refused";
+
+/** A part of the copy. `ending`: the object is about to restart; ask again. */
+export type HandOverReply = ({ readonly status: "ok" } & CopyPart) | { readonly status: "ending" };
+
+export interface ReplicaRpc extends Rpc.DurableObjectBranded {
+  /** Answers one call of an edge. If HALO_SERVER_TIMING is on, the reply to a read says how long it took. */
+  ask(call: EdgeCall, packed: Packed): Promise<Packed>;
+  /**
+   * Answers several reads of an edge in one call. A reply of `null` means that this read would keep the others waiting,
+   * so the edge must send it alone.
+   */
+  reads(packed: Packed): Promise<Packed>;
+  /** Carries out steps of a slot's move to this shard. Called by the leader of the shard that gives the slot away. */
+  move(request: MoveRequest): Promise<MoveReply>;
+  /** Carries out a step of a transaction (StepRequest). Called by the leader of another shard. */
+  transact(packed: Packed): Promise<Packed>;
+  suspect(request: SuspectRequest): Promise<void>;
+  status(request: StatusRequest): Promise<ReplicaStatus>;
+  /** Null: this object is no read replica, or has no data yet. Starts no replica. */
+  readReplica(name: string): Promise<ReadReplicaReport | null>;
+  /** The slowest recent requests, newest first. */
+  slowLog(request: StatusRequest): Promise<readonly SlowEntry[]>;
+  transferLeadership(name: string, to: number): Promise<boolean>;
+  /** Pauses background work for `forMs`, also across restarts. 0 ends the pause. */
+  pauseBackground(name: string, forMs: number): Promise<void>;
+  /** Delivers a message of another replica and returns the replies. `epoch`: epoch of the sender's topology. */
+  receive(name: string, message: Message, epoch: number, trace?: string): Promise<readonly Message[]>;
+  receiveSnapshotPart(name: string, part: SnapshotPart): Promise<SnapshotPartReply>;
+  /**
+   * Whether this replica reaches `member`, another member of its group. A caller that does not reach `member` asks this
+   * for a second opinion. Wakes no group.
+   */
+  reaches(name: string, member: string): Promise<boolean>;
+  /** `edge`: as in a request, if the caller is an edge. */
+  ping(name: string, edge?: EdgeReport): Promise<Pong>;
+  /**
+   * Tells the replica that a topology with `epoch` exists. Its group begins to adopt the newest topology before this
+   * returns.
+   */
+  topologyChanged(name: string, epoch: number): Promise<void>;
+  /**
+   * Deletes all data of this object, because the topology of `epoch` has removed it or its shard. Refuses unless the
+   * Directory's document confirms that. A former replica also asks the listed ones whether it has left their group.
+   */
+  retire(name: string, epoch: number): Promise<RetireReply>;
+  /** What this read replica has stored. */
+  copyStatus(name: string): Promise<CopyStatus>;
+  /**
+   * Gives a part of this read replica's copy to the first replica of a new era. From the first call on, the copy never
+   * changes again, and this object answers nothing else.
+   */
+  handOver(name: string, after: SnapshotCursor | undefined): Promise<HandOverReply>;
+}

@@ -1,0 +1,41 @@
+// What a region still has of a cluster that may have lost its home: the read replica of each shard there. The topology
+// also comes from them, because the Directory may be lost too.
+
+import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { eraStartOf } from "../../../routing/topology/incarnation.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import type { Copies, CopyStatus } from "../status.ts";
+import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
+import type { ReplicaRpc } from "./replica-rpc.ts";
+
+/** The read replica of a shard in `region`, with the methods that read its copy. */
+export function copyIn(env: HaloEnv, region: Region, shard: { cluster: string; shard: number; epoch: number }) {
+  const placed = readReplicaIn(region, shard);
+  const namespace = replicaNamespace(env, placed);
+  const stub = namespace.get(namespace.idFromName(placed.name), { locationHint: region });
+  return { name: placed.name, stub: stub as unknown as Pick<ReplicaRpc, "copyStatus" | "handOver"> };
+}
+
+/** Asks for the copies of all shards in `region`. Rejects if one does not answer. */
+export async function readCopies(env: HaloEnv, known: Topology, region: Region): Promise<Copies> {
+  const copies = new Map<number, CopyStatus>();
+  let topology = known;
+  // A newer topology may list more shards.
+  for (let isNew = true; isNew; ) {
+    const { cluster, epoch, shards } = topology;
+    const asked = shards.filter(({ shard }) => !copies.has(shard));
+    isNew = asked.length > 0;
+    await Promise.all(
+      asked.map(async ({ shard }) => {
+        const { name, stub } = copyIn(env, region, { cluster, shard, epoch });
+        copies.set(shard, await stub.copyStatus(name));
+      }),
+    );
+    for (const copy of copies.values()) {
+      const isOfEra = copy.topology !== null && eraStartOf(copy.topology.epoch) === eraStartOf(epoch);
+      if (isOfEra && copy.topology.epoch > topology.epoch) topology = copy.topology;
+    }
+  }
+  return { topology, copies };
+}

@@ -1,0 +1,81 @@
+// Connects changes of the topology (topology-changes.ts) to the platform: stubs, deadlines and the Directory.
+
+import { isolateId } from "../../../common/isolate.ts";
+import { inTime } from "../../../common/time/in-time.ts";
+import type { ReplicaTimers } from "../../../common/time/port.ts";
+import { createTimers } from "../../../common/time/timers.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
+import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../protocol.ts";
+import type { ChangeReply } from "../topology-replies.ts";
+import { createDirectoryClient } from "./directory-client.ts";
+import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
+import { type ChangeConditions, publishChange, tellSources } from "./topology-changes.ts";
+
+/**
+ * How long to wait for a replica that is told of a change. If it does not answer in time, it learns of the change from
+ * its peers.
+ */
+const TELL_DEADLINE_MS = 2_000;
+/**
+ * How long to wait for a replica's status. Its object may have to be loaded first, which takes a few hundred
+ * milliseconds.
+ */
+export const ANSWER_DEADLINE_MS = 2_000;
+
+/**
+ * Carries out an operator's change, in a Worker. `expectedEpoch`: epoch of the topology on which the operator based the decision.
+ */
+export function changeTopology(
+  env: HaloEnv,
+  cluster: string,
+  change: TopologyChange,
+  expectedEpoch: number,
+  conditions?: ChangeConditions,
+): Promise<ChangeReply> {
+  const { read, publish } = createDirectoryClient(env, cluster);
+  const timers = createTimers();
+  const ports = { read, publish, tell: tellOn(env, timers), status: statusOn(env, timers) };
+  return publishChange(ports, change, expectedEpoch, conditions);
+}
+
+export function rouseSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {
+  return tellSources(tellOn(env, createTimers()), topology, others);
+}
+
+export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaView, epoch: number) => Promise<boolean> {
+  return async (replica, epoch) => {
+    const { name } = replica;
+    const told = stubOf(env, replica)
+      .topologyChanged(name, epoch)
+      .then(() => true);
+    return (await inTime(told, TELL_DEADLINE_MS, timers)) ?? false;
+  };
+}
+
+/**
+ * Returns a function that asks a replica for its status. That function yields undefined if the replica does not answer
+ * in time.
+ */
+export function statusOn(
+  env: HaloEnv,
+  timers: ReplicaTimers,
+  wanted: Pick<StatusRequest, "wantsStates" | "takesTraffic"> = {},
+): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
+  return (replica) => {
+    const status = stubOf(env, replica).status({
+      v: PROTOCOL_VERSION,
+      to: replica.name,
+      isolate: isolateId(),
+      ...wanted,
+    });
+    // The cast restores plain data: the platform's own type wraps every field in promises.
+    return inTime<ReplicaStatus>(status as unknown as Promise<ReplicaStatus>, ANSWER_DEADLINE_MS, timers);
+  };
+}
+
+export function stubOf(env: HaloEnv, replica: ReplicaView) {
+  const namespace = replicaNamespace(env, replica);
+  return namespace.get(namespace.idFromName(replica.name), { locationHint: replica.region, retry: { maxRetries: 0 } });
+}

@@ -1,0 +1,168 @@
+// Pure. The order in which to ask replicas that can all answer: one interface, four policies. Time and random numbers
+// are passed in with each call. The policies do not know which replicas are down (circuit-breaker.ts) or which one
+// leads (preference-list.ts).
+
+import type { Region } from "../regions/region.ts";
+import { regionRoundTripMs } from "../regions/region-distance.ts";
+import type { ReplicaLoads } from "./replica-loads.ts";
+
+export interface Candidate {
+  readonly name: string;
+  readonly region: Region;
+  /** Share of the requests, for policies with weights. Default: the weight of its region. */
+  readonly weight?: number | undefined;
+}
+
+/** Shares of the requests by region. A missing region has weight 1. */
+export type RegionWeights = ReadonlyMap<Region, number>;
+
+const EQUAL_WEIGHTS: RegionWeights = new Map();
+
+export interface Moment {
+  readonly nowMs: number;
+  /** A random number in [0, 1), new for each call. */
+  readonly random: number;
+}
+
+export interface LoadBalancer {
+  /** Returns each candidate once, in the order in which to ask them. Each call counts as one request. */
+  order<C extends Candidate>(candidates: readonly C[], moment: Moment): readonly C[];
+  /** Forgets all candidates except these. Must be called with the names in each new topology, to bound the memory. */
+  retain(names: ReadonlySet<string>): void;
+}
+
+/**
+ * Takes the candidates in turn. Remembers for each candidate when it last came first. A single counter would be shared
+ * by several shards and by lists of changing length, and could give every turn to the same replica.
+ */
+export class RoundRobin implements LoadBalancer {
+  readonly #lastTurns = new Map<string, number>();
+  #turn = 0;
+
+  order<C extends Candidate>(candidates: readonly C[]): readonly C[] {
+    const ordered = sortBy(candidates, ({ name }) => this.#lastTurns.get(name) ?? 0);
+    if (ordered[0] !== undefined) this.#lastTurns.set(ordered[0].name, ++this.#turn);
+    return ordered;
+  }
+
+  retain(names: ReadonlySet<string>): void {
+    forgetOthers(this.#lastTurns, names);
+  }
+}
+
+/**
+ * nginx's smooth weighted round robin: weights 5, 1, 1 result in a a b a c a a, rather than a a a a a b c. Stores a
+ * credit per candidate; after each call for the same list the credits add up to 0.
+ */
+export class SmoothWeightedRoundRobin implements LoadBalancer {
+  readonly #credits = new Map<string, number>();
+  readonly #weights: RegionWeights;
+
+  /** `weights`: used for candidates without a weight of their own. */
+  constructor(weights: RegionWeights = EQUAL_WEIGHTS) {
+    this.#weights = weights;
+  }
+
+  order<C extends Candidate>(candidates: readonly C[]): readonly C[] {
+    let totalWeight = 0;
+    for (const { name, region, weight = this.#weights.get(region) ?? 1 } of candidates) {
+      totalWeight += weight;
+      this.#credits.set(name, this.#creditOf(name) + weight);
+    }
+    const ordered = sortBy(candidates, ({ name }) => -this.#creditOf(name));
+    const [head] = ordered;
+    if (head !== undefined) this.#credits.set(head.name, this.#creditOf(head.name) - totalWeight);
+    return ordered;
+  }
+
+  retain(names: ReadonlySet<string>): void {
+    forgetOthers(this.#credits, names);
+  }
+
+  #creditOf(name: string): number {
+    return this.#credits.get(name) ?? 0;
+  }
+}
+
+/** Assumed latency of a replica without measurements. Low, so that it is asked and measured. */
+const UNMEASURED_LATENCY_MS = 1;
+/**
+ * Assumed latency of a replica whose first request is under way. High, so that no second request is sent before the
+ * first one returns.
+ */
+const UNMEASURED_BUSY_MS = 60_000;
+
+/**
+ * Picks two candidates at random and asks the less loaded one first. This is nearly as good as always asking the least
+ * loaded one. But isolates with outdated measurements do not all rush to the same replica (Mitzenmacher 2001). Load is
+ * peak latency times queue length. Stores nothing of its own.
+ */
+export class PowerOfTwoChoices implements LoadBalancer {
+  readonly #loads: ReplicaLoads;
+
+  constructor(loads: ReplicaLoads) {
+    this.#loads = loads;
+  }
+
+  order<C extends Candidate>(candidates: readonly C[], { nowMs, random }: Moment): readonly C[] {
+    const count = candidates.length;
+    if (count < 2) return [...candidates];
+    // One random number selects an ordered pair of different candidates.
+    const draw = Math.floor(random * count * (count - 1));
+    const first = draw % count;
+    const second = (first + 1 + Math.floor(draw / count)) % count;
+    const loadOf = ({ name }: C) => this.loadOf(name, nowMs);
+    const isChosen = (index: number) => index === first || index === second;
+    const chosen = sortBy(
+      candidates.filter((_, index) => isChosen(index)),
+      loadOf,
+    );
+    return [...chosen, ...candidates.filter((_, index) => !isChosen(index))];
+  }
+
+  /** The load by which two candidates are compared. */
+  loadOf(name: string, nowMs: number): number {
+    const inFlight = this.#loads.inFlight(name, nowMs);
+    const peakMs = this.#loads.peakMs(name, nowMs);
+    const latencyMs = peakMs ?? (inFlight === 0 ? UNMEASURED_LATENCY_MS : UNMEASURED_BUSY_MS);
+    // Prevents a latency of 0 ms, with which the length of the queue would not count.
+    return Math.max(latencyMs, UNMEASURED_LATENCY_MS) * (inFlight + 1);
+  }
+
+  retain(): void {}
+}
+
+/**
+ * Asks the nearest candidate first: by measured latency, or by distance if there is no measurement. Stores nothing of
+ * its own.
+ */
+export class Nearest implements LoadBalancer {
+  readonly #from: Region;
+  readonly #loads: ReplicaLoads;
+
+  constructor(from: Region, loads: ReplicaLoads) {
+    this.#from = from;
+    this.#loads = loads;
+  }
+
+  order<C extends Candidate>(candidates: readonly C[], { nowMs }: Moment): readonly C[] {
+    return sortBy(
+      candidates,
+      ({ name, region }) => this.#loads.latencyMs(name, nowMs) ?? regionRoundTripMs(this.#from, region),
+    );
+  }
+
+  retain(): void {}
+}
+
+function forgetOthers(table: Map<string, number>, names: ReadonlySet<string>): void {
+  for (const name of table.keys()) if (!names.has(name)) table.delete(name);
+}
+
+/** Returns a sorted copy, lowest rank first. Candidates of equal rank keep their order. */
+function sortBy<C>(candidates: readonly C[], rankOf: (candidate: C) => number): C[] {
+  return candidates
+    .map((candidate) => ({ candidate, rank: rankOf(candidate) }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ candidate }) => candidate);
+}

@@ -1,0 +1,41 @@
+// Pure. Where the standby of a shard is: the one read replica that follows the shard even without readers, so that a copy
+// outlives the loss of the home. It never votes, and the leader never waits for it.
+
+import type { ReplicaView } from "../topology/topology-view.ts";
+import { homeOf } from "./home.ts";
+import { readReplicaIn, type ShardName } from "./read-replicas.ts";
+import { REGIONS, type Region, startRegionOf } from "./region.ts";
+import { regionsByDistance } from "./region-distance.ts";
+
+/** `auto`: the region nearest to the home. `off`: shards have no standby. */
+export type StandbyRegion = "auto" | "off" | Region;
+
+/** Regions in which a standby can live: those in which the platform starts objects. */
+export const STANDBY_REGIONS = REGIONS.filter((region) => startRegionOf(region) === region);
+
+/**
+ * The region of the standby of a shard with these replicas. Undefined: it has none, because a majority of the replicas
+ * outlives the loss of any one region, or the setting says so. If the setting names the home, which may have moved there,
+ * the region nearest to it is used.
+ */
+export function standbyRegionOf(
+  setting: StandbyRegion,
+  replicas: readonly { readonly region: Region }[],
+): Region | undefined {
+  if (setting === "off" || replicas.length === 0) return undefined;
+  const started = replicas.map(({ region }) => ({ region: startRegionOf(region) }));
+  const home = homeOf(started);
+  if (2 * started.filter(({ region }) => region !== home).length > started.length) return undefined;
+  if (setting !== "auto" && setting !== home) return setting;
+  return regionsByDistance(home).find((region) => region !== home);
+}
+
+/** The standby of a shard. Undefined: it has none. */
+export function standbyOf(
+  setting: StandbyRegion,
+  shard: ShardName,
+  replicas: readonly { readonly region: Region }[],
+): ReplicaView | undefined {
+  const region = standbyRegionOf(setting, replicas);
+  return region === undefined ? undefined : readReplicaIn(region, shard);
+}

@@ -1,0 +1,65 @@
+// Pure. The foundation: the shape with which a cluster was founded. Every process computes epoch 0 from the
+// deployment's variables. If these are edited later, keys would get other owners, which do not have their data. So the
+// original shape is stored, and a process with other variables is refused. Regions may be edited: they matter only when
+// an object is created, and neither the owners of keys nor the names of objects depend on them.
+
+import * as z from "zod";
+import { once } from "../../common/once.ts";
+import type { ClusterConfig } from "./cluster-config.ts";
+
+/** Everything that determines epoch 0, except what is part of each object's name. */
+export type Foundation = Omit<ClusterConfig, "cluster" | "era">;
+
+type Placed = Pick<Foundation, "regions" | "leadsFromFirst">;
+
+const foundationSchema = once(() =>
+  z.object({
+    replicas: z.int().min(1),
+    regions: z.array(z.string()).min(1).max(16),
+    leadsFromFirst: z.boolean().optional(),
+    weights: z.array(z.number().min(0)).min(1).max(256),
+  }),
+);
+
+export function foundationOf({ cluster: _cluster, era: _era, ...foundation }: ClusterConfig): Foundation {
+  return foundation;
+}
+
+/** Returns the config with which the cluster was founded. `founded`: absent if nothing is stored yet. */
+export function foundedConfig(config: ClusterConfig, founded: Foundation | undefined): ClusterConfig {
+  const { cluster, era } = config;
+  return founded === undefined ? config : { cluster, ...(era === undefined ? {} : { era }), ...founded };
+}
+
+/** Reads a stored foundation. Undefined if it is malformed. */
+export function parseFoundation(foundation: unknown): Foundation | undefined {
+  const parsed = foundationSchema().safeParse(foundation);
+  return parsed.success ? (parsed.data as Foundation) : undefined;
+}
+
+/** Whether the first topology places the replicas in the same regions. */
+export function isSamePlacement(one: Placed, other: Placed): boolean {
+  return one.leadsFromFirst === other.leadsFromFirst && one.regions.join() === other.regions.join();
+}
+
+/**
+ * Which variables differ from those with which the cluster was founded, and what to do. Undefined if none do.
+ * `areRegionsApart`: each region is a Worker with objects of its own, as in a local cluster. Its objects cannot be found
+ * in another region, so the regions count too.
+ */
+export function foundationProblem(founded: Foundation, now: Foundation, areRegionsApart: boolean): string | undefined {
+  const compared: readonly (readonly [string, string, string])[] = [
+    ["HALO_SHARDS", String(founded.weights.length), String(now.weights.length)],
+    ["HALO_WEIGHTS", founded.weights.join(","), now.weights.join(",")],
+    ["HALO_REPLICAS", String(founded.replicas), String(now.replicas)],
+    ...(areRegionsApart ? ([["HALO_REGIONS", founded.regions.join(","), now.regions.join(",")]] as const) : []),
+  ];
+  const differences = compared
+    .filter(([, before, after]) => before !== after)
+    .map(([name, before, after]) => `${name} was ${before} and is ${after}`);
+  if (differences.length === 0) return undefined;
+  return (
+    `the variables are not those with which this cluster was founded: ${differences.join("; ")}. Put them back: ` +
+    "a cluster that holds data changes its shape by `npx halo-cache shard add`, `drain`, `weight` and `npx halo-cache replica`"
+  );
+}

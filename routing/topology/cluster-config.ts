@@ -1,0 +1,37 @@
+// Pure. The shape of a cluster when it is founded, and limits that always apply.
+
+import type { Region } from "../regions/region.ts";
+
+export interface ClusterConfig {
+  readonly cluster: string;
+  /** Replicas per shard. */
+  readonly replicas: number;
+  /** One region per replica, or a single region for all of them. */
+  readonly regions: readonly Region[];
+  /**
+   * Whether the first region has the preferred leader of every shard. Absent: the regions take turns from shard to
+   * shard.
+   */
+  readonly leadsFromFirst?: boolean | undefined;
+  /** Number of the cluster's era. Absent: 1, which is every cluster that has not lost its home. */
+  readonly era?: number | undefined;
+  /**
+   * One per shard: its share of the slots relative to the others. 0 gives it no slots. At least one weight is positive.
+   */
+  readonly weights: readonly number[];
+}
+
+/**
+ * The most shards in a cluster. With this many, each shard still gets four slots. With fewer slots, the load bound
+ * could not be kept.
+ */
+export const SHARDS_MAX = 256;
+/**
+ * The possible numbers of replicas in a shard. They are odd, because an even number costs one more replica without
+ * surviving more failures. Five replicas survive the failure of any two.
+ */
+export const REPLICA_COUNTS: readonly number[] = [1, 3, 5];
+/** The highest weight of a shard. It keeps the hash ring small, which every isolate builds when it starts. */
+export const WEIGHT_MAX = 8;
+/** The form of a cluster's name. The name is part of each object's name, in which `:` is the separator. */
+export const CLUSTER_NAME = /^[a-z0-9-]{1,32}$/;

@@ -1,0 +1,99 @@
+// Pure. The first topology after a recovery (incarnation.ts). The copies of the shards are from different moments, so their logs
+// may disagree about a slot that moved shortly before the loss: two may own it, or none. This gives each slot one owner.
+// The new Directory stores the result once, and each shard adopts it before its first answer (takeover.ts).
+
+import { firstEpochOf } from "./incarnation.ts";
+import { movedEpochs } from "./slot-moves.ts";
+import type { SlotMove, Topology } from "./topology.ts";
+
+/** What the copy of a shard has of a slot. */
+export interface SlotClaim {
+  readonly slot: number;
+  /**
+   * `owned`: the shard owns the slot. `sealed`: it has received all rows, and waits for the source's decision. `moved`: it
+   * has given the slot away, and may have deleted some or all of its rows.
+   */
+  readonly state: "owned" | "sealed" | "moved";
+  /** Epoch of the move that led to this state. 0: the shard has always owned the slot. */
+  readonly move: number;
+  /** Number of the attempt at that move. */
+  readonly attempt: number;
+}
+
+/** By shard. A shard without a copy has no claims. */
+export type ClaimsByShard = ReadonlyMap<number, { readonly claims: readonly SlotClaim[] }>;
+
+export interface RecoveredSlot {
+  readonly slot: number;
+  readonly owner: number;
+  /** The shard to which the slot should move after the recovery. Equal to `owner` if it should stay. */
+  readonly target: number;
+  /** Whether the copies disagree about the slot, so that it may lack more than the last writes of its owner. */
+  readonly mayHaveLostData: boolean;
+}
+
+type ShardClaim = SlotClaim & { readonly shard: number };
+
+/** The epoch with which the logs of `era` record their slots. Edges with an earlier epoch do not know the owners. */
+export function ownershipEpochOf(era: number): number {
+  return firstEpochOf(era) + 1;
+}
+
+/** Chooses the owner of each slot. `lost`: the last known topology of the lost home. */
+export function recoveredSlots(lost: Topology, copies: ClaimsByShard): readonly RecoveredSlot[] {
+  const all = lost.shards.flatMap(({ shard }) => (copies.get(shard)?.claims ?? []).map((one) => ({ ...one, shard })));
+  const bySlot = Map.groupBy(all, ({ slot }) => slot);
+  const movedAt = movedEpochs(lost);
+  const pending = new Map(lost.moves?.map(({ slot, to }) => [slot, to]));
+  return lost.slots.map((listed, slot) => {
+    const claims = bySlot.get(slot) ?? [];
+    const best = bestOf(claims);
+    const owner = best?.shard ?? listed;
+    // The topology has recorded a move that the chosen copy does not have, so that move is made again.
+    const isUndone = best !== undefined && owner !== listed && (movedAt.get(slot) ?? -1) >= best.move;
+    const owners = claims.filter(({ state }) => state === "owned");
+    const isAgreed = owners.length === 1 && owners[0] === best;
+    // Without any claim, a slot that never moved belongs to a shard without a copy, which is reported as a whole.
+    const mayHaveLostData = best === undefined ? movedAt.has(slot) : isUndone || !isAgreed;
+    return { slot, owner, target: pending.get(slot) ?? (isUndone ? listed : owner), mayHaveLostData };
+  });
+}
+
+/** The newest complete copy of a slot. Without one, the newest incomplete copy. */
+function bestOf(claims: readonly ShardClaim[]): ShardClaim | undefined {
+  // A sealed copy counts only if the source decided this very attempt. Otherwise the source may have accepted more writes.
+  const isDecided = ({ move, attempt }: ShardClaim) =>
+    claims.some((other) => other.state === "moved" && other.move === move && other.attempt === attempt);
+  const complete = claims.filter((one) => one.state === "owned" || (one.state === "sealed" && isDecided(one)));
+  return (complete.length > 0 ? complete : claims).toSorted((one, other) => other.move - one.move)[0];
+}
+
+/**
+ * The last topology of a lost home, with all replicas in the new home and one owner for each slot. Unfinished moves begin
+ * again. `founding`: the topology that follows from the variables of the new era.
+ */
+export function recoveredTopology(lost: Topology, founding: Topology, copies: ClaimsByShard): Topology {
+  const placed = founding.shards[0]?.replicas[0];
+  if (placed === undefined) throw new Error("a topology has shards with replicas");
+  const { cluster, nextShard } = lost;
+  const shards = lost.shards.map(({ shard, weight, replicas }) => ({
+    shard,
+    weight,
+    replicas: replicas.map((_, replica) => ({ ...placed, replica })),
+    since: founding.epoch,
+  }));
+  // A move must be newer than what the logs record of its slot: see `ownershipEpochOf`.
+  const epoch = founding.epoch + 2;
+  const slots = recoveredSlots(lost, copies);
+  const moves = slots.flatMap(({ slot, owner, target }): SlotMove[] =>
+    owner === target ? [] : [{ slot, from: owner, to: target, epoch }],
+  );
+  return {
+    cluster,
+    epoch,
+    shards,
+    slots: slots.map(({ owner }) => owner),
+    ...(moves.length === 0 ? {} : { moves }),
+    ...(nextShard === undefined ? {} : { nextShard }),
+  };
+}

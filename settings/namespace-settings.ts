@@ -1,0 +1,64 @@
+// Pure. The settings of namespaces (HALO_NAMESPACES), and their effect on a write. By default, a namespace accepts
+// every value that a shard accepts, values never expire, and they may be evicted.
+
+import { isSystemKey, namespaceOf } from "../common/keys/keyspace.ts";
+import type { Lifetime } from "../common/keys/lifetime.ts";
+import type { BalancePolicy } from "../routing/balancing/balance-policy.ts";
+
+const MS_PER_SECOND = 1_000;
+
+export interface NamespaceSettings {
+  /** Lifetime of values that are written without one. Absent: they never expire. */
+  readonly ttlSeconds?: number | undefined;
+  readonly maxValueBytes?: number | undefined;
+  /**
+   * Quota: maximum number of bytes in the whole cluster, counted by `accountedBytes`. Each shard gets a part of the
+   * quota, by its share of the slots. Absent: no quota.
+   */
+  readonly quotaBytes?: number | undefined;
+  /**
+   * Makes the namespace use only space that the others leave free, and at most this many bytes in one shard. It then evicts
+   * only its own entries. Set for the proxy; HALO_NAMESPACES has no such field.
+   */
+  readonly spareBytesMax?: number | undefined;
+  /** Whether entries may be evicted. If false, a write without room is refused. Default: true. */
+  readonly evict?: boolean | undefined;
+  /** How the edge chooses a replica if several may answer. */
+  readonly balance?: BalancePolicy | undefined;
+  /**
+   * `everywhere`: read replicas answer strong reads too. Each write then waits until all of them have it. Absent: only
+   * the leader answers strong reads.
+   */
+  readonly reads?: "everywhere" | undefined;
+}
+
+export type Namespaces = ReadonlyMap<string, NamespaceSettings>;
+
+export const NO_NAMESPACES: Namespaces = new Map();
+
+/** The namespaces whose strong reads every region answers, in a fixed order. */
+export function namespacesReadEverywhere(namespaces: Namespaces): readonly string[] {
+  return [...namespaces].flatMap(([name, { reads }]) => (reads === "everywhere" ? [name] : [])).sort();
+}
+
+export function isEvictableNamespace(namespaces: Namespaces, namespace: string): boolean {
+  return namespaces.get(namespace)?.evict !== false;
+}
+
+/** This shard's part of the quota; infinite if there is no quota. */
+export function shardQuotaBytes(settings: NamespaceSettings | undefined, slotShare: number): number {
+  return settings?.quotaBytes === undefined ? Number.POSITIVE_INFINITY : Math.ceil(settings.quotaBytes * slotShare);
+}
+
+/** Adds the namespace's default lifetime if `written` has none. */
+export function withDefaultLifetime<T extends Lifetime>(written: T, settings: NamespaceSettings | undefined): T {
+  if (settings?.ttlSeconds === undefined) return written;
+  const { ttlMs, expiresAtMs, slidingMs } = written;
+  if (ttlMs !== undefined || expiresAtMs !== undefined || slidingMs !== undefined) return written;
+  return { ...written, ttlMs: settings.ttlSeconds * MS_PER_SECOND };
+}
+
+/** The namespace whose settings for values apply to the key. Undefined: the key is one of Halo's own. */
+export function valueNamespaceOf(key: string): string | undefined {
+  return isSystemKey(key) ? undefined : namespaceOf(key);
+}

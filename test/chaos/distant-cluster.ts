@@ -1,0 +1,60 @@
+// The cluster of the failover demo and of chaos runs: three machines, clients on two continents, and distances as
+// between real regions.
+
+import type { Placement } from "../../routing/regions/home.ts";
+import { measuredRoundTripMs } from "../../routing/regions/measured-round-trips.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { UsageError } from "../../tools/local/command.ts";
+import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { FaultNetwork } from "./fault-network.ts";
+import { loopbackWires, NamespaceWires } from "./wires.ts";
+
+/** The regions of a shard's replicas: all at home, or spread over continents. */
+const REGIONS_OF: Readonly<Record<Placement, readonly Region[]>> = {
+  home: ["weur", "weur", "weur"],
+  spread: ["weur", "enam", "apac"],
+};
+
+/** The first edge is at home, the second far from it. */
+const EDGES: readonly Region[] = ["weur", "enam"];
+
+/** Parses the option `--placement`. */
+export function parsePlacement(text: string): Placement {
+  if (text === "home" || text === "spread") return text;
+  throw new UsageError(`--placement is "${text}": expected home or spread`);
+}
+
+interface DistantOptions {
+  /** Whether each region gets a network namespace (chaos/wires.ts). Default: false. */
+  readonly namespaces?: boolean;
+  /** Variables by name. They override those of wrangler.toml. */
+  readonly vars?: Readonly<Record<string, string>>;
+}
+
+export async function startDistantCluster(
+  placement: Placement,
+  shards: number,
+  { namespaces = false, vars }: DistantOptions = {},
+): Promise<{ readonly cluster: RegionCluster; readonly network: FaultNetwork }> {
+  const wires = namespaces
+    ? await NamespaceWires.open([...REGIONS_OF[placement], ...EDGES], measuredRoundTripMs)
+    : loopbackWires(measuredRoundTripMs);
+  let network: FaultNetwork | undefined;
+  const cluster = await startRegionCluster({
+    regions: REGIONS_OF[placement],
+    edges: EDGES,
+    shards,
+    token: newToken(),
+    vars,
+    openNetwork: FaultNetwork.opener((opened) => {
+      network = opened;
+    }, wires),
+  });
+  if (network === undefined) throw new Error("the cluster has opened no network");
+  return { cluster, network };
+}
+
+export function describeMachines({ machines, edges }: RegionCluster): string {
+  return `machines ${machines.join(", ")}, edges in ${edges.map(({ region }) => region).join(", ")}`;
+}

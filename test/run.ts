@@ -1,0 +1,125 @@
+// `npm test`, and with --slow `npm run test:slow`. Together they run every test of the gate. A run continues after a
+// failure, so that it reports everything. The last line is "N passed, N failed", and the exit status is 0 only if nothing
+// failed.
+
+import { spawn } from "node:child_process";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { getPriority, setPriority, tmpdir } from "node:os";
+import path from "node:path";
+import { CHROMIUM_MISSING, hasChromium } from "./browser/support/chromium.ts";
+
+/** As for `nice`: about two fifths of a core that another process wants too. */
+const BACKGROUND_PRIORITY = 2;
+
+interface Counts {
+  readonly passed: number;
+  readonly failed: number;
+}
+
+interface Step {
+  readonly name: string;
+  run(workDir: string): Promise<Counts>;
+}
+
+const checks: readonly Step[] = [
+  command("format and lint", "biome", ["check", "--error-on-warnings"]),
+  command("types: Worker and objects", "tsc", ["-p", "tsconfig.json"]),
+  command("types: purity fence", "tsc", ["-p", "tools/scripts/tsconfig.pure.json"]),
+  command("types: client", "tsc", ["-p", "client/tsconfig.json"]),
+  command("types: console", "tsc", ["-p", "tools/console/src/tsconfig.json"]),
+  command("types: Node", "tsc", ["-p", "tools/tsconfig.json"]),
+  command("types: tests in workerd", "tsc", ["-p", "test/workerd/tsconfig.json"]),
+];
+
+/** Lanes run side by side. The steps of the last lane compute, while those of the others mostly wait. */
+function lanesOf(isSlow: boolean): readonly (readonly Step[])[] {
+  const background = { isBackground: true };
+  if (!isSlow) {
+    return [
+      [vitest(["workerd"], { coresPercent: 100 })],
+      [...checks, vitest(["smoke"])],
+      [vitest(["unit"], background)],
+    ];
+  }
+  const browser = mayTestBrowser() ? ["browser"] : [];
+  return [
+    [vitest(["cluster"])],
+    [vitest(["package", ...browser])],
+    [vitest(["deployment"], background), vitest(["simulation"], background)],
+  ];
+}
+
+/** `npm ci` installs a Chromium for Linux only. On other systems the browser tests are optional, but not in CI. */
+function mayTestBrowser(): boolean {
+  if (process.env.CI !== undefined || hasChromium()) return true;
+  console.log(`no tests in a browser: ${CHROMIUM_MISSING}`);
+  return false;
+}
+
+function command(name: string, program: string, args: readonly string[]): Step {
+  return {
+    name,
+    run: async () => ((await execute(program, args)) === 0 ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 }),
+  };
+}
+
+function vitest(projects: readonly string[], { isBackground = false, coresPercent = 50 } = {}): Step {
+  return {
+    name: `tests: ${projects.join(", ")}`,
+    run: async (workDir) => {
+      const report = path.join(workDir, `${projects.join("-")}.json`);
+      const selected = projects.flatMap((project) => ["--project", project]);
+      const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+      const maxWorkers = `--maxWorkers=${coresPercent}%`;
+      const status = await execute("vitest", ["run", ...selected, ...reporters, maxWorkers], isBackground);
+      const counts = await readCounts(report);
+      // A run can fail outside a test, for instance if a file does not load. Then it counts as one failure.
+      return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts;
+    },
+  };
+}
+
+async function readCounts(report: string): Promise<Counts> {
+  try {
+    const { numPassedTests, numFailedTests } = JSON.parse(await readFile(report, "utf8"));
+    return { passed: Number(numPassedTests), failed: Number(numFailedTests) };
+  } catch {
+    return { passed: 0, failed: 1 };
+  }
+}
+
+/** Runs a program from node_modules/.bin, which npm puts on PATH. The folder also has the right version of Node. */
+function execute(program: string, args: readonly string[], isBackground = false): Promise<number> {
+  return new Promise((resolve) => {
+    const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"] });
+    if (isBackground && child.pid !== undefined) setPriority(child.pid, Math.max(getPriority(), BACKGROUND_PRIORITY));
+    child.on("error", () => resolve(1));
+    child.on("close", (status) => resolve(status ?? 1));
+  });
+}
+
+const workDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+// Tests start hundreds of processes and threads with the same sources. Only the first has to strip types and compile.
+process.env.NODE_COMPILE_CACHE = path.join(workDir, "compiled");
+let passed = 0;
+let failed = 0;
+const failedSteps: string[] = [];
+
+async function runInOrder(chosen: readonly Step[]): Promise<void> {
+  for (const step of chosen) {
+    const startMs = performance.now();
+    console.log(`\n── ${step.name}`);
+    const counts = await step.run(workDir);
+    passed += counts.passed;
+    failed += counts.failed;
+    if (counts.failed > 0) failedSteps.push(step.name);
+    const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+    console.log(`── ${step.name}: ${counts.passed} passed, ${counts.failed} failed (${seconds} s)`);
+  }
+}
+
+await Promise.all(lanesOf(process.argv.includes("--slow")).map(runInOrder));
+await rm(workDir, { recursive: true, force: true });
+if (failedSteps.length > 0) console.log(`\nfailed: ${failedSteps.join("; ")}`);
+console.log(`\n${passed} passed, ${failed} failed`);
+process.exitCode = failed === 0 ? 0 : 1;

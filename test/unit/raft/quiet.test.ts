@@ -1,0 +1,374 @@
+// Sleeping groups that serve lone requests: one call to one follower, no lease, and no timer.
+
+import { describe, expect, test } from "vitest";
+import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
+import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+/** A leader `a` that holds the entry `x`, and its followers. All sleep, and their journals are empty. */
+function sleepingGroup(voters = ["a", "b", "c"], quietRequestsMax = 1_000): CoreGroup {
+  const group = new CoreGroup(voters, [], { quietRequestsMax });
+  group.elect("a");
+  group.node("a").propose("x");
+  group.deliver();
+  group.pass(T.quiesceAfterMs + T.heartbeatMs);
+  for (const node of group.nodes.values()) {
+    expect(node.core.asleep).toBe(true);
+    node.journal = [];
+  }
+  return group;
+}
+
+/** A client's strong read, as a replica treats it that may have to be elected first. */
+function read(node: Node): void {
+  const arrivalTerm = node.core.term;
+  if (node.core.role !== "leader") {
+    node.act((core, nowMs) => {
+      core.wake(nowMs);
+      core.tick(nowMs);
+    });
+    node.group.deliver();
+  }
+  node.act((core, nowMs) => core.readIndex(1, nowMs, arrivalTerm));
+  node.group.deliver();
+}
+
+function journals(group: CoreGroup): readonly string[] {
+  return [...group.nodes.values()].flatMap(({ id, journal }) => journal.map((line) => `${id}: ${line}`));
+}
+
+/** Checks that no timer runs anywhere. */
+function expectSleep(group: CoreGroup): void {
+  for (const { core } of group.nodes.values()) expect(core).toMatchObject({ asleep: true, nextDeadlineMs: NEVER });
+}
+
+describe("a leader that kept its memory", () => {
+  test("confirms a read with one follower, and stores nothing", () => {
+    const group = sleepingGroup();
+    read(group.node("a"));
+    expect(group.node("a").reads).toHaveLength(1);
+    expect(journals(group)).toEqual(["a: send append b", "a: check fence", "b: check fence", "b: send append_reply a"]);
+    expectSleep(group);
+  });
+
+  test("of five replicas asks two", () => {
+    const group = sleepingGroup(["a", "b", "c", "d", "e"]);
+    read(group.node("a"));
+    expect(group.node("a").reads).toHaveLength(1);
+    expect(group.node("a").journal.filter((line) => line.startsWith("send"))).toHaveLength(2);
+  });
+
+  test("of one replica asks its storage", () => {
+    const group = sleepingGroup(["a"]);
+    read(group.node("a"));
+    expect(group.node("a").reads).toHaveLength(1);
+    expect(group.node("a").journal).toEqual(["check fence"]);
+    expectSleep(group);
+  });
+
+  test("asks the other follower if the first one does not answer in time, and asks the silent one last from then on", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    group.cut("b");
+    read(leader);
+    expect(leader.reads).toHaveLength(0);
+    group.pass(ANSWER_DUE_MS);
+    expect(leader.reads).toHaveLength(1);
+    read(leader);
+    expect(leader.reads).toHaveLength(2);
+    expect(leader.journal.filter((line) => line.startsWith("send"))).toEqual([
+      "send append b",
+      "send append c",
+      "send append c",
+    ]);
+    expectSleep(group);
+  });
+
+  test("asks the other follower at once if the call to the first one fails", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    group.cut("b");
+    read(leader);
+    leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    expect(leader.core.nextDeadlineMs).toBe(group.nowMs);
+    leader.tick();
+    group.deliver();
+    expect(leader.reads).toHaveLength(1);
+  });
+
+  test("wakes the group if no majority answers, and then steps down", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    group.cut("b", "c");
+    read(leader);
+    group.pass(T.campaignMs + ANSWER_DUE_MS);
+    expect(leader.core.asleep).toBe(false);
+    group.pass(T.electionMaxMs + T.heartbeatMs);
+    expect(leader.core.role).toBe("follower");
+    expect(leader.reads).toHaveLength(0);
+  });
+
+  test("gets no confirmation from a follower that has voted for another replica since", () => {
+    const group = sleepingGroup();
+    const old = group.node("a");
+    group.cut("a");
+    for (const id of ["b", "c"]) group.node(id).suspectLeader();
+    group.pass(T.campaignMs);
+    group.heal();
+    read(old);
+    expect(old.reads).toHaveLength(0);
+    expect(old.core.role).toBe("follower");
+  });
+
+  test("wakes the group once requests come often, and gets a lease", () => {
+    const group = sleepingGroup(undefined, 3);
+    const leader = group.node("a");
+    for (let count = 0; count < 3; count++) read(leader);
+    expect(leader.core.asleep).toBe(true);
+    read(leader);
+    expect(leader.reads).toHaveLength(4);
+    expect(leader.core).toMatchObject({ asleep: false, leaseHeld: true });
+  });
+
+  test("never wakes the group for a few reads in each second", () => {
+    const group = sleepingGroup(undefined, 3);
+    const leader = group.node("a");
+    for (let count = 0; count < 30; count++) {
+      group.pass(400);
+      read(leader);
+    }
+    expect(leader.reads).toHaveLength(30);
+    expect(group.node("b").disk.content.hardState.quiesced).toBe(true);
+    expectSleep(group);
+  });
+});
+
+describe("a leader that restarted", () => {
+  test("gets the confirmation with the vote: one call, and a row for each of the two votes", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    leader.restart();
+    read(leader);
+    expect(leader.reads).toEqual([{ id: 1, index: 2 }]);
+    expect(leader.core).toMatchObject({ role: "leader", term: 2 });
+    expect(journals(group).filter((line) => !line.includes("apply"))).toEqual([
+      "a: persist state",
+      "a: send vote b",
+      "b: persist state",
+      "b: send vote_reply a",
+    ]);
+    expectSleep(group);
+  });
+
+  test("does so again and again, with restarted followers too", () => {
+    const group = sleepingGroup();
+    for (let count = 1; count <= 5; count++) {
+      for (const node of group.nodes.values()) node.restart();
+      read(group.node("a"));
+      expect(group.node("a").reads).toHaveLength(1);
+      expect(group.node("a").core.term).toBe(1 + count);
+      expectSleep(group);
+    }
+    expect(group.node("a").log).toBe("1:noop 1:x");
+  });
+
+  test("asks the other voter if the first one is silent", () => {
+    const group = sleepingGroup();
+    group.cut("b");
+    const leader = group.node("a");
+    leader.restart();
+    leader.act((core, nowMs) => {
+      core.wake(nowMs);
+      core.tick(nowMs);
+    });
+    group.pass(ANSWER_DUE_MS);
+    expect(leader.core).toMatchObject({ role: "leader", asleep: true });
+  });
+
+  test("first commits what may not be committed yet", () => {
+    const group = new CoreGroup(undefined, [], { quietRequestsMax: 1_000 });
+    const leader = group.elect("a");
+    group.pass(T.quiesceAfterMs + T.heartbeatMs);
+    // The entry is on the leader's disk alone.
+    group.cut("b", "c");
+    leader.propose("x");
+    leader.disk.content.hardState = { ...leader.disk.content.hardState, quiesced: true };
+    group.outbox = [];
+    group.heal();
+    leader.restart();
+    read(leader);
+    expect(leader.reads).toEqual([{ id: 1, index: 3 }]);
+    expect(leader.log).toBe("1:noop 1:x 2:noop");
+    expect(leader.core.commitIndex).toBe(3);
+  });
+
+  test("waits for the lease that a voter may have granted before its own restart", () => {
+    const group = new CoreGroup(undefined, [], { quietRequestsMax: 1_000 });
+    const leader = group.elect("a");
+    group.cut("b");
+    group.pass(T.quiesceAfterMs * 4);
+    group.heal();
+    expect(leader.disk.content.hardState.quiesced).toBe(true);
+    const voter = group.node("b");
+    expect(voter.disk.content.hardState.quiesced).toBe(false);
+    group.cut("c");
+    leader.restart();
+    voter.restart();
+    read(leader);
+    expect(leader.core.role).not.toBe("leader");
+    group.pass(T.leaseMs + T.electionMaxMs);
+    expect(leader.core.role).toBe("leader");
+  });
+
+  test("wakes its group when it has more to do, and opens its term then", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    leader.restart();
+    read(leader);
+    leader.act((core, nowMs) => core.wake(nowMs));
+    group.deliver();
+    expect(leader.log).toBe("1:noop 1:x 2:noop");
+    expect(leader.core).toMatchObject({ commitIndex: 3, leaseHeld: true });
+    group.pass(T.quiesceAfterMs + T.heartbeatMs);
+    expectSleep(group);
+  });
+});
+
+describe("a lone write", () => {
+  const persisted = (node: Node) => node.journal.filter((line) => line === "persist log").length;
+
+  test("is stored by the leader and one follower: two rows, one call", () => {
+    const group = sleepingGroup();
+    group.node("a").propose("y");
+    group.deliver();
+    expect(group.node("a").appliedTexts).toContain("y");
+    expect([...group.nodes.values()].map(persisted)).toEqual([1, 0, 1]);
+    expect(journals(group).filter((line) => line.includes("send"))).toEqual([
+      "a: send append c",
+      "c: send append_reply a",
+    ]);
+    expectSleep(group);
+  });
+
+  test("goes to the followers in turn, each with what it lacks", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    for (let count = 0; count < 7; count++) {
+      leader.propose(`${count}`);
+      group.deliver();
+      const behind = ["b", "c"].map((id) => leader.core.log.lastIndex - group.node(id).core.log.lastIndex);
+      expect(behind.sort()).toEqual([0, 1]);
+      group.nowMs += 1_000;
+    }
+    expect(leader.journal.filter((line) => line.startsWith("send"))).toHaveLength(7);
+  });
+
+  test("goes to the other follower at once if the first one is silent", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    group.cut("c");
+    leader.propose("y");
+    group.deliver();
+    expect(leader.appliedTexts).not.toContain("y");
+    group.pass(ANSWER_DUE_MS);
+    expect(leader.appliedTexts).toContain("y");
+    expect(group.node("b").log).toBe(leader.log);
+  });
+
+  test("is known to be committed after a restart, by the vote of the follower that has it", () => {
+    const group = sleepingGroup();
+    group.node("a").propose("y");
+    group.deliver();
+    for (let count = 0; count < 3; count++) {
+      for (const node of group.nodes.values()) node.restart();
+      read(group.node("a"));
+      expect(group.node("a").reads).toEqual([{ id: 1, index: 3 }]);
+      expect(group.node("a").appliedTexts).toEqual(["noop", "x", "y"]);
+      expect(group.node("a").log).toBe("1:noop 1:x 1:y");
+    }
+  });
+
+  test("that only the leader had is committed by an entry of the new term", () => {
+    const group = sleepingGroup();
+    const leader = group.node("a");
+    group.cut("b", "c");
+    leader.propose("y");
+    group.deliver();
+    group.outbox = [];
+    group.heal();
+    leader.restart();
+    read(leader);
+    expect(leader.log).toBe("1:noop 1:x 1:y 2:noop");
+    expect(leader.reads).toEqual([{ id: 1, index: 4 }]);
+  });
+});
+
+// Figure 8 of the Raft paper: an entry that a later leader has sent again may still be replaced, although a majority has it.
+test("a vote does not commit an entry that the voter got only from a later leader", () => {
+  const group = sleepingGroup();
+  const [a, b, c] = ["a", "b", "c"].map((id) => group.node(id)) as [Node, Node, Node];
+  group.cut("b", "c");
+  a.propose("y");
+  group.deliver();
+  group.outbox = [];
+  // `a` leads again, and dies after it has sent `c` the entry of its earlier term.
+  a.restart();
+  c.step(
+    append({ from: "a", to: "c", term: 2, prevIndex: 2, prevTerm: 1, entries: [entry(3, 1, "y")], quiesce: true }),
+  );
+  group.outbox = [];
+  a.disk.content.hardState = { ...a.disk.content.hardState, term: 2, vote: "a", storedInTerm: { index: 3, term: 1 } };
+  a.restart();
+  group.heal();
+  group.cut("b");
+  read(a);
+  expect(a.log).toBe("1:noop 1:x 1:y 3:noop");
+  expect(b.log).toBe("1:noop 1:x");
+});
+
+describe("two clients that wake a group at once", () => {
+  const wake = (node: Node) =>
+    node.act((core, nowMs) => {
+      core.wake(nowMs);
+      core.tick(nowMs);
+    });
+
+  test("cause one election, although a replica that lacks an entry asks the voter right after its vote", () => {
+    const group = sleepingGroup();
+    group.node("a").propose("y");
+    group.deliver();
+    for (const node of group.nodes.values()) node.restart();
+    wake(group.node("a"));
+    const vote = only(group.take("vote"));
+    const voter = group.node(vote.to);
+    voter.step(vote);
+    group.nowMs += 3;
+    wake(group.node(voter.id === "b" ? "c" : "b"));
+    voter.step(only(group.take("pre_vote", voter.id)));
+    expect(voter.core).toMatchObject({ asleep: true, nextDeadlineMs: NEVER });
+  });
+
+  test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
+    const group = sleepingGroup(undefined, 0);
+    for (const node of group.nodes.values()) node.restart();
+    wake(group.node("b"));
+    group.deliver(({ kind }) => kind === "pre_vote_reply");
+    wake(group.node("a"));
+    expect(group.node("a").core.role).toBe("follower");
+    group.deliver();
+    expect(group.node("b").core).toMatchObject({ role: "leader", term: 2 });
+  });
+});
+
+test("a leader that has slept through the next term does not block the election after it", () => {
+  const group = sleepingGroup();
+  group.cut("a");
+  const next = group.elect("b");
+  group.heal();
+  group.cut("c");
+  next.restart();
+  next.act((core, nowMs) => core.wake(nowMs));
+  group.pass(2 * T.electionMaxMs);
+  expect(next.core.role).toBe("leader");
+});

@@ -1,0 +1,130 @@
+// The leader of a near group that is awake: it asks only a majority, the followers in turn, and sends no heartbeats.
+
+import { describe, expect, test } from "vitest";
+import { ANSWER_DUE_MS, DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
+import { READERS_STAY_MS } from "../../../durable/raft/follower.ts";
+import { CoreGroup, T } from "./core-group.ts";
+
+function awake(voters = ["a", "b", "c"]) {
+  const group = new CoreGroup(voters, [], { quietRequestsMax: DEFAULT_LIMITS.quietRequestsMax });
+  const leader = group.elect("a");
+  leader.journal = [];
+  return {
+    group,
+    leader,
+    /** The receivers of the leader's appends since the last call. */
+    asked: () =>
+      leader.journal
+        .splice(0)
+        .flatMap((line) => /^send append (.)/.exec(line)?.[1] ?? [])
+        .join(""),
+    write(...texts: readonly string[]) {
+      for (const text of texts) {
+        group.pass(10);
+        leader.propose(text);
+        group.deliver();
+      }
+    },
+    /** Returns whether the lease has answered the read. */
+    read() {
+      const isLeased = leader.act((core, nowMs) => core.serveFromLease(nowMs));
+      if (!isLeased) leader.act((core, nowMs) => core.readIndex(1, nowMs));
+      group.deliver();
+      return isLeased;
+    },
+  };
+}
+
+describe("writes", () => {
+  test.each([
+    { voters: ["a", "b", "c"], turns: "bcbc" },
+    { voters: ["a", "b", "c", "d", "e"], turns: "bcdebcde" },
+  ])("go to the followers in turn: $turns", ({ voters, turns }) => {
+    const { group, leader, asked, write } = awake(voters);
+    write("w", "x", "y", "z");
+    expect(asked()).toBe(turns);
+    expect(leader.appliedTexts.at(-1)).toBe("z");
+    expect(group.node("b").log).toBe("1:noop 1:w 1:x 1:y");
+  });
+
+  test("reach the spared follower after a pause, and then the leader is silent", () => {
+    const { group, asked, write } = awake();
+    write("x");
+    group.pass(T.leaseMs);
+    for (const node of group.nodes.values()) expect(node.appliedTexts.at(-1)).toBe("x");
+    asked();
+    group.pass(T.quiesceAfterMs / 2);
+    expect(asked()).toBe("");
+  });
+
+  test("go to the other follower if the first is late, and without a wait from then on", () => {
+    const { group, leader, write } = awake();
+    group.cut("b");
+    write("x");
+    expect(leader.appliedTexts).not.toContain("x");
+    group.pass(ANSWER_DUE_MS);
+    expect(leader.appliedTexts).toContain("x");
+    for (const text of ["y", "z"]) {
+      write(text);
+      expect(leader.appliedTexts).toContain(text);
+    }
+  });
+
+  test("go to the other follower at once if the call to the first fails", () => {
+    const { group, leader, write } = awake();
+    group.cut("b");
+    write("x");
+    leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    group.deliver();
+    expect(leader.appliedTexts).toContain("x");
+  });
+
+  test("reach a follower at once while clients read there, and the other stays at most one behind", () => {
+    const { group, leader, asked, write } = awake();
+    group.node("b").core.readMs = group.nowMs;
+    for (const text of ["w", "x", "y", "z"]) {
+      write(text);
+      expect(group.node("b").appliedTexts.at(-1)).toBe(text);
+      expect(leader.core.log.lastIndex - group.node("c").core.log.lastIndex).toBeLessThanOrEqual(1);
+    }
+    group.pass(READERS_STAY_MS);
+    write("1", "2");
+    asked();
+    write("3", "4");
+    expect(asked()).toHaveLength(2);
+  });
+});
+
+describe("strong reads", () => {
+  test("renew the lease in its last third, with one follower, so that it never lapses", () => {
+    const { group, asked, read } = awake();
+    for (let passedMs = 0; passedMs < 10 * T.leaseMs; passedMs += 10) {
+      group.pass(10);
+      expect(read()).toBe(true);
+    }
+    expect(asked()).toMatch(/^(bc){7,8}b?$/);
+  });
+
+  test("without a lease ask one follower, and the other if that one is late", () => {
+    const { group, leader, asked, read } = awake();
+    group.pass(3 * T.leaseMs);
+    asked();
+    group.cut("b");
+    expect(read()).toBe(false);
+    expect([asked(), leader.reads.length]).toEqual(["b", 0]);
+    group.pass(ANSWER_DUE_MS);
+    expect([asked(), leader.reads.length]).toEqual(["c", 1]);
+  });
+
+  test.each([
+    { perSecond: 2, asleep: true },
+    { perSecond: 20, asleep: false },
+  ])("that come $perSecond times a second leave the group asleep: $asleep", ({ perSecond, asleep }) => {
+    const { group, read } = awake();
+    for (let passedMs = 0; passedMs < 2 * T.quiesceAfterMs; passedMs += 1_000 / perSecond) {
+      group.pass(1_000 / perSecond);
+      read();
+    }
+    for (const { core } of group.nodes.values()) expect(core.asleep).toBe(asleep);
+  });
+});

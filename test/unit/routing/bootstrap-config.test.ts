@@ -1,0 +1,62 @@
+// Errors for variables that differ from those with which the cluster was founded.
+
+import { describe, expect, test } from "vitest";
+import {
+  type Foundation,
+  foundationOf,
+  foundationProblem,
+  foundedConfig,
+  parseFoundation,
+} from "../../../routing/topology/bootstrap-config.ts";
+import { clusterOf } from "../../../settings/cluster.ts";
+import { objectSettings } from "../../../settings/read.ts";
+
+const VARIABLES = { HALO_CLUSTER: "test", HALO_SHARDS: "4", HALO_REPLICAS: "3", HALO_REGIONS: "weur,enam,apac" };
+
+function founded(variables: object): Foundation {
+  const config = clusterOf(objectSettings({ ...VARIABLES, ...variables }));
+  return foundationOf(config);
+}
+
+describe("variables", () => {
+  test("that result in the same epoch 0 are accepted, in any notation", () => {
+    const same = founded({ HALO_SHARDS: 4, HALO_WEIGHTS: "1, 1,1,1", HALO_REGIONS: " weur, enam,apac" });
+    expect(foundationProblem(founded({}), same, true)).toBeUndefined();
+    expect(parseFoundation(JSON.parse(JSON.stringify(same)))).toEqual(founded({}));
+  });
+
+  test.each([
+    [{ HALO_SHARDS: "5" }, "HALO_SHARDS was 4 and is 5; HALO_WEIGHTS was 1,1,1,1 and is 1,1,1,1,1"],
+    [{ HALO_WEIGHTS: "1,1,1,2" }, "HALO_WEIGHTS was 1,1,1,1 and is 1,1,1,2"],
+    [
+      { HALO_REPLICAS: "5", HALO_REGIONS: "weur" },
+      "HALO_REPLICAS was 3 and is 5; HALO_REGIONS was weur,enam,apac and is weur",
+    ],
+  ])("that are edited to %j are named in an error that says what to do", (edited, differences) => {
+    const problem = foundationProblem(founded({}), founded(edited), true);
+    expect(problem).toContain(`${differences}. `);
+    expect(problem).toContain("npx halo-cache shard add");
+  });
+
+  test("for the regions may be edited, unless each region has objects of its own", () => {
+    for (const edited of [
+      { HALO_REGIONS: "enam,weur,apac" },
+      { HALO_REGIONS: "", HALO_HOME: "enam" },
+      { HALO_REGIONS: "", HALO_PLACEMENT: "spread" },
+    ]) {
+      expect(foundationProblem(founded({}), founded(edited), false)).toBeUndefined();
+      expect(foundationProblem(founded({}), founded(edited), true)).toMatch(/HALO_REGIONS was weur,enam,apac and is /);
+    }
+  });
+
+  test("of the founding decide, even if they had none of today's", () => {
+    const config = clusterOf(objectSettings({ ...VARIABLES, HALO_REGIONS: "", HALO_PLACEMENT: "spread" }));
+    const before = founded({});
+    expect(foundedConfig(config, before)).toEqual({ cluster: "test", ...before });
+    expect(foundedConfig(config, undefined)).toBe(config);
+  });
+
+  test.each([null, {}, { replicas: 3, regions: [], weights: [1] }, "4"])("%j are no foundation", (junk) => {
+    expect(parseFoundation(junk)).toBeUndefined();
+  });
+});

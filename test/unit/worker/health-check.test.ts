@@ -1,0 +1,516 @@
+// The sweep over a scripted cluster: what it records, and when it replaces a replica.
+
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import type { SweepRecord } from "../../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { memberId } from "../../../routing/topology/replica-name.ts";
+import { withWiped } from "../../../routing/topology/retired-shards.ts";
+import { withCompleted } from "../../../routing/topology/slot-moves.ts";
+import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
+import { TopologyView } from "../../../routing/topology/topology-view.ts";
+import {
+  REPLACE_COOLDOWN_MS,
+  SWEEP_SHARDS_MAX,
+  type SweepPorts,
+  successorRegion,
+  sweep,
+  WIPES_MAX,
+} from "../../../worker/health-check/health-check.ts";
+import { type Replacement, SEPARATIONS_MAX } from "../../../worker/health-check/separation.ts";
+import { ShardGroup, T } from "../durable/shard-group.ts";
+
+const MINUTE_MS = 60_000;
+const REGIONS = ["weur", "enam", "apac"] as const;
+
+class Cluster implements SweepPorts {
+  nowMs = 1_700_000_000_000;
+  document: Topology;
+  kept: SweepRecord | undefined;
+  /** Names of replicas that answer no call, and of those that only the sweep cannot reach. */
+  readonly down = new Set<string>();
+  readonly hidden = new Set<string>();
+  /** Names of replicas whose state differs from the others'. */
+  readonly differing = new Set<string>();
+  /** Voters of shard 0, by its log. Undefined: all listed replicas that are not learners. */
+  voters: readonly string[] | undefined;
+  /** By shard: member ids that do not vote yet. */
+  readonly learners = new Map<number, Set<string>>();
+  readonly asked: string[] = [];
+  readonly replaced: Replacement[] = [];
+  /** The isolate of each replica, by name. */
+  isolateOf: (name: string) => string | undefined = () => undefined;
+  /** Further fields of a replica's status, by name. */
+  reports: (name: string) => Partial<ReplicaStatus> = () => ({});
+  refusesChanges = false;
+
+  constructor(shards = 2, regions: readonly Region[] = REGIONS) {
+    this.document = buildTopology({
+      cluster: "test",
+      replicas: 3,
+      regions,
+      weights: Array<number>(shards).fill(1),
+    });
+  }
+
+  names(shard: number): readonly string[] {
+    return (new TopologyView(this.document).shard(shard)?.replicas ?? []).map(({ name }) => name);
+  }
+
+  async sweep(replaceAfterMs = 0, afterMs = 0): Promise<SweepRecord> {
+    this.nowMs += afterMs;
+    return sweep(this, { replaceAfterMs });
+  }
+
+  now = () => this.nowMs;
+  topology = async () => this.document;
+  lastRecord = async () => this.kept;
+  record = async (record: SweepRecord) => {
+    this.kept = record;
+  };
+
+  status: SweepPorts["status"] = async ({ name }) => {
+    this.asked.push(name);
+    if (this.down.has(name) || this.hidden.has(name)) return undefined;
+    const view = new TopologyView(this.document).shards.find(({ replicas }) =>
+      replicas.some((one) => one.name === name),
+    );
+    const learners = this.learners.get(view?.shard ?? -1);
+    const listed = (view?.replicas ?? []).map(memberId).filter((member) => learners?.has(member) !== true);
+    const voters = this.voters ?? listed;
+    const states = [{ index: 7, hash: this.differing.has(name) ? 1 : 0, way: 1, ranges: [] }];
+    const role = name.includes(":r0:") ? "leader" : "follower";
+    const status = { name, role, commitIndex: 7, voters, states, isolate: this.isolateOf(name) };
+    return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;
+  };
+
+  reaches: SweepPorts["reaches"] = async (witness, member) => {
+    const shard = new TopologyView(this.document).shards.find(({ replicas }) =>
+      replicas.some(({ name }) => name === witness.name),
+    );
+    const name = shard?.replicas.find((replica) => memberId(replica) === member)?.name ?? "";
+    return !this.down.has(name);
+  };
+
+  /** Names of the objects that were wiped, one for each call. */
+  readonly wiped = new Set<string>();
+  readonly wipeCalls: string[] = [];
+  isDirectoryDown = false;
+
+  wipe: SweepPorts["wipe"] = async ({ name }, epoch) => {
+    expect(epoch).toBeLessThanOrEqual(this.document.epoch);
+    this.wipeCalls.push(name);
+    if (this.down.has(name)) return false;
+    this.wiped.add(name);
+    return true;
+  };
+
+  settleWiped: SweepPorts["settleWiped"] = async (wiped) => {
+    if (this.isDirectoryDown) throw new Error("no way to the Directory");
+    this.document = withWiped(this.document, wiped);
+  };
+
+  /** For each wake-up call: the moving slots in its topology. */
+  readonly roused: number[][] = [];
+
+  rouse: SweepPorts["rouse"] = async ({ moves = [], cancelled = [] }) => {
+    this.roused.push([...moves, ...cancelled].map(({ slot }) => slot));
+  };
+
+  replace: SweepPorts["replace"] = async (lost, epoch) => {
+    const changed = changedTopology(this.document, { kind: "replace_replica", ...lost });
+    if (this.refusesChanges || epoch !== this.document.epoch || !changed.ok) return undefined;
+    this.replaced.push(lost);
+    this.document = changed.topology;
+    return this.document.epoch;
+  };
+}
+
+describe("a sweep", () => {
+  test("wakes the shards that have slots to give away, and none if no slot moves", async () => {
+    const cluster = new Cluster();
+    await cluster.sweep();
+    expect(cluster.roused).toEqual([]);
+    const slot = cluster.document.slots.indexOf(1);
+    cluster.document = { ...cluster.document, moves: [{ slot, from: 1, to: 0, epoch: 0 }] };
+    await cluster.sweep();
+    expect(cluster.roused).toEqual([[slot]]);
+    cluster.document = { ...cluster.document, moves: undefined, cancelled: [{ slot, from: 1, to: 0, epoch: 0 }] };
+    await cluster.sweep();
+    expect(cluster.roused).toEqual([[slot], [slot]]);
+  });
+
+  test("wakes a shard that has an intent", async () => {
+    const cluster = new Cluster();
+    const { status } = cluster;
+    const woken: number[] = [];
+    cluster.status = async (replica) => {
+      const told = await status(replica);
+      return (
+        told && { ...told, transactions: { intents: Number(cluster.names(1).includes(replica.name)), records: 0 } }
+      );
+    };
+    cluster.rouse = async (_, others) => void woken.push(...others);
+    await cluster.sweep();
+    expect(woken).toEqual([1]);
+  });
+
+  test("names the replicas whose state differs from the others' in their shard", async () => {
+    const cluster = new Cluster();
+    const [name = ""] = cluster.names(1);
+    cluster.differing.add(name);
+    expect((await cluster.sweep()).diverged).toEqual([{ shard: 1, index: 7, differing: [name] }]);
+    cluster.differing.clear();
+    expect((await cluster.sweep()).diverged).toEqual([]);
+  });
+
+  test("finds nothing if all replicas answer and vote, and records that", async () => {
+    const cluster = new Cluster();
+    expect(await cluster.sweep()).toEqual({
+      atMs: cluster.nowMs,
+      epoch: 0,
+      nextShard: 0,
+      unreachable: [],
+      underReplicated: [],
+      diverged: [],
+    });
+    expect(cluster.asked.toSorted()).toEqual([...cluster.names(0), ...cluster.names(1)].toSorted());
+  });
+
+  test("names the replicas that do not answer, and since which sweep they have not", async () => {
+    const cluster = new Cluster();
+    const [, name = ""] = cluster.names(1);
+    cluster.down.add(name);
+    const { atMs } = await cluster.sweep();
+    const again = await cluster.sweep(0, MINUTE_MS);
+    expect(again.unreachable).toEqual([{ shard: 1, name, sinceMs: atMs }]);
+    expect(again.underReplicated).toEqual([{ shard: 1, missing: [name] }]);
+    cluster.down.clear();
+    expect((await cluster.sweep(0, MINUTE_MS)).unreachable).toEqual([]);
+    cluster.down.add(name);
+    const later = await cluster.sweep(0, MINUTE_MS);
+    expect(later.unreachable).toEqual([{ shard: 1, name, sinceMs: later.atMs }]);
+  });
+
+  test("counts a shard as under-replicated until its new replica votes", async () => {
+    const cluster = new Cluster();
+    cluster.learners.set(0, new Set(["2.1"]));
+    expect(await cluster.sweep()).toMatchObject({
+      unreachable: [],
+      underReplicated: [{ shard: 0, missing: [cluster.names(0)[2]] }],
+    });
+  });
+
+  test("checks a limited number of shards, continues after the last one, and keeps the earlier findings", async () => {
+    const shards = SWEEP_SHARDS_MAX + 30;
+    const cluster = new Cluster(shards);
+    const [name = ""] = cluster.names(3);
+    cluster.down.add(name);
+    expect(await cluster.sweep()).toMatchObject({ nextShard: SWEEP_SHARDS_MAX, underReplicated: [{ shard: 3 }] });
+    expect(cluster.asked).toHaveLength(3 * SWEEP_SHARDS_MAX);
+    cluster.asked.length = 0;
+    const second = await cluster.sweep();
+    expect(second).toMatchObject({ nextShard: (2 * SWEEP_SHARDS_MAX) % shards, underReplicated: [{ shard: 3 }] });
+    expect(new Set(cluster.asked).size).toBe(3 * SWEEP_SHARDS_MAX);
+    // Two sweeps together have checked every shard.
+    expect(cluster.asked).toContain(cluster.names(shards - 1)[0]);
+  });
+});
+
+describe("replacement", () => {
+  const AFTER_MS = 10 * MINUTE_MS;
+
+  test("is off unless `replaceAfterMs` is set", async () => {
+    const cluster = new Cluster();
+    cluster.down.add(cluster.names(0)[1] ?? "");
+    await cluster.sweep();
+    await cluster.sweep(0, 365 * 24 * 60 * MINUTE_MS);
+    expect(cluster.replaced).toEqual([]);
+  });
+
+  test("comes after the configured time, and the successor starts with a count of zero", async () => {
+    const cluster = new Cluster();
+    const [, name = ""] = cluster.names(0);
+    cluster.down.add(name);
+    await cluster.sweep(AFTER_MS);
+    await cluster.sweep(AFTER_MS, AFTER_MS - 1);
+    expect(cluster.replaced).toEqual([]);
+    const record = await cluster.sweep(AFTER_MS, 1);
+    expect(cluster.replaced).toEqual([{ shard: 0, replica: 1, region: expect.any(String) }]);
+    expect(record.replaced).toEqual({ atMs: cluster.nowMs, name, epoch: 1 });
+    expect(cluster.names(0)).not.toContain(name);
+    cluster.learners.set(0, new Set(["1.2"]));
+    expect((await cluster.sweep(AFTER_MS, MINUTE_MS)).underReplicated).toHaveLength(1);
+    cluster.learners.clear();
+    expect(await cluster.sweep(AFTER_MS, MINUTE_MS)).toMatchObject({ underReplicated: [], unreachable: [] });
+  });
+
+  test("happens one at a time, with a pause in between", async () => {
+    const cluster = new Cluster();
+    for (const shard of [0, 1]) cluster.down.add(cluster.names(shard)[2] ?? "");
+    await cluster.sweep(AFTER_MS);
+    await cluster.sweep(AFTER_MS, AFTER_MS);
+    await cluster.sweep(AFTER_MS, REPLACE_COOLDOWN_MS - 1);
+    expect(cluster.replaced).toHaveLength(1);
+    await cluster.sweep(AFTER_MS, 1);
+    expect(cluster.replaced).toHaveLength(2);
+  });
+
+  test("does not happen if only a minority answers or votes", async () => {
+    const cluster = new Cluster(1);
+    const [first = "", second = ""] = cluster.names(0);
+    cluster.down.add(first).add(second);
+    await cluster.sweep(AFTER_MS);
+    await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    expect(cluster.replaced).toEqual([]);
+    cluster.down.delete(second);
+    cluster.learners.set(0, new Set(["1.1"]));
+    await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    // Two replicas answer, but only one of them is among the two voters.
+    expect(cluster.replaced).toEqual([]);
+    cluster.learners.clear();
+    await cluster.sweep(AFTER_MS, MINUTE_MS);
+    expect(cluster.replaced).toHaveLength(1);
+  });
+
+  test("happens if too few listed replicas answer but enough voters do, one after the other", async () => {
+    const cluster = new Cluster(1);
+    const grown = changedTopology(cluster.document, { kind: "set_replicas", replicas: 5, regions: ["oc", "wnam"] });
+    if (!grown.ok) throw new Error(grown.problem);
+    const shrunk = changedTopology(grown.topology, { kind: "set_replicas", replicas: 3 });
+    if (!shrunk.ok) throw new Error(shrunk.problem);
+    cluster.document = shrunk.topology;
+    const [, , , fourth = ""] = (new TopologyView(grown.topology).shards[0]?.replicas ?? []).map(({ name }) => name);
+    cluster.voters = (grown.topology.shards[0]?.replicas ?? []).map(memberId);
+    for (const name of cluster.names(0).slice(0, 2)) cluster.down.add(name);
+    await cluster.sweep(MINUTE_MS);
+    cluster.down.add(fourth);
+    await cluster.sweep(MINUTE_MS, MINUTE_MS);
+    expect(cluster.replaced).toEqual([]);
+    cluster.down.delete(fourth);
+    await cluster.sweep(MINUTE_MS, MINUTE_MS);
+    expect(cluster.replaced.map(({ replica }) => replica)).toEqual([0]);
+    await cluster.sweep(MINUTE_MS, REPLACE_COOLDOWN_MS);
+    expect(cluster.replaced.map(({ replica }) => replica)).toEqual([0, 1]);
+  });
+
+  test("does not happen to a replica that its own group reaches: then the sweep is cut off, not the replica", async () => {
+    const cluster = new Cluster();
+    const [name = ""] = cluster.names(0);
+    cluster.hidden.add(name);
+    await cluster.sweep(AFTER_MS);
+    const record = await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    expect(cluster.replaced).toEqual([]);
+    expect(record.unreachable).toHaveLength(1);
+  });
+
+  test("is tried again if it is refused, and not counted", async () => {
+    const cluster = new Cluster();
+    cluster.down.add(cluster.names(0)[1] ?? "");
+    cluster.refusesChanges = true;
+    await cluster.sweep(AFTER_MS);
+    expect((await cluster.sweep(AFTER_MS, AFTER_MS)).replaced).toBeUndefined();
+    cluster.refusesChanges = false;
+    expect((await cluster.sweep(AFTER_MS, MINUTE_MS)).replaced).toBeDefined();
+  });
+
+  test("never flaps: each successor gets the full time before it may be replaced", () => {
+    const step = fc.record({ toggled: fc.nat(5), afterMs: fc.integer({ min: 0, max: 3 * AFTER_MS }) });
+    return fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+        const cluster = new Cluster();
+        const times: number[] = [];
+        for (const { toggled, afterMs } of steps) {
+          const name = cluster.names(toggled % 2)[Math.floor(toggled / 2)] ?? "";
+          if (!cluster.down.delete(name)) cluster.down.add(name);
+          const before = cluster.replaced.length;
+          const known = cluster.kept?.unreachable ?? [];
+          const record = await cluster.sweep(AFTER_MS, afterMs);
+          expect(cluster.replaced.length - before).toBeLessThanOrEqual(1);
+          if (cluster.replaced.length === before) continue;
+          times.push(cluster.nowMs);
+          const since = known.find((lost) => lost.name === record.replaced?.name)?.sinceMs ?? Number.POSITIVE_INFINITY;
+          expect(cluster.nowMs - since).toBeGreaterThanOrEqual(AFTER_MS);
+        }
+        for (const [index, atMs] of times.entries()) {
+          expect(atMs - (times[index - 1] ?? Number.NEGATIVE_INFINITY)).toBeGreaterThanOrEqual(REPLACE_COOLDOWN_MS);
+        }
+      }),
+    );
+  });
+});
+
+describe("the successor's region", () => {
+  const [shard] = new TopologyView(new Cluster().document).shards;
+  if (shard === undefined) throw new Error("a cluster has shards");
+  const [lost] = shard.replicas;
+  if (lost === undefined) throw new Error("a shard has replicas");
+
+  test("is the same if any replica there answers", () => {
+    expect(successorRegion(lost, shard, [{ shard, answers: new Map([[lost.name, 1]]) }])).toBe("weur");
+  });
+
+  test("is the nearest one without a replica of the shard, if the whole region is silent", () => {
+    expect(successorRegion(lost, shard, [{ shard, answers: new Map() }])).toBe("eeur");
+  });
+
+  test("is the home of the shard, even for a replica that was elsewhere", () => {
+    const { replicas } = shard;
+    const atHome = { ...shard, replicas: replicas.map((one, at) => ({ ...one, region: at === 0 ? "eeur" : "weur" })) };
+    const [stray, other] = atHome.replicas as typeof replicas;
+    if (stray === undefined || other === undefined) throw new Error("a shard has replicas");
+    const heard = { shard: atHome as typeof shard, answers: new Map([[other.name, 1]]) };
+    expect(successorRegion(stray, heard.shard, [heard])).toBe("weur");
+    expect(successorRegion(stray, heard.shard, [{ ...heard, answers: new Map() }])).toBe("enam");
+  });
+});
+
+describe("voters that share an isolate", () => {
+  test("are placed again one at a time, after the cool-down, never the leader, and at last beside the home", async () => {
+    const cluster = new Cluster(1, ["weur"]);
+    cluster.isolateOf = () => "shared";
+    await cluster.sweep();
+    await cluster.sweep(0, REPLACE_COOLDOWN_MS - 1);
+    expect(cluster.replaced).toEqual([{ shard: 0, replica: 2, region: "weur" }]);
+    for (let sweeps = 0; sweeps < 2 * SEPARATIONS_MAX; sweeps++) await cluster.sweep(0, REPLACE_COOLDOWN_MS);
+    expect(cluster.replaced).toHaveLength(SEPARATIONS_MAX);
+    expect(cluster.replaced.map(({ replica }) => replica)).not.toContain(0);
+    expect(cluster.replaced.at(-1)?.region).toBe("eeur");
+  });
+
+  test("are left alone once each has its own, and while the shard lacks a voter", async () => {
+    const cluster = new Cluster(1, ["weur"]);
+    cluster.isolateOf = (name) => (name.endsWith(":g1") ? "shared" : name);
+    cluster.down.add(cluster.names(0)[1] ?? "");
+    await cluster.sweep();
+    expect(cluster.replaced).toEqual([]);
+    cluster.down.clear();
+    for (let sweeps = 0; sweeps < 5; sweeps++) await cluster.sweep(0, REPLACE_COOLDOWN_MS);
+    expect(cluster.replaced.map(({ replica }) => replica)).toEqual([2, 1]);
+    expect(cluster.kept?.separated).toEqual([{ shard: 0, times: 2 }]);
+  });
+});
+
+test("asking a restarted, sleeping replica for its status leaves it asleep and without a timer", async () => {
+  const group = new ShardGroup();
+  await group.lead(0);
+  await group.clock.pass(2 * T.quiesceAfterMs);
+  for (const host of group.hosts) {
+    host.crash();
+    host.restart();
+  }
+  const before = group.hosts.map((host) => host.disk.appended.length);
+  const statuses = group.hosts.map((host) => host.replica.status());
+  for (const host of group.hosts) host.replica.ping();
+  expect(statuses.map(({ quiesced }) => quiesced)).toEqual([true, true, true]);
+  expect(group.clock.pending).toBe(0);
+  await group.clock.pass(60 * MINUTE_MS);
+  expect(group.hosts.map((host) => host.replica.status().term)).toEqual(statuses.map(({ term }) => term));
+  expect(group.hosts.map((host) => host.disk.appended.length)).toEqual(before);
+});
+
+describe("objects of a shard that was removed", () => {
+  const named = (shard: number) => [0, 1, 2].map((replica) => `halo:test:s${shard}:r${replica}:g1`);
+
+  function without(shards: number, ...removed: number[]): Cluster {
+    const cluster = new Cluster(shards);
+    const change = (wanted: TopologyChange) => {
+      const changed = changedTopology(cluster.document, wanted);
+      if (!changed.ok) throw new Error(changed.problem);
+      const done = withCompleted(changed.topology, changed.topology.moves ?? []);
+      if (!done.ok) throw new Error(done.problem);
+      cluster.document = done.topology;
+    };
+    for (const shard of removed) {
+      change({ kind: "drain_shard", shard });
+      change({ kind: "remove_shard", shard });
+    }
+    return cluster;
+  }
+
+  test("are wiped once and taken off the list", async () => {
+    const cluster = without(3, 2);
+    const { epoch } = cluster.document;
+    expect((await cluster.sweep()).unwiped).toBeUndefined();
+    expect([...cluster.wiped]).toEqual(named(2));
+    expect(cluster.document).toMatchObject({ epoch: epoch + 1 });
+    expect(cluster.document.retired).toBeUndefined();
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toHaveLength(3);
+  });
+
+  test("stay on the list until a later sweep reaches them", async () => {
+    const cluster = without(3, 2);
+    const [, lost = ""] = named(2);
+    cluster.down.add(lost);
+    expect((await cluster.sweep()).unwiped).toBe(1);
+    expect(cluster.document.retired?.[0]?.replicas.map(({ replica }) => replica)).toEqual([1]);
+    cluster.down.clear();
+    expect((await cluster.sweep()).unwiped).toBeUndefined();
+    expect(cluster.wiped.has(lost)).toBe(true);
+  });
+
+  test("are wiped again if the Directory died before it learned of it", async () => {
+    const cluster = without(3, 2);
+    cluster.isDirectoryDown = true;
+    await cluster.sweep();
+    expect(cluster.document.retired?.[0]?.replicas).toHaveLength(3);
+    cluster.isDirectoryDown = false;
+    await cluster.sweep();
+    expect(cluster.document.retired).toBeUndefined();
+    expect(cluster.wipeCalls).toEqual([...named(2), ...named(2)]);
+  });
+
+  test("take turns, so that unreachable objects do not keep others from being wiped", async () => {
+    const cluster = without(9, 1, 2, 3, 4, 5, 6, 7);
+    for (const shard of [1, 2, 3, 4, 5, 6]) for (const name of named(shard)) cluster.down.add(name);
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toHaveLength(WIPES_MAX);
+    await cluster.sweep();
+    expect([...cluster.wiped].sort()).toEqual(named(7));
+    for (let sweeps = 0; sweeps < 3; sweeps++) await cluster.sweep();
+    expect(new Set(cluster.wipeCalls)).toEqual(new Set([1, 2, 3, 4, 5, 6, 7].flatMap(named)));
+  });
+});
+
+describe("a replaced replica", () => {
+  function replaced() {
+    const cluster = new Cluster();
+    const [old = "", kept = ""] = cluster.names(0);
+    void cluster.replace({ shard: 0, replica: 0, region: "oc" }, 0, {});
+    cluster.reports = () => ({ isSettled: true });
+    return { cluster, old, kept };
+  }
+
+  test("is wiped once and leaves the topology", async () => {
+    const { cluster, old } = replaced();
+    await cluster.sweep();
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([old]);
+    expect(cluster.document.shards[0]).toMatchObject({ since: 1 });
+    expect(cluster.document.shards[0]).not.toHaveProperty("former");
+  });
+
+  test.each<[string, Partial<ReplicaStatus>]>([
+    ["does not know the removal to be committed", { isSettled: false }],
+    ["judges by an older topology", { epoch: 0 }],
+    ["has other voters than the listed ones", { voters: ["0.1", "1.1", "2.1"] }],
+  ])("stays while one listed replica %s", async (_, report) => {
+    const { cluster, kept } = replaced();
+    cluster.reports = (name) => ({ isSettled: true, ...(name === kept ? report : {}) });
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([]);
+  });
+
+  test("stays while a listed replica does not answer, and is listed until it answers itself", async () => {
+    const { cluster, old, kept } = replaced();
+    cluster.down.add(kept).add(old);
+    await cluster.sweep();
+    expect(cluster.wipeCalls).toEqual([]);
+    cluster.down.delete(kept);
+    expect((await cluster.sweep()).unwiped).toBe(1);
+    expect(cluster.document.shards[0]?.former).toHaveLength(1);
+  });
+});

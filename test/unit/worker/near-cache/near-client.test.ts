@@ -1,0 +1,288 @@
+// L1 on a scripted cluster: which reads reach replicas, which are answered from copies, and races between fetches and
+// writes.
+
+import { describe, expect, test } from "vitest";
+import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.ts";
+import { slotOf } from "../../../../routing/slots.ts";
+import { HOT_MARK_MS, JOIN_WAIT_MS } from "../../../../worker/near-cache/near-client.ts";
+import type { ClientRead } from "../../../../worker/shards/operations.ts";
+import { connectionLost, from, settle, stored } from "../fake-world.ts";
+import { NearWorld, textOf } from "./near-world.ts";
+
+const EVENTUAL_MS = 500;
+/** The longest round trip between two regions. */
+const FAR_MS = 316;
+
+function want(key = "k", rest: Partial<ClientRead> = {}): ClientRead {
+  return { key, slot: slotOf(key), level: "eventual", ...rest };
+}
+
+/** A cluster that answers `value`, and marks the keys in `hot` as hot. */
+class Cluster extends NearWorld {
+  value = "v1";
+  hot: ReadonlySet<string> = new Set(["k"]);
+
+  constructor() {
+    super(EVENTUAL_MS);
+    this.answersReads();
+    this.port.onWrite = () => stored(from(0));
+  }
+
+  answersReads(): void {
+    this.port.onRead = (_, request) => this.reply(request);
+  }
+
+  reply({ key, alsoFor }: Pick<ReadRequest, "key" | "alsoFor">): ReadReply {
+    const value = new TextEncoder().encode(this.value);
+    const entry = { version: 1, contentType: "text/plain", value, size: value.byteLength, modifiedMs: 0 };
+    const hint = alsoFor !== undefined && this.hot.has(key) ? { hot: { staleMs: 20 } } : {};
+    return { status: "ok", level: "eventual", clockMs: 0, from: from(1, "follower"), entry, ...hint };
+  }
+
+  get reads(): readonly ReadRequest[] {
+    return this.port.calls.filter(({ kind }) => kind === "read").map(({ request }) => request as ReadRequest);
+  }
+
+  /** Reads until there is a copy, and a few times more. */
+  async warm(near = this.near): Promise<void> {
+    for (let at = 0; at < 2; at++) {
+      await near.read(want());
+      await this.clock.advance(1);
+    }
+  }
+
+  /** Holds reads back until the returned function is called. */
+  answersLater(): (reply: ReadReply) => void {
+    const { promise, resolve } = Promise.withResolvers<ReadReply>();
+    this.port.onRead = () => promise;
+    return resolve;
+  }
+}
+
+describe("reads", () => {
+  test("of a key that no replica calls hot all go to the shard, and only say that the edge could keep the answer", async () => {
+    const world = new Cluster();
+    for (let at = 0; at < 5; at++) expect(textOf(await world.near.read(want("cold")))).toBe("v1");
+    expect(world.reads.map(({ alsoFor }) => alsoFor)).toEqual([0, 0, 0, 0, 0]);
+  });
+
+  test("of a hot key are answered from one copy until it is too old, and the replica learns how many there were", async () => {
+    const world = new Cluster();
+    await world.warm();
+    const asked = world.reads.length;
+    for (let at = 0; at < 100; at++) expect(textOf(await world.near.read(want()))).toBe("v1");
+    expect(world.reads).toHaveLength(asked);
+    await world.clock.advance(EVENTUAL_MS);
+    await world.near.read(want());
+    expect(world.reads.slice(asked)).toMatchObject([{ alsoFor: 100 }]);
+  });
+
+  test("that a copy answers return without a promise", async () => {
+    const world = new Cluster();
+    await world.warm();
+    expect(world.near.read(want())).toMatchObject({ status: "ok" });
+    expect(world.near.read(want("k", { level: "strong" }))).toBeInstanceOf(Promise);
+    await world.clock.advance(EVENTUAL_MS);
+    expect(world.near.read(want())).toBeInstanceOf(Promise);
+  });
+
+  test("at `strong` never use a copy, nor report reads from copies", async () => {
+    const world = new Cluster();
+    await world.warm();
+    const asked = world.reads.length;
+    for (let at = 0; at < 3; at++) await world.near.read(want("k", { level: "strong" }));
+    expect(world.reads.slice(asked)).toHaveLength(3);
+    for (const request of world.reads.slice(asked)) expect(request).not.toHaveProperty("alsoFor");
+  });
+
+  test("that wait for the same copy send one request", async () => {
+    const world = new Cluster();
+    await world.warm();
+    await world.clock.advance(EVENTUAL_MS);
+    const asked = world.reads.length;
+    const answer = world.answersLater();
+    const waiting = Promise.all(Array.from({ length: 50 }, () => world.near.read(want())));
+    await world.clock.advance(20);
+    expect(world.reads.slice(asked)).toHaveLength(1);
+    world.value = "v2";
+    answer(world.reply({ alsoFor: 0, key: "k" }));
+    await world.clock.advance(50);
+    expect(new Set((await waiting).map(textOf))).toEqual(new Set(["v2"]));
+    expect(world.reads.slice(asked)).toHaveLength(1);
+  });
+
+  test("wait longer for another request's fetch if replicas are far away", async () => {
+    const world = new Cluster();
+    world.port.onRead = (_, request) => {
+      return new Promise((resolve) => world.clock.after(FAR_MS, () => resolve(world.reply(request))));
+    };
+    const first = world.near.read(want());
+    await world.clock.advance(FAR_MS + 1);
+    await first;
+    const asked = world.reads.length;
+    const waiting = Promise.all(Array.from({ length: 50 }, () => world.near.read(want())));
+    await world.clock.advance(2 * FAR_MS);
+    await waiting;
+    // One read, which may have asked every replica.
+    expect(world.reads.length - asked).toBeLessThanOrEqual(3);
+  });
+
+  test("ask a replica themselves if another request's fetch never ends", async () => {
+    const world = new Cluster();
+    await world.warm();
+    await world.clock.advance(EVENTUAL_MS);
+    // The request that fetches has ended, so its fetch never does.
+    world.shared.isSilent = true;
+    void world.near.read(want());
+    await settle();
+    world.shared.isSilent = false;
+    const waiting = world.near.read(want());
+    await world.clock.advance(2 * JOIN_WAIT_MS);
+    expect(textOf(await waiting)).toBe("v1");
+  });
+
+  test("of a key that has cooled down go to the shard again", async () => {
+    const world = new Cluster();
+    await world.warm();
+    world.hot = new Set();
+    await world.clock.advance(EVENTUAL_MS);
+    await world.near.read(want());
+    await world.clock.advance(HOT_MARK_MS);
+    const asked = world.reads.length;
+    for (let at = 0; at < 5; at++) await world.near.read(want());
+    expect(world.reads.slice(asked)).toHaveLength(5);
+  });
+
+  test("of a hot key ask the replica with the least to do, unless they name a policy", async () => {
+    const world = new Cluster();
+    await world.warm();
+    await world.clock.advance(EVENTUAL_MS);
+    await world.near.read(want("k", { balance: "round-robin" }));
+    expect(world.policies).toEqual(["p2c", "round-robin"]);
+  });
+});
+
+describe("a write", () => {
+  test("through the isolate drops the copy, so later reads ask the shard", async () => {
+    const world = new Cluster();
+    await world.warm();
+    world.value = "v2";
+    expect(textOf(await world.near.read(want()))).toBe("v1");
+    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    await world.clock.advance(1);
+    expect(textOf(await world.near.read(want()))).toBe("v2");
+  });
+
+  test.each([
+    ["", { index: 1_000 }],
+    [", also if another shard has coordinated it", { shard: 1, past: [{ shard: 0, index: 1_000 }] }],
+  ])("that a follower lacks keeps the follower's answer from becoming a copy%s", async (_, position) => {
+    const world = new Cluster();
+    await world.warm();
+    world.port.onWrite = () => stored({ ...from(0), ...position });
+    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    await world.clock.advance(1);
+    expect(textOf(await world.near.read(want()))).toBe("v1");
+    world.value = "v2";
+    expect(textOf(await world.near.read(want()))).toBe("v2");
+  });
+
+  test("whose outcome is unknown drops it, too", async () => {
+    const world = new Cluster();
+    await world.warm();
+    world.value = "v2";
+    world.port.onWrite = () => connectionLost();
+    const written = world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    await world.clock.advance(10_000);
+    expect(await written).toMatchObject({ status: "unknown" });
+    expect(textOf(await world.near.read(want()))).toBe("v2");
+  });
+
+  test("that is acknowledged while a copy is being fetched keeps that copy from ever being served", async () => {
+    const world = new Cluster();
+    await world.warm();
+    await world.clock.advance(EVENTUAL_MS);
+    const answer = world.answersLater();
+    const old = world.reply({ alsoFor: 0, key: "k" });
+    const fetching = world.near.read(want());
+    await settle();
+    world.value = "v2";
+    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    world.answersReads();
+    answer(old);
+    // This read began before the write was acknowledged.
+    expect(textOf(await fetching)).toBe("v1");
+    await world.clock.advance(1);
+    expect(textOf(await world.near.read(want()))).toBe("v2");
+  });
+
+  test("of many keys drops each, and a purge drops all", async () => {
+    const world = new Cluster();
+    const { near, clock } = world;
+    const isAnswered = async (): Promise<boolean> => {
+      const asked = world.reads.length;
+      await near.read(want());
+      return world.reads.length === asked;
+    };
+    world.port.onBatch = () => ({ status: "ok", items: [], level: "strong", clockMs: 0, from: from(0) });
+    world.port.onPurge = () => ({ status: "ok", outcomes: [], from: from(0) });
+    const header = { slot: slotOf("k"), key: "k" };
+    const other = { slot: slotOf("other"), key: "other" };
+    const transact = (kind: "get" | "delete", branch: "onSuccess" | "onFailure") =>
+      near.write({
+        kind: "transaction",
+        ...other,
+        compare: [other],
+        onSuccess: [],
+        onFailure: [],
+        [branch]: [{ kind, ...header }],
+      });
+    for (const [write, drops] of [
+      [() => near.batch([{ kind: "get", ...header }], { level: "strong" }), false],
+      [() => near.batch([{ kind: "delete", ...header }], { level: "strong" }), true],
+      [() => near.purge([{ kind: "tag", namespace: "", tag: "t" }], false), true],
+      [() => transact("delete", "onSuccess"), true],
+      [() => transact("delete", "onFailure"), true],
+      [() => transact("get", "onSuccess"), false],
+      [() => near.write({ kind: "delete", slot: slotOf("other"), key: "other" }), false],
+    ] as const) {
+      await world.warm();
+      expect(await isAnswered()).toBe(true);
+      await write();
+      await clock.advance(1);
+      expect(await isAnswered()).toBe(!drops);
+    }
+  });
+});
+
+describe("the copies of the data centre", () => {
+  test("save an isolate the call to the shard, except for copies from before its own write", async () => {
+    const world = new Cluster();
+    const other = world.isolate();
+    await world.warm();
+    await world.warm(other);
+    await world.clock.advance(EVENTUAL_MS);
+    // Both copies are too old now. The first isolate fetches a new one, and the other finds it in the cache.
+    await world.near.read(want());
+    const asked = world.reads.length;
+    expect(textOf(await other.read(want()))).toBe("v1");
+    expect(world.reads).toHaveLength(asked);
+    const before = world.shared.last;
+    expect(before).toBeDefined();
+    world.value = "v2";
+    await other.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+    // Race: another isolate, which does not know of the write, stores its copy again.
+    if (before !== undefined) await world.shared.put("k", before);
+    await world.clock.advance(1);
+    expect(textOf(await other.read(want()))).toBe("v2");
+  });
+
+  test("are not needed: without them, reads ask a replica", async () => {
+    const world = new Cluster();
+    world.shared.isBroken = true;
+    await world.warm();
+    await world.clock.advance(EVENTUAL_MS);
+    expect(textOf(await world.near.read(want()))).toBe("v1");
+    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+  });
+});

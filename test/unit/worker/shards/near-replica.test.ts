@@ -1,0 +1,92 @@
+// An edge far from all replicas: it asks its region's read replica once a reply says so, and the others if that fails.
+
+import { describe, expect, it } from "vitest";
+import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.ts";
+import type { Region } from "../../../../routing/regions/region.ts";
+import { slotOf } from "../../../../routing/slots.ts";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import { NEAR_REST_MS } from "../../../../worker/shards/call/near-replica.ts";
+import type { ClientRead } from "../../../../worker/shards/operations.ts";
+import { createShardClient } from "../../../../worker/shards/shard-client.ts";
+import { CLUSTER, createWorld, from, readOk } from "../fake-world.ts";
+
+const KEY = "greeting";
+const EVENTUAL: ClientRead = { key: KEY, slot: slotOf(KEY), level: "eventual" };
+const READ_REPLICA = 108;
+
+/** An edge in `region`, and replicas at home in `weur`. */
+function setUp(region: Region = "oc") {
+  const world = createWorld(buildTopology({ ...CLUSTER, regions: ["weur"] }));
+  world.port.onRead = ({ replica }) => readOk(from(replica, "follower"));
+  const client = createShardClient({ ...world, region });
+  const read = async (options: Partial<ClientRead> = {}) => {
+    const reply = client.read({ ...EVENTUAL, ...options });
+    await world.clock.advance(10);
+    return reply;
+  };
+  return { ...world, read };
+}
+
+type Scene = ReturnType<typeof setUp>;
+
+const regionsNamed = ({ port }: Scene) =>
+  port.calls.filter(({ kind }) => kind === "read").map(({ request }) => (request as ReadRequest).region);
+
+/** The replicas at home say that there is a read replica. */
+async function told(scene: Scene): Promise<Scene> {
+  const { port, read } = scene;
+  port.onRead = ({ replica }) => ({ ...readOk(from(replica, "follower")), hasReadReplica: true }) as ReadReply;
+  await read();
+  port.onRead = ({ replica }) => readOk(from(replica, "follower"));
+  port.calls.length = 0;
+  return scene;
+}
+
+describe("an edge whose region has no replica", () => {
+  it("names its region in reads below strong, and only there", async () => {
+    const scene = setUp();
+    await scene.read();
+    await scene.read({ level: "strong" });
+    expect(regionsNamed(scene)).toEqual(["oc", undefined]);
+  });
+
+  it("asks the read replica as soon as a reply says so, and then names its region no more", async () => {
+    const scene = await told(setUp());
+    await scene.read();
+    expect(scene.port.asked("read")).toEqual([READ_REPLICA]);
+    expect(regionsNamed(scene)).toEqual([undefined]);
+  });
+
+  it("never asks it for a strong read", async () => {
+    const scene = await told(setUp());
+    await scene.read({ level: "strong" });
+    expect(scene.port.asked("read")).not.toContain(READ_REPLICA);
+  });
+
+  it("asks another replica if the read replica refuses, and leaves it alone for a while", async () => {
+    const scene = await told(setUp());
+    scene.port.onRead = ({ replica }) =>
+      replica === READ_REPLICA ? { status: "not_leader", leader: 0, term: 1 } : readOk(from(replica, "follower"));
+    expect(await scene.read()).toMatchObject({ status: "ok" });
+    expect(scene.port.asked("read")).toHaveLength(2);
+    await scene.read();
+    expect(scene.port.asked("read")).toHaveLength(3);
+    await scene.clock.advance(NEAR_REST_MS);
+    await scene.read();
+    expect(scene.port.asked("read").filter((replica) => replica === READ_REPLICA)).toHaveLength(2);
+  });
+
+  it("is served by another replica if the read replica is silent", async () => {
+    const scene = await told(setUp());
+    scene.port.onRead = ({ replica }) => (replica === READ_REPLICA ? "silence" : readOk(from(replica, "follower")));
+    const reply = scene.read();
+    await scene.clock.advance(1_000);
+    expect(await reply).toMatchObject({ status: "ok" });
+  });
+});
+
+it("an edge near a replica names no region", async () => {
+  const scene = setUp("eeur");
+  await scene.read();
+  expect(regionsNamed(scene)).toEqual([undefined]);
+});

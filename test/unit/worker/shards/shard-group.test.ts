@@ -1,0 +1,61 @@
+import { describe, expect, it } from "vitest";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import { TopologyView } from "../../../../routing/topology/topology-view.ts";
+import { ShardGroup } from "../../../../worker/shards/call/shard-group.ts";
+import { CLUSTER } from "../fake-world.ts";
+
+const NEAR = { cluster: "test", silenceMsMin: 250, nowMs: 0 };
+const PLACE = { term: 2, index: 9 };
+
+function viewOf(cluster: string) {
+  const [shard] = new TopologyView(buildTopology({ ...CLUSTER, cluster })).shards;
+  if (shard === undefined) throw new Error("no shard");
+  return shard;
+}
+
+describe("what was acknowledged by a group", () => {
+  it("stays known when a new topology keeps the group's replicas", () => {
+    const group = new ShardGroup(viewOf("test"), 0, NEAR);
+    group.noteAcknowledged(PLACE);
+    expect(new ShardGroup(viewOf("test"), 1, NEAR, group).isAcknowledged(PLACE)).toBe(true);
+  });
+
+  it("is forgotten when the shard's number is used for a new shard", () => {
+    const group = new ShardGroup(viewOf("test"), 0, NEAR);
+    group.noteAcknowledged(PLACE);
+    expect(new ShardGroup(viewOf("other"), 1, NEAR, group).isAcknowledged(PLACE)).toBe(false);
+  });
+
+  it("never goes back", () => {
+    const group = new ShardGroup(viewOf("test"), 0, NEAR);
+    group.noteAcknowledged(PLACE);
+    for (const late of [
+      { term: 2, index: 3 },
+      { term: 1, index: 50 },
+    ])
+      group.noteAcknowledged(late);
+    expect(group.isAcknowledged(PLACE)).toBe(true);
+    group.noteAcknowledged({ term: 3, index: 10 });
+    expect([group.isAcknowledged(PLACE), group.isAcknowledged({ term: 3, index: 10 })]).toEqual([false, true]);
+  });
+});
+
+describe("a leader that did not answer", () => {
+  function afterSilence(): ShardGroup {
+    const group = new ShardGroup(viewOf("test"), 0, NEAR);
+    if (group.leader === undefined) throw new Error("a new group guesses its leader");
+    group.onNoAnswer(group.leader, { kind: "silent", startedMs: 0 }, 250, { suspect: async () => {} });
+    return group;
+  }
+
+  it("is not guessed again when a new topology arrives", () => {
+    const group = afterSilence();
+    const next = new ShardGroup(viewOf("test"), 1, NEAR, group);
+    expect([next.leader, next.lastMissed?.address]).toEqual([undefined, group.lastMissed?.address]);
+  });
+
+  it("is no reason to doubt the replica that has replaced it", () => {
+    const next = new ShardGroup(viewOf("other"), 1, NEAR, afterSilence());
+    expect([next.leader?.address.replica, next.lastMissed]).toEqual([0, undefined]);
+  });
+});

@@ -1,0 +1,25 @@
+// Pure. Checks that a bounded read is not staler than requested. It must reflect each write whose
+// acknowledgement is older than the bound when the read begins.
+
+import { CLOCK_DRIFT_MAX } from "../../settings/timing.ts";
+import type { KeyTimeline } from "./key-timeline.ts";
+import { type Violation, violation } from "./violation.ts";
+
+const NAME = "staleness bound";
+
+/**
+ * The most by which a measured age may be wrong. Replicas measure time in whole milliseconds, so the start and the end
+ * of the age may each be off by 1 ms.
+ */
+const ROUNDING_MS = 2;
+
+export function checkStaleness(timeline: KeyTimeline): readonly Violation[] {
+  return timeline.operations.flatMap((operation) => {
+    const { op, level, outcome, bound_ms, call_ns, result } = operation;
+    if (op !== "read" || level !== "bounded" || outcome !== "ok" || bound_ms === undefined) return [];
+    // The replica measures the bound by its own clock, which may run at a different rate.
+    const boundNs = (bound_ms * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS) * 1e6;
+    if (timeline.isPossibleAfter(result ?? null, timeline.floorBefore(call_ns - boundNs))) return [];
+    return [violation(NAME, `${timeline.key}: a read is staler than ${bound_ms} ms`, [operation])];
+  });
+}

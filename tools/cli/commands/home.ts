@@ -1,0 +1,118 @@
+// `halo home move`: moves the replicas of a running cluster to another region, one at a time. A new object in that
+// region learns the shard's log, and votes before the old one leaves. So each shard keeps its majority, and requests
+// continue. If the command is stopped, running it again moves the rest.
+
+import type { Command } from "commander";
+import { PLACEMENTS, type Relocation, regionsOfShard, relocations } from "../../../routing/regions/home.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { replicaName } from "../../../routing/topology/replica-name.ts";
+import { generationIn } from "../../../routing/topology/topology.ts";
+import type { ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { CliError, EXIT } from "../exit.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { waitUntilSettled } from "../settle.ts";
+import { parseRegion } from "../shard-arguments.ts";
+import { plural } from "../terminal/units.ts";
+
+interface MoveOptions {
+  readonly spread?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export function addHomeCommands(program: Command, start: Start): void {
+  program
+    .command("home")
+    .description("changes the region where the cluster lives")
+    .command("move <region>")
+    .description("moves all replicas to a region, one after the other; run it again if it was stopped")
+    .option("--spread", "leaves one replica of each shard there, and moves the others to the nearest regions")
+    .option("--dry-run", "shows the plan and changes nothing")
+    .action(start((session, region: string, options: MoveOptions) => moveHome(session, parseRegion(region), options)));
+}
+
+async function moveHome(session: Session, home: Region, options: MoveOptions): Promise<void> {
+  const { out, signal } = session;
+  const placement = PLACEMENTS[options.spread === true ? 1 : 0];
+  const isDryRun = options.dryRun === true;
+  const planned = (shard: ShardView) => stepsOf(shard, regionsOfShard(home, placement, shard.replicas.length));
+  const admin = await session.admin();
+  const view = await admin.cluster({ signal });
+  const total = view.shards.flatMap(planned).length;
+  const line = (text: string) => (out.isJson ? undefined : out.line(text));
+  if (isDryRun) for (const shard of view.shards) for (const step of planned(shard)) line(textOf(shard, step));
+  else if (total > 0) await session.confirm(`Move ${plural(total, "replica")} to ${home}?`);
+  let { epoch } = view;
+  let done = 0;
+  for (const { shard } of isDryRun ? [] : view.shards) {
+    for (;;) {
+      // Reads the cluster again before each step, because the last step may have changed the leader.
+      const now = (await admin.cluster({ signal })).shards.find((listed) => listed.shard === shard);
+      const [step] = now === undefined ? [] : planned(now);
+      if (now === undefined || step === undefined) break;
+      done += 1;
+      line(`${textOf(now, step)} (${done} of ${Math.max(done, total)})`);
+      epoch = await moveReplica(session, view.cluster, shard, step);
+    }
+    if (placement === "spread") await leadFrom(session, home, shard);
+  }
+  if (out.isJson) return out.json({ epoch, home, placement, replicas: isDryRun ? total : done, dryRun: isDryRun });
+  if (total === 0) return out.line("nothing to change: all replicas are there");
+  const settings = `HALO_HOME to ${home} and HALO_PLACEMENT to ${placement}`;
+  out.note(
+    isDryRun
+      ? "nothing was changed"
+      : `done, epoch ${epoch}; now set ${settings} in your configuration, and remove HALO_REGIONS`,
+  );
+}
+
+/** Transfers the leadership of a shard whose replicas are spread to the one at home, where most writers are. */
+async function leadFrom(session: Session, home: Region, shard: number): Promise<void> {
+  const { transferReplySchema } = await import("../../../worker/admin/admin-schemas.ts");
+  const { signal } = session;
+  const admin = await session.admin();
+  const listed = (await admin.cluster({ signal })).shards.find((each) => each.shard === shard);
+  const to = listed?.replicas.find(({ region }) => region === home);
+  if (to === undefined || to.name === listed?.leader) return;
+  await admin.post(`/admin/v1/shards/${shard}/transfer`, { to: to.replica }, transferReplySchema, { signal });
+}
+
+/** Replaces a replica by a new one in another region, and waits until the new one votes. Returns the epoch. */
+async function moveReplica(
+  session: Session,
+  cluster: string,
+  shard: number,
+  { replica, to }: Relocation,
+): Promise<number> {
+  const { signal } = session;
+  try {
+    const change = { kind: "replace_replica", shard, replica, region: to } as const;
+    const { epoch } = await (await session.admin()).change(change, { isDryRun: false, signal });
+    const name = replicaName({ cluster, shard, replica, generation: generationIn(epoch) });
+    await waitUntilSettled(session, { epoch, until: "replicas", total: 1, only: name });
+    return epoch;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new CliError(EXIT.interrupted, "stopped; the same command moves the other replicas");
+  }
+}
+
+interface Led {
+  /** Name of the leader. Null: the group sleeps, or elects one. */
+  readonly leader: string | null;
+  readonly replicas: readonly { readonly name: string; readonly replica: number; readonly region: string }[];
+}
+
+/**
+ * Pure. Returns the moves of a shard in order. The leader moves last, so that writes wait for a single change of
+ * leaders, and the next leader is already in its new region.
+ */
+export function stepsOf(shard: Led, regions: readonly Region[]): readonly Relocation[] {
+  const leader = shard.replicas.find(({ name }) => name === shard.leader)?.replica;
+  const isLast = ({ replica }: Relocation) => Number(replica === leader);
+  return relocations(shard.replicas, regions).toSorted((one, other) => isLast(one) - isLast(other));
+}
+
+function textOf({ shard }: ShardView, { replica, from, to }: Relocation): string {
+  return `shard ${shard}, replica ${replica}: ${from} → ${to}`;
+}

@@ -1,0 +1,338 @@
+// `halo get`, `set`, `del`, `scan`, `count` and `purge`: read and change values through the typed client.
+
+import { createWriteStream, openAsBlob } from "node:fs";
+import { stat } from "node:fs/promises";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { type Command, Option } from "commander";
+import { toWire } from "../../../client/codec.ts";
+import type { EntryInfo } from "../../../client/entry.ts";
+import {
+  bytes,
+  type Codec,
+  type Consistency,
+  type Lifetime,
+  type ScanItem,
+  type SetOptions,
+} from "../../../client/index.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { printable, printableLines } from "../terminal/escape.ts";
+import { collected, formatBytes, formatDuration, parseSeconds, parseWhole, plural } from "../terminal/units.ts";
+
+/** The API's limit for one value (docs/use/api.md, "Limits"). */
+const VALUE_BYTES_MAX = 16 * 1024 * 1024;
+/** The most keys in one page of a scan. */
+const PAGE_MAX = 1_000;
+const LIMIT_MAX = 1_000_000_000;
+
+export function addValueCommands(program: Command, start: Start): void {
+  program
+    .command("get <key>")
+    .description("prints a value: as text on a terminal, elsewhere byte for byte")
+    .addOption(consistencyOption())
+    .option("-o, --output <file>", "writes the value to this file")
+    .option("--raw", "prints all bytes unchanged on a terminal too")
+    .option("--info", "prints the value's metadata only")
+    .action(start(get));
+
+  program
+    .command("set <key> [value]")
+    .description("stores a value; default: standard input")
+    .option("-f, --file <file>", "stores the file's content")
+    .option("--type <content type>", "default: text/plain for an argument, else application/octet-stream")
+    .option("--ttl <time>", "time to live: 90, 90s, 15m, 2h, 7d", parseSeconds)
+    .option("--swr <time>", "then served stale for this time while one caller reloads it", parseSeconds)
+    .option("--sie <time>", "then served stale for this time if reloading fails", parseSeconds)
+    .option("--sliding <time>", "every read extends its life to this time", parseSeconds)
+    .option("-t, --tag <tag>", "tag to purge by; may be repeated", collected)
+    .option("--metadata <text>", "text that is returned with every read")
+    .option("--if-absent", "only if the key does not exist")
+    .option("--if-exists", "only if the key exists")
+    .option("--if-version <version>", "only if the key has this version", (text) => parseWhole(text, VERSIONS))
+    .action(start(set));
+
+  program.command("del <keys...>").description("deletes keys").action(start(del));
+
+  program
+    .command("scan [prefix]")
+    .description("lists keys, in no particular order; with --json one object a line")
+    .option("--limit <count>", "largest number of keys", (text) => parseWhole(text, { min: 1, max: LIMIT_MAX }))
+    .option("--cursor <cursor>", "continues after an earlier scan")
+    .option("--values", "prints values too")
+    .addOption(new Option("--keys", "prints only the keys, one a line").conflicts("values"))
+    .addOption(
+      new Option("-0, --null", "keys alone as they are, each ended by a NUL").conflicts(["values", "keys", "json"]),
+    )
+    .action(start(scan));
+
+  program
+    .command("count [prefix]")
+    .description("counts keys")
+    .action(
+      start(async (session, prefix: string | undefined) => {
+        const halo = await session.halo();
+        const count = await halo.count({ prefix, signal: session.signal });
+        if (session.out.isJson) return session.out.json({ count });
+        session.out.line(String(count));
+      }),
+    );
+
+  program
+    .command("purge")
+    .description("removes all keys in a scope at once")
+    .option("-k, --key <key>", "purges this key; may be repeated, as --tag and --prefix", collected)
+    .option("-t, --tag <tag>", "purges keys with this tag", collected)
+    .option("-p, --prefix <prefix>", "purges keys with this prefix", collected)
+    .option("--all", "purges the whole namespace")
+    .option("--locks-and-limits", "frees the namespace's locks and resets its rate limits; needs the scope admin")
+    .option("--soft", "makes the keys stale instead of removing them")
+    .action(start(purge));
+}
+
+const VERSIONS = { min: 0, max: Number.MAX_SAFE_INTEGER };
+
+function consistencyOption(): Option {
+  return new Option("-c, --consistency <level>", "strong, session, eventual, or bounded=<ms>").argParser(
+    parseConsistency,
+  );
+}
+
+export function parseConsistency(text: string): Consistency {
+  if (text === "strong" || text === "session" || text === "eventual") return text;
+  const bound = /^bounded=(\d{1,9})$/.exec(text);
+  if (bound !== null) return { boundedMs: Number(bound[1]) };
+  throw usageError(`"${text}" is not a consistency level: expected strong, session, eventual or bounded=<ms>`);
+}
+
+interface GetOptions {
+  readonly consistency?: Consistency;
+  readonly output?: string;
+  readonly raw?: boolean;
+  readonly info?: boolean;
+}
+
+async function get(session: Session, key: string, options: GetOptions): Promise<void> {
+  const halo = await session.halo();
+  const { consistency, output } = options;
+  const { out, signal } = session;
+  if (options.info === true) {
+    const info = found(key, await halo.head(key, { consistency, signal }));
+    return out.isJson ? out.json({ key, ...info }) : out.pairs(infoPairs(info));
+  }
+  if (output !== undefined) {
+    const { value, ...info } = found(key, await halo.getStream(key, { consistency, signal }));
+    await pipeline(Readable.fromWeb(value as never), createWriteStream(output));
+    return out.isJson ? out.json({ key, ...info, output }) : out.note(`version ${info.version} → ${printable(output)}`);
+  }
+  if (out.isJson || (out.stdout.isTTY && options.raw !== true)) {
+    const { value, ...info } = found(key, await halo.get(key, bytes, { consistency, signal }));
+    return out.isJson ? out.json({ key, ...info, value: toWire(new Uint8Array(value)) }) : showValue(session, value);
+  }
+  const { value } = found(key, await halo.getStream(key, { consistency, signal }));
+  await pipeline(Readable.fromWeb(value as never), out.stdout, { end: false });
+}
+
+function found<T>(key: string, entry: T | undefined): T {
+  if (entry !== undefined) return entry;
+  throw new CliError(EXIT.notFound, `not-found: there is no key "${key}"`);
+}
+
+function infoPairs(info: EntryInfo): [string, string][] {
+  const { version, contentType, ageSeconds, lifetimeSeconds, isStale, metadata, tags, sourceVersion } = info;
+  const pairs: [string, string][] = [
+    ["version", String(version)],
+    ["type", contentType],
+    ["age", ageSeconds === undefined ? "?" : formatDuration(ageSeconds * 1_000)],
+    ["lifetime", lifetimeSeconds === undefined ? "for ever" : formatDuration(lifetimeSeconds * 1_000)],
+  ];
+  if (isStale) pairs.push(["stale", "yes"]);
+  if (tags.length > 0) pairs.push(["tags", tags.join(", ")]);
+  if (metadata !== undefined) pairs.push(["metadata", metadata]);
+  if (sourceVersion !== undefined) pairs.push(["source version", String(sourceVersion)]);
+  return pairs;
+}
+
+/** Prints text with its control characters escaped. For any other value, prints only the size. */
+function showValue({ out }: Session, value: Uint8Array): void {
+  const wire = toWire(new Uint8Array(value));
+  if ("text" in wire) out.line(printableLines(wire.text));
+  else out.note(`${formatBytes(value.byteLength)} of binary data: write them to a file with --output, or use --raw`);
+}
+
+interface SetCommandOptions {
+  readonly file?: string;
+  readonly type?: string;
+  readonly ttl?: number;
+  readonly swr?: number;
+  readonly sie?: number;
+  readonly sliding?: number;
+  readonly tag?: readonly string[];
+  readonly metadata?: string;
+  readonly ifAbsent?: boolean;
+  readonly ifExists?: boolean;
+  readonly ifVersion?: number;
+}
+
+async function set(
+  session: Session,
+  key: string,
+  value: string | undefined,
+  options: SetCommandOptions,
+): Promise<void> {
+  if (value !== undefined && options.file !== undefined) throw usageError("expected either a value or --file");
+  const lifetime: Lifetime = {
+    ttlSeconds: options.ttl,
+    staleWhileRevalidateSeconds: options.swr,
+    staleIfErrorSeconds: options.sie,
+    slidingSeconds: options.sliding,
+  };
+  const { tag, metadata, ifAbsent, ifExists, ifVersion } = options;
+  const how: SetOptions = { ...lifetime, tags: tag, metadata, ifAbsent, ifExists, ifVersion, signal: session.signal };
+  const halo = await session.halo();
+  const stored =
+    options.file === undefined
+      ? await halo.set(key, await givenValue(session, value), codecOf(value, options.type), how)
+      : await halo.setStream(key, await fileOf(options.file), { ...how, contentType: options.type });
+  const { out } = session;
+  if (out.isJson) return out.json({ key, ...stored });
+  out.line(`${stored.created ? "created" : "replaced"}, version ${stored.version}`);
+}
+
+function codecOf(value: string | undefined, type: string | undefined): Codec<Uint8Array> {
+  return { ...bytes, contentType: type ?? (value === undefined ? bytes.contentType : "text/plain; charset=utf-8") };
+}
+
+async function givenValue({ surroundings }: Session, value: string | undefined): Promise<Uint8Array> {
+  if (value !== undefined) return new TextEncoder().encode(value);
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of surroundings.stdin) {
+    size += chunk.length;
+    if (size > VALUE_BYTES_MAX) throw tooLarge("what comes in on standard input");
+    chunks.push(Buffer.from(chunk));
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Opens the file as a blob, so that another attempt can read it again, and the whole file is never in memory. */
+async function fileOf(file: string): Promise<Blob> {
+  const { size } = await stat(file).catch((error: NodeJS.ErrnoException) => {
+    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code}`);
+  });
+  if (size > VALUE_BYTES_MAX) throw tooLarge(file);
+  return await openAsBlob(file);
+}
+
+function tooLarge(what: string): CliError {
+  return usageError(`value-too-large: ${what} has more than ${formatBytes(VALUE_BYTES_MAX)}`);
+}
+
+async function del(session: Session, keys: readonly string[]): Promise<void> {
+  const halo = await session.halo();
+  const removed: string[] = [];
+  for (const key of keys) {
+    if (await halo.delete(key, { signal: session.signal })) removed.push(key);
+  }
+  const { out } = session;
+  if (out.isJson) return out.json({ removed, missing: keys.filter((key) => !removed.includes(key)) });
+  out.line(`${removed.length} of ${keys.length} removed`);
+}
+
+interface ScanCommandOptions {
+  readonly limit?: number;
+  readonly cursor?: string;
+  readonly values?: boolean;
+  readonly keys?: boolean;
+  readonly null?: boolean;
+}
+
+async function scan(session: Session, prefix: string | undefined, options: ScanCommandOptions): Promise<void> {
+  const halo = await session.halo();
+  const { out, signal } = session;
+  let left = options.limit ?? Number.POSITIVE_INFINITY;
+  let { cursor } = options;
+  do {
+    const pageSize = Math.min(left, PAGE_MAX);
+    const page =
+      options.values === true
+        ? await halo.scanPage({ prefix, cursor, pageSize, signal, values: bytes })
+        : await halo.scanPage({ prefix, cursor, pageSize, signal });
+    printItems(session, page.items, options);
+    left -= page.items.length;
+    cursor = page.cursor;
+  } while (cursor !== undefined && left > 0);
+  if (cursor === undefined) return;
+  if (out.isJson) out.jsonLine({ cursor });
+  else out.note(`for more keys: --cursor ${printable(cursor)}`);
+}
+
+function printItems({ out }: Session, items: readonly ScanItem<Uint8Array | undefined>[], options: ScanCommandOptions) {
+  if (out.isJson) {
+    for (const { value, ...item } of items) {
+      out.jsonLine(value === undefined ? item : { ...item, value: toWire(new Uint8Array(value)) });
+    }
+    return;
+  }
+  if (options.null === true) {
+    for (const { key } of items) out.stdout.write(`${key}\0`);
+    return;
+  }
+  if (options.keys === true) {
+    for (const { key } of items) out.line(printable(key));
+    return;
+  }
+  if (items.length === 0) return;
+  const columns = [{ title: "KEY" }, { title: "VERSION", align: "right" }, { title: "SIZE", align: "right" }] as const;
+  const more = [{ title: "EXPIRES IN" }, { title: "TAGS" }, ...(options.values === true ? [{ title: "VALUE" }] : [])];
+  const nowMs = Date.now();
+  out.table(
+    [...columns, ...more],
+    items.map(({ key, version, size, expiresMs, tags, value }) => [
+      key,
+      version,
+      formatBytes(size),
+      expiresMs === undefined ? "never" : formatDuration(expiresMs - nowMs),
+      tags?.join(",") ?? "",
+      ...(options.values === true ? [valueCell(value)] : []),
+    ]),
+  );
+}
+
+const CELL_CHARS_MAX = 60;
+
+function valueCell(value: Uint8Array | undefined): string {
+  const wire = value === undefined ? undefined : toWire(new Uint8Array(value));
+  if (wire === undefined) return "(too large for a page)";
+  if (!("text" in wire)) return "(no text)";
+  return wire.text.length > CELL_CHARS_MAX ? `${wire.text.slice(0, CELL_CHARS_MAX)}…` : wire.text;
+}
+
+interface PurgeCommandOptions {
+  readonly key?: readonly string[];
+  readonly tag?: readonly string[];
+  readonly prefix?: readonly string[];
+  readonly all?: true;
+  readonly locksAndLimits?: true;
+  readonly soft?: boolean;
+}
+
+async function purge(session: Session, options: PurgeCommandOptions): Promise<void> {
+  const { key, tag, prefix, all, locksAndLimits, soft } = options;
+  if ([key, tag, prefix, all, locksAndLimits].every((given) => given === undefined)) {
+    throw usageError("nothing to purge: expected --key, --tag, --prefix, --all or --locks-and-limits");
+  }
+  const { namespace } = await session.target();
+  const where = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
+  if (all === true) await session.confirm(`Purge everything in ${where}?`);
+  if (locksAndLimits === true) await session.confirm(`Free all locks and reset all rate limits in ${where}?`);
+  const halo = await session.halo();
+  const result = await halo.purge(
+    { keys: key, tags: tag, prefixes: prefix, all, locksAndLimits, soft },
+    { signal: session.signal },
+  );
+  const { out } = session;
+  if (out.isJson) return out.json(result);
+  out.line(`purged at ${plural(result.shards.length, "shard")}, in ${where}`);
+}

@@ -1,0 +1,170 @@
+// `halo doctor`: runs all checks in order, and derives the exit code from them.
+
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { z } from "zod";
+import { HaloError, HaloUnauthorizedError } from "../../../client/errors.ts";
+import { VERSION } from "../../../common/version.ts";
+import { isSpread } from "../../../routing/regions/home.ts";
+import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
+import type { Target } from "../connection.ts";
+import { CliError, EXIT, endingOf } from "../exit.ts";
+import { isLoopback } from "../profiles.ts";
+import { findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+import { plural } from "../terminal/units.ts";
+import { type Check, fail, pass, skip, type Verdict } from "./check.ts";
+import { checkCluster, type LocalConfig } from "./cluster.ts";
+import { type Configured, checkConfiguration } from "./configuration.ts";
+import { checkPlan } from "./free-plan.ts";
+import { checkProxy } from "./proxy.ts";
+import { checkRegions } from "./regions.ts";
+
+export interface DoctorOptions {
+  readonly config?: string;
+  readonly env?: string;
+  readonly plan?: string;
+  readonly offline?: boolean;
+  readonly strict?: boolean;
+}
+
+/**
+ * The configuration that `halo init --beside` writes. If this file exists, the checks use it in place of the
+ * application's own configuration.
+ */
+const BESIDE = path.join("halo", "wrangler.jsonc");
+
+export async function doctor(session: Session, options: DoctorOptions): Promise<void> {
+  const { offline, strict } = options;
+  const configured = await checkFiles(options);
+  const remote = offline === true ? [] : await checkDeployment(session, configured, options);
+  const checks = [...configured.checks, ...remote];
+  const { out } = session;
+  const failed = checks.filter(({ verdict }) => verdict === "fail" || (strict === true && verdict === "warn"));
+  const [first] = failed;
+  if (first !== undefined) session.exitCode = first.exitCode ?? EXIT.failed;
+  if (out.isJson) return out.json({ ok: first === undefined, checks });
+  for (const check of checks) printCheck(session, check);
+  const warned = checks.filter(({ verdict }) => verdict === "warn").length;
+  out.line();
+  out.line(
+    `${plural(checks.length, "check")}, ${checks.filter(({ verdict }) => verdict === "fail").length} failed, ${plural(warned, "warning")}`,
+  );
+}
+
+async function checkFiles({ config, env }: DoctorOptions): Promise<Configured> {
+  const found = await findConfiguration(config ?? (existsSync(BESIDE) ? BESIDE : undefined));
+  checkEnvironment(found?.config, env);
+  if (found !== undefined) return checkConfiguration(found, env);
+  return { config: undefined, checks: [skip("configuration", "this folder has no Wrangler configuration")] };
+}
+
+const MARKS: Readonly<Record<Verdict, readonly [mark: string, style: "green" | "yellow" | "red" | "dim"]>> = {
+  pass: ["✓", "green"],
+  warn: ["!", "yellow"],
+  fail: ["✗", "red"],
+  skip: ["-", "dim"],
+};
+const NAME_WIDTH = 20;
+
+function printCheck({ out }: Session, { name, verdict, text, advice }: Check): void {
+  const [mark, style] = MARKS[verdict];
+  out.line(`${out.paint(style)(mark)} ${name.padEnd(NAME_WIDTH)} ${printable(text)}`);
+  if (advice !== undefined) out.line(`${" ".repeat(NAME_WIDTH + 3)}→ ${printable(advice)}`);
+}
+
+const healthSchema = z.object({ health: z.object({ sweep: z.object({ atMs: z.number() }).optional() }).nullable() });
+
+/**
+ * Checks the deployment step by step. Stops at the first failed step, because each step depends on the previous one.
+ */
+async function checkDeployment(session: Session, configured: Configured, options: DoctorOptions): Promise<Check[]> {
+  const checks: Check[] = [];
+  let target: Target;
+  try {
+    target = await session.target();
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    // The user has named no cluster. That is no failure, because a Worker may use Halo only through its binding.
+    if (!hasChosen(session))
+      return [skip("cluster", "not checked: `npx halo-cache profile add` names one with access over HTTP")];
+    return [fail("cluster", error.message, "pass --offline to check only this machine", EXIT.usage)];
+  }
+  checks.push(checkUrl(target));
+  try {
+    const admin = await session.admin();
+    const askedMs = Date.now();
+    const view = await admin.cluster({ signal: session.signal });
+    const answeredMs = Date.now();
+    const { health } = await admin.read("/v1/status", healthSchema, { signal: session.signal });
+    checks.push(
+      pass("reachable", `${target.url} answered in ${answeredMs - askedMs} ms`),
+      pass("token", "is accepted, as an administrator's"),
+    );
+    const sweep = health === null ? null : health.sweep;
+    const local = localOf(configured);
+    const cost = await admin.read("/admin/v1/cost", costSchema, { signal: session.signal });
+    const regions = await admin.read("/admin/v1/regions", regionsSchema, { signal: session.signal });
+    checks.push(
+      ...checkCluster({ view, askedMs, answeredMs, sweep, local, localVersion: VERSION }),
+      ...checkRegions(regions, isSpread(view.shards)),
+      ...(await checkProxy(await session.halo())),
+    );
+    return options.plan === "paid" ? checks : [...checks, checkPlan(cost)];
+  } catch (error) {
+    session.signal.throwIfAborted();
+    return [...checks, checkFailure(session, session.errorOf(error))];
+  }
+}
+
+/** Whether the user said which cluster to check. */
+function hasChosen({ options, surroundings }: Session): boolean {
+  return (options.url ?? options.profile ?? surroundings.environment.HALO_URL) !== undefined;
+}
+
+function checkUrl({ url, source }: Target): Check {
+  if (url.startsWith("https:") || isLoopback(url)) return pass("url", `${url} (${source})`);
+  return fail("url", `${url} (${source}): others on the network can read the token`, "use https");
+}
+
+function checkFailure(session: Session, error: unknown): Check {
+  const { exitCode, line } = endingOf(error, session.secrets);
+  const text = line.replace(/^halo: /, "");
+  if (error instanceof HaloUnauthorizedError) {
+    if (error.slug === "no-token-configured") {
+      const advice = "set it, or start `wrangler dev` again if .dev.vars is new";
+      return fail("secrets", text, advice, exitCode);
+    }
+    const advice = "HALO_TOKEN here must be the deployment's secret, or a token with the scope observe or admin";
+    return fail("token", text, advice, exitCode);
+  }
+  if (error instanceof HaloError && error.slug === "misconfigured") {
+    return fail(
+      "deployed variables",
+      text,
+      "correct the variables in the Wrangler configuration, and deploy",
+      exitCode,
+    );
+  }
+  if (error instanceof HaloError && error.slug === "http-404") {
+    return fail(
+      "reachable",
+      text,
+      "a Worker with a `fetch` of its own must give Halo a path: docs/use/start.md shows how",
+      exitCode,
+    );
+  }
+  return fail("reachable", text, "check the URL, and that it is deployed: `npx wrangler deployments list`", exitCode);
+}
+
+function localOf({ config }: Configured): LocalConfig | undefined {
+  if (config === undefined) return undefined;
+  return {
+    cluster: config.cluster,
+    placement: config.settings,
+    hasSweep: config.hasSweep,
+    storageBytesMax: config.settings.HALO_STORAGE_BYTES_MAX,
+  };
+}

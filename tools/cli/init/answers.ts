@@ -1,0 +1,185 @@
+// The questions of `halo init`: the plan, the size of the cluster and the access over HTTP. Options answer them without
+// a terminal.
+
+import { REGIONS } from "../../../routing/regions/region.ts";
+import { readSettings, type SettingName } from "../../../settings/read.ts";
+import { SETTINGS } from "../../../settings/table.ts";
+import { usageError } from "../exit.ts";
+import type { Session } from "../session.ts";
+import { ask } from "../terminal/ask.ts";
+import { printable } from "../terminal/escape.ts";
+import { regionOfTimeZone } from "./nearest-region.ts";
+
+export interface SizeOptions {
+  readonly plan?: string;
+  readonly name?: string;
+  readonly cluster?: string;
+  readonly shards?: string;
+  readonly replicas?: string;
+  readonly home?: string;
+  readonly placement?: string;
+  readonly consistency?: string;
+  readonly http?: boolean;
+}
+
+export interface InitOptions extends SizeOptions {
+  readonly config?: string;
+  readonly env?: string | undefined;
+  readonly beside?: boolean;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
+type Vars = Readonly<Record<string, string>>;
+type Plan = "free" | "paid";
+/** Returns what is wrong with an answer; undefined if it is valid. */
+type ProblemWith = (answer: string) => string | undefined;
+
+const OPTIONS: readonly (readonly [keyof SizeOptions, SettingName])[] = [
+  ["cluster", "HALO_CLUSTER"],
+  ["shards", "HALO_SHARDS"],
+  ["replicas", "HALO_REPLICAS"],
+  ["home", "HALO_HOME"],
+  ["placement", "HALO_PLACEMENT"],
+  ["consistency", "HALO_DEFAULT_CONSISTENCY"],
+];
+
+const PLANS = `
+Which plan of Workers does your account have?
+  free  one replica. Cloudflare keeps its data on several machines, but while this one object is down, so is the cache.
+  paid  three replicas, one of which may fail. Their calls exceed the free plan.
+\`npx halo-cache replica count 3\` changes from one to the other later, while the cache is in use.
+`;
+
+const HOME = `
+In which region should the cluster live? Choose the one nearest to most writers: ${REGIONS.join(", ")}.
+`;
+
+/** A Worker's name is part of its host name, so it must be a valid DNS label. */
+const WORKER_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+
+/**
+ * Asks the user at a terminal. Without a terminal, it uses the given options, and the usual answer where an option is
+ * missing.
+ */
+export class Questions {
+  readonly #session: Session;
+  readonly canAsk: boolean;
+
+  constructor(session: Session) {
+    const { stdin, stderr } = session.surroundings;
+    this.#session = session;
+    this.canAsk = session.options.yes !== true && stdin.isTTY && stderr.isTTY;
+  }
+
+  /** Repeats the question until the answer is valid, so that a mistake does not cost the earlier answers. */
+  async answer(given: string | undefined, question: string, usual: string, problemWith: ProblemWith): Promise<string> {
+    const { surroundings } = this.#session;
+    for (;;) {
+      const value = given ?? (this.canAsk ? (await ask(surroundings, `${question} [${usual}]: `)) || usual : usual);
+      const problem = problemWith(value);
+      if (problem === undefined) return value;
+      if (given !== undefined || !this.canAsk) throw usageError(problem);
+      surroundings.stderr.write(`${printable(problem)}\n`);
+    }
+  }
+
+  async isYes(question: string, usual: boolean): Promise<boolean> {
+    if (!this.canAsk) return usual;
+    const answer = await ask(this.#session.surroundings, `${question} ${usual ? "[Y/n]" : "[y/N]"} `);
+    return answer === "" ? usual : /^y(es)?$/i.test(answer);
+  }
+
+  explain(text: string): void {
+    if (this.canAsk) this.#session.surroundings.stderr.write(text);
+  }
+}
+
+/**
+ * Returns the cluster's variables: the current ones with the user's answers. `isNew`: the cluster's size is not chosen
+ * yet, so this asks for it.
+ */
+export async function chooseSize(
+  questions: Questions,
+  options: SizeOptions,
+  current: Vars,
+  isNew: boolean,
+): Promise<Vars> {
+  let vars = current;
+  const set = (name: SettingName, value: string) => {
+    const problem = newProblem(vars, withAnswer(vars, name, value));
+    if (problem !== undefined) throw usageError(problem);
+    vars = withAnswer(vars, name, value);
+  };
+  const isAsked = isNew && options.shards === undefined && options.replicas === undefined;
+  if (isAsked || options.plan !== undefined) {
+    questions.explain(PLANS);
+    const usual: Plan = Number(current.HALO_REPLICAS ?? 1) > 1 ? "paid" : "free";
+    const plan = await questions.answer(options.plan, "Plan", usual, planProblem);
+    if (plan !== usual || current.HALO_REPLICAS === undefined) {
+      set("HALO_SHARDS", "1");
+      set("HALO_REPLICAS", plan === "free" ? "1" : "3");
+    }
+    if (plan === "paid" && isAsked) {
+      const text = "Shards, one for every 500 writes and strong reads a second";
+      const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_SHARDS", answer));
+      set("HALO_SHARDS", await questions.answer(undefined, text, vars.HALO_SHARDS ?? "1", problemWith));
+    }
+  }
+  for (const [option, name] of OPTIONS) {
+    const value = options[option];
+    if (typeof value === "string") set(name, value);
+  }
+  // Without a terminal, the default applies, so that the same command writes the same file on every machine.
+  if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
+    const guess = vars.HALO_HOME ? undefined : guessedRegion();
+    questions.explain(guess === undefined ? HOME : `${HOME}This machine's time zone suggests ${guess}.\n`);
+    const usual = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.usual;
+    const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
+    set("HALO_HOME", await questions.answer(undefined, "Home", usual, problemWith));
+  }
+  return vars;
+}
+
+export function asksForHttp(questions: Questions): Promise<boolean> {
+  return questions.isYes(
+    "Use the cache over HTTP too, with a token? The console and the command line need that.",
+    false,
+  );
+}
+
+function guessedRegion(): string | undefined {
+  const now = new Date();
+  // Summer time is never behind standard time, so the smaller offset of January and July is the standard one.
+  const minutes = [0, 6].map((month) => -new Date(now.getFullYear(), month, 1).getTimezoneOffset());
+  return regionOfTimeZone(Intl.DateTimeFormat().resolvedOptions().timeZone, Math.min(...minutes) / 60);
+}
+
+function planProblem(answer: string): string | undefined {
+  return answer === "free" || answer === "paid" ? undefined : `"${answer}" is not a plan: expected free or paid`;
+}
+
+export function nameProblem(name: string): string | undefined {
+  if (WORKER_NAME.test(name)) return undefined;
+  return `"${name}" is not a valid name for a Worker: expected 1 to 63 of a-z, 0-9 and -`;
+}
+
+/**
+ * Sets a variable and resets those that depend on it: there is one weight for each shard, and HALO_REGIONS may have one
+ * region for each replica.
+ */
+function withAnswer(vars: Vars, name: SettingName, value: string): Vars {
+  if (value === vars[name]) return vars;
+  const next = { ...vars, [name]: value };
+  if (name === "HALO_SHARDS" && vars.HALO_WEIGHTS) return { ...next, HALO_WEIGHTS: "" };
+  const [home = "", ...others] = (vars.HALO_REGIONS ?? "").split(",");
+  if (name !== "HALO_REPLICAS" || others.length === 0) return next;
+  return { ...next, HALO_REGIONS: "", HALO_HOME: home.trim() };
+}
+
+/** Returns the first problem that the answer has caused. Ignores older problems, which `halo doctor` reports. */
+function newProblem(before: Vars, after: Vars): string | undefined {
+  const [known, found] = [readSettings(before), readSettings(after)];
+  if (found.ok) return undefined;
+  return found.problems.find((problem) => known.ok || !known.problems.includes(problem));
+}

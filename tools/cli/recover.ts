@@ -1,0 +1,162 @@
+// `halo recover`: gives up a home that is lost for good, and begins a new era (routing/topology/incarnation.ts) with the copies that another
+// region has. All that it changes are variables. Isolates and objects that start with them do the rest, so nothing has to
+// reach the lost home or its Directory. If the command is stopped before it has deployed, running it again continues.
+
+import type { Region } from "../../routing/regions/region.ts";
+import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
+import { ERAS_MAX } from "../../routing/topology/incarnation.ts";
+import { type CopiesView, copiesSchema } from "../../worker/admin/admin-schemas.ts";
+import { CliError, EXIT, usageError } from "./exit.ts";
+import { variablesOf } from "./init/requirements.ts";
+import { isLoopback } from "./profiles.ts";
+import type { Change, Config } from "./project/change.ts";
+import { type Configuration, editedText, findConfiguration, writeConfiguration } from "./project/configuration.ts";
+import { checkEnvironment, placeOf } from "./project/environments.ts";
+import { deployWithWrangler } from "./project/wrangler.ts";
+import type { Session } from "./session.ts";
+import { formatCount, formatDuration, formatSlots, plural } from "./terminal/units.ts";
+
+export interface RecoverOptions {
+  readonly from: string;
+  readonly config?: string;
+  readonly env?: string;
+  readonly dryRun?: boolean;
+}
+
+export async function recover(session: Session, options: RecoverOptions): Promise<void> {
+  const { out } = session;
+  const region = STANDBY_REGIONS.find((known) => known === options.from);
+  if (region === undefined)
+    throw usageError(`"${options.from}" is no region with objects: expected one of ${STANDBY_REGIONS.join(", ")}`);
+  const isLocal = isLoopback((await session.target()).url);
+  const configuration = isLocal || options.dryRun === true ? undefined : await configurationOf(options);
+  const view = await copiesIn(session, region);
+  if (!out.isJson) printCopies(session, view);
+  const variables = variablesFor(view.era + 1, region);
+  const shown = { from: region, ...view, variables };
+  if (options.dryRun === true) return out.isJson ? out.json(shown) : out.note("nothing was changed");
+  refuseWithoutCopies(view, region);
+  await session.confirm(`Give up the present home for good, with ${lossText(view)}, and continue in ${region}?`);
+  if (configuration === undefined) {
+    if (out.isJson) return out.json(shown);
+    const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    return out.line(
+      `Stop this local cluster, and start it with these variables:\n\n  ${assignments.join(" ")} npm start`,
+    );
+  }
+  await change(configuration, options.env, variables);
+  await deployWithWrangler(configuration.file, options.env, session.surroundings);
+  await untilAllAnswer(session);
+  if (out.isJson) return out.json(shown);
+  out.line(`era ${view.era + 1} has begun in ${region}: commit the changed configuration, and deploy only with it`);
+}
+
+/** Pure. The variables of the new era. Every isolate and every object that starts with them ignores the lost home. */
+export function variablesFor(era: number, region: Region): Readonly<Record<string, string>> {
+  if (era > ERAS_MAX) throw new CliError(EXIT.failed, `a cluster can be recovered at most ${ERAS_MAX - 1} times`);
+  return { HALO_ERA: `${era}:${region}`, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
+}
+
+function copiesIn(session: Session, region: Region): Promise<CopiesView> {
+  const path = `/admin/v1/copies?region=${region}`;
+  return session.admin().then((admin) => admin.read(path, copiesSchema, { signal: session.signal }));
+}
+
+const COLUMNS = [
+  { title: "SHARD", align: "right" },
+  { title: "POSITION", align: "right" },
+  { title: "KEYS", align: "right" },
+  { title: "LAST WRITE THERE" },
+  { title: "MISSING AT MOST" },
+] as const;
+
+function printCopies({ out }: Session, { atMs, copies, slotsAtRisk }: CopiesView): void {
+  const rows = copies.map(({ shard, index, keys, writtenMs }) =>
+    index === 0
+      ? [shard, "-", "-", { text: "nothing is there", paint: out.paint("red") }, "everything, if it was ever written"]
+      : [shard, index, formatCount(keys), new Date(writtenMs).toISOString(), missingText(atMs - writtenMs)],
+  );
+  out.table(COLUMNS, rows);
+  out.line();
+  if (slotsAtRisk.length > 0) out.line(slotsAtRiskText(slotsAtRisk));
+}
+
+/** Pure. Names the slots about which the copies disagree, by the shard that will own them. */
+function slotsAtRiskText(slots: CopiesView["slotsAtRisk"]): string {
+  const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
+    ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
+  );
+  const warning = `warning: ${plural(slots.length, "slot")} moved shortly before the loss and may have lost data`;
+  return [`${warning}. Write their keys again:`, ...lines, ""].join("\n");
+}
+
+function missingText(ms: number): string {
+  return `the writes of the last ${Math.max(0, Math.ceil(ms / 1_000))} s`;
+}
+
+/** Pure. Throws if the region has no data at all: a new home without any is certainly a mistake. */
+export function refuseWithoutCopies({ copies }: Pick<CopiesView, "copies">, region: Region): void {
+  if (copies.some(({ index }) => index > 0)) return;
+  const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
+  throw new CliError(EXIT.notFound, `${region} has no copy of any shard: ${advice}`);
+}
+
+/** Pure. What may be lost at most, for the question. */
+export function lossText({ atMs, copies }: Pick<CopiesView, "atMs" | "copies">): string {
+  const empty = copies.filter(({ index }) => index === 0);
+  const lateMs = Math.max(0, ...copies.filter(({ index }) => index > 0).map(({ writtenMs }) => atMs - writtenMs));
+  const writes = `the writes of the last ${formatDuration(lateMs)}`;
+  return empty.length === 0 ? writes : `${writes} and all data of ${plural(empty.length, "shard")}`;
+}
+
+async function configurationOf({ config, env }: RecoverOptions): Promise<Configuration> {
+  const found = await findConfiguration(config);
+  checkEnvironment(found?.config, env);
+  if (found !== undefined) return found;
+  throw usageError("this folder has no Wrangler configuration: run it where the cluster is deployed from");
+}
+
+async function change(
+  configuration: Configuration,
+  environment: string | undefined,
+  variables: Readonly<Record<string, string>>,
+): Promise<void> {
+  const after = editedText(configuration, changesFor(configuration.config ?? {}, environment, variables));
+  if (after !== undefined) return writeConfiguration(configuration, after);
+  const lines = Object.entries(variables).map(([name, value]) => `${name} = "${value}"`);
+  throw new CliError(EXIT.failed, `the configuration is not changed: set ${lines.join(", ")}, and deploy it`);
+}
+
+/** Always set. The others already have the right value if they are absent. */
+const NEEDED: readonly string[] = ["HALO_ERA", "HALO_HOME"];
+
+/** Pure. The changes of the configuration that begin the new era. */
+export function changesFor(
+  config: Config,
+  environment: string | undefined,
+  variables: Readonly<Record<string, string>>,
+): readonly Change[] {
+  const present = variablesOf(config, environment);
+  return Object.entries(variables)
+    .filter(([name]) => present[name] !== undefined || NEEDED.includes(name))
+    .map(([name, value]) => ({ path: [...placeOf(config, environment, "vars"), name], value }));
+}
+
+const ATTEMPTS_MAX = 60;
+const PAUSE_MS = 1_000;
+
+/** Counts all keys, which needs every shard: its first replica then takes over the copy. */
+async function untilAllAnswer(session: Session): Promise<void> {
+  const halo = await session.halo();
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await halo.count({ signal: session.signal });
+      return;
+    } catch (error) {
+      session.signal.throwIfAborted();
+      if (attempt === ATTEMPTS_MAX) throw error;
+      session.out.note("waiting for the new home …");
+      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    }
+  }
+}

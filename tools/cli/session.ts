@@ -1,0 +1,126 @@
+// The context of one command: its output, the chosen cluster, the client and the signal that ends it.
+
+import { Halo, HaloNetworkError } from "../../client/index.ts";
+import { createCore } from "../../client/options/options.ts";
+import { type HaloRequest, type HaloResponse, httpTransport } from "../../client/transport.ts";
+import { findRunning } from "../local/running.ts";
+import type { Admin } from "./admin.ts";
+import { chooseTarget, type Target, type TargetOptions } from "./connection.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "./exit.ts";
+import { type Environment, profilesPath, readProfiles } from "./profiles.ts";
+import { Reach } from "./reach.ts";
+import { Output, type Stream } from "./terminal/output.ts";
+
+/** The parts of the process that commands use. */
+export interface Surroundings {
+  readonly stdin: NodeJS.ReadStream;
+  readonly stdout: Stream;
+  readonly stderr: Stream;
+  readonly environment: Environment;
+  /** Aborts when the user or the system asks the command to end. */
+  readonly signal: AbortSignal;
+}
+
+export interface GlobalOptions extends TargetOptions {
+  readonly json?: boolean | undefined;
+  readonly yes?: boolean | undefined;
+}
+
+/** The deadline of one call, for a person who waits at a terminal. */
+const DEADLINE_MS = 15_000;
+
+export class Session {
+  readonly surroundings: Surroundings;
+  readonly options: GlobalOptions;
+  readonly out: Output;
+  readonly #reach = new Reach();
+  #target: Target | undefined;
+  /** The exit code of a command that does not throw. Commands change it to report a problem. */
+  exitCode: ExitCode = EXIT.ok;
+
+  constructor(surroundings: Surroundings, options: GlobalOptions) {
+    this.surroundings = surroundings;
+    this.options = options;
+    this.out = new Output({ ...surroundings, isJson: options.json === true });
+  }
+
+  get signal(): AbortSignal {
+    return this.surroundings.signal;
+  }
+
+  get profilesFile(): string {
+    return profilesPath(this.surroundings.environment);
+  }
+
+  /** Texts that must never be printed. */
+  get secrets(): readonly string[] {
+    return this.#target === undefined ? [] : [this.#target.token];
+  }
+
+  async target(): Promise<Target> {
+    if (this.#target === undefined) {
+      const [profiles, running] = await Promise.all([
+        readProfiles(this.profilesFile),
+        findRunning(this.surroundings.environment),
+      ]);
+      this.#target = chooseTarget(this.options, this.surroundings.environment, profiles, running);
+    }
+    return this.#target;
+  }
+
+  async halo(namespace?: string): Promise<Halo> {
+    const target = await this.target();
+    return new Halo({ ...this.#clientOptions(target), namespace: target.namespace ?? namespace });
+  }
+
+  async admin(): Promise<Admin> {
+    // Imported on demand, because this module loads the schemas of replies, which commands for values do not need.
+    const { Admin } = await import("./admin.ts");
+    const target = await this.target();
+    return new Admin(createCore({ ...this.#clientOptions(target), namespace: target.namespace }));
+  }
+
+  /** Sends a request once, with a body that is streamed from a file. Rejects only if there is no reply. */
+  async request(
+    method: HaloRequest["method"],
+    path: string,
+    body: Blob,
+    idempotencyKey: string,
+  ): Promise<HaloResponse> {
+    const { url, token } = await this.target();
+    const send = httpTransport(url, token, (at, init) => this.#reach.fetch(at, { ...init, body }));
+    try {
+      const headers = { "Content-Type": "application/x-ndjson", "Idempotency-Key": idempotencyKey };
+      return await send({ method, path, headers }, this.signal);
+    } catch (cause) {
+      this.signal.throwIfAborted();
+      const detail = `no reply to ${method}: ${cause instanceof Error ? cause.message : cause}`;
+      throw new HaloNetworkError({ slug: "network", status: 0, detail, cause });
+    }
+  }
+
+  /**
+   * Returns the error to show. If the cluster was never reached, the result says so in place of the client's own error.
+   */
+  errorOf(error: unknown): unknown {
+    const { refusal } = this.#reach;
+    if (refusal === undefined || error instanceof CliError || this.#target === undefined) return error;
+    const { url, source } = this.#target;
+    return new CliError(EXIT.unreachable, `not-reachable: ${url} (${source}) does not answer: ${refusal}`);
+  }
+
+  /** Asks for confirmation of an irreversible change. Without a terminal, the user must pass --yes. */
+  async confirm(question: string): Promise<void> {
+    if (this.options.yes === true) return;
+    const { stdin, stderr } = this.surroundings;
+    if (!stdin.isTTY || !stderr.isTTY)
+      throw usageError(`${question} Cannot ask without a terminal: pass --yes to confirm`);
+    const { ask } = await import("./terminal/ask.ts");
+    const answer = await ask(this.surroundings, `${question} [y/N] `);
+    if (!/^y(es)?$/i.test(answer)) throw new CliError(EXIT.failed, "cancelled; nothing was changed");
+  }
+
+  #clientOptions({ url, token }: Target) {
+    return { url, token, fetch: this.#reach.fetch, deadlineMs: DEADLINE_MS };
+  }
+}

@@ -1,0 +1,143 @@
+// Checks the file of an export (docs/operate/backup.md) and finds its segments. A cluster exports and imports each
+// segment separately. The CLI and the console share this module. So it uses only web APIs, and no schema library, which
+// the page would have to load. It holds one block of lines in memory. It checks digests and order. The importing
+// cluster checks what the lines say.
+
+import { linesOf } from "../../../worker/admin/backup/lines.ts";
+import {
+  FORMAT_VERSION,
+  kindOfLine,
+  LINE_BYTES_MAX,
+  SegmentDigest,
+} from "../../../worker/admin/backup/segment-lines.ts";
+
+/** The most bytes of lines between two digests. The importing cluster has the same limit (`IMPORT_BLOCK_BYTES_MAX`). */
+export const BLOCK_BYTES_MAX = 4 * 1024 * 1024;
+
+export interface Segment {
+  /** The position of the segment's first byte in the file. */
+  readonly start: number;
+  readonly bytes: number;
+  readonly entries: number;
+  /** The name of the cluster that has exported the segment. */
+  readonly cluster: string;
+  /** The settings of that cluster, unchecked. Absent: the segment has none. */
+  readonly settings?: unknown;
+  /** The export cursor at which the segment begins. Null: the first key. */
+  readonly begins: string | null;
+  /** The export cursor at which the next segment begins. Undefined: this segment is the last. */
+  readonly next: string | null | undefined;
+  /** Why the cluster ended the segment early. Undefined: the segment was full, or is the last. */
+  readonly stopped: string | undefined;
+}
+
+export interface Survey {
+  /** The valid segments from the start of the file up to the first fault. */
+  readonly segments: readonly Segment[];
+  /** What is wrong after the last valid segment, and in which line. Undefined: the file ends with that segment. */
+  readonly fault: string | undefined;
+}
+
+/** Checks the whole file. Calls `onBytes` with the number of bytes read so far. */
+export async function surveySegments(file: Blob, onBytes: (bytes: number) => void = () => {}): Promise<Survey> {
+  const reader = new SegmentReader();
+  for await (const line of linesOf(file.stream(), LINE_BYTES_MAX)) {
+    const fault = await reader.take(line);
+    if (fault !== undefined) return { segments: reader.segments, fault: `line ${reader.lines} ${fault}` };
+    onBytes(reader.bytes);
+  }
+  const fault = reader.isBetweenSegments ? undefined : "the file is cut, or is no export";
+  return { segments: reader.segments, fault };
+}
+
+/**
+ * Checks the reply to a request for the segment at `cursor`. Returns the segment, or why the caller has to ask again.
+ */
+export function receivedSegment({ segments: [segment], fault }: Survey, cursor: string | null): Segment | string {
+  if (fault !== undefined || segment === undefined) return fault ?? "the reply is empty";
+  if (segment.begins !== cursor) return "the reply begins at another cursor than requested";
+  // If the segment made no progress, it counts as a failure. The caller would otherwise ask for the same segment for
+  // ever.
+  return segment.next === cursor ? (segment.stopped ?? "the cluster could not read any further") : segment;
+}
+
+class SegmentReader {
+  bytes = 0;
+  lines = 0;
+  readonly segments: Segment[] = [];
+  /** Keeps a byte order mark, as the Worker's reader of the same lines does. */
+  readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  /** The header of the segment that is being read. Undefined between two segments. */
+  #header: Fields | undefined;
+  #digest = new SegmentDigest();
+  #start = 0;
+
+  get isBetweenSegments(): boolean {
+    return this.#header === undefined && this.segments.length > 0;
+  }
+
+  /** Reads one line. Returns what is wrong with it, or undefined. */
+  async take(line: Uint8Array | "too_long" | "broken"): Promise<string | undefined> {
+    this.lines += 1;
+    if (typeof line === "string") return line === "broken" ? "cannot be read" : "is too long for an export";
+    this.bytes += line.byteLength;
+    const text = this.#decoder.decode(line);
+    const kind = kindOfLine(text);
+    if ((this.#header === undefined) !== (kind === "header")) {
+      return "is out of place: the file is no export, or parts of it are missing";
+    }
+    if (!text.endsWith("\n")) return "has no end: the file is cut";
+    if (kind === "check" || kind === "end") return this.#confirm(text.slice(0, -1), kind);
+    const fault = kind === "header" ? this.#begin(text) : undefined;
+    this.#digest.add(line);
+    return this.#digest.bytes > BLOCK_BYTES_MAX ? "comes too long after the last digest" : fault;
+  }
+
+  #begin(text: string): string | undefined {
+    const { version = 0, cursor = null, ...header } = fieldsOf(text);
+    if (version > FORMAT_VERSION) return `has format version ${version}; expected at most ${FORMAT_VERSION}`;
+    const previous = this.segments.at(-1);
+    if (previous !== undefined && previous.next !== cursor) {
+      return "begins a segment at another cursor than the one at which the previous segment ended";
+    }
+    this.#header = { ...header, cursor };
+    this.#digest = new SegmentDigest();
+    return undefined;
+  }
+
+  async #confirm(text: string, kind: "check" | "end"): Promise<string | undefined> {
+    const { sha256, entries = 0, complete, cursor = null, stopped } = fieldsOf(text);
+    if ((await this.#digest.seal(text)) !== sha256) {
+      return "has another digest than the lines before it: they were altered, or some are missing";
+    }
+    if (kind === "check") return undefined;
+    const { cluster = "", settings, cursor: begins = null } = this.#header ?? {};
+    const next = complete === true ? undefined : cursor;
+    const bytes = this.bytes - this.#start;
+    this.segments.push({ start: this.#start, bytes, entries, cluster, settings, begins, next, stopped });
+    this.#start = this.bytes;
+    this.#header = undefined;
+    return undefined;
+  }
+}
+
+/** The fields that this module reads from lines of any kind. */
+interface Fields {
+  readonly version?: number;
+  readonly cluster?: string;
+  readonly settings?: unknown;
+  readonly cursor?: string | null;
+  readonly entries?: number;
+  readonly complete?: boolean;
+  readonly stopped?: string;
+  readonly sha256?: string;
+}
+
+/** Returns the fields of a line, or none if the line is not a JSON object. */
+function fieldsOf(text: string): Fields {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return {};
+  }
+}

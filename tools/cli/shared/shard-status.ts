@@ -1,0 +1,16 @@
+// Pure. Names the state of a shard's replica group, for the command line and the console.
+
+import type { ShardView } from "../../../worker/admin/admin-schemas.ts";
+
+/**
+ * `active`: a leader serves requests. `quiescent`: the shard is healthy and has no requests, so it needs no leader; the
+ * next request wakes it. `no leader`: an election is in progress, or too few replicas answer to hold one.
+ */
+export type ShardStatus = "active" | "quiescent" | "no leader";
+
+export function shardStatus({ leader, replicas }: Pick<ShardView, "leader" | "replicas">): ShardStatus {
+  if (leader !== null) return "active";
+  const answering = replicas.filter(({ error }) => error === null);
+  const hasQuorum = answering.length > replicas.length / 2;
+  return hasQuorum && answering.every(({ quiesced }) => quiesced !== false) ? "quiescent" : "no leader";
+}

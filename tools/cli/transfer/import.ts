@@ -1,0 +1,145 @@
+// `halo import`: checks the whole file, then sends one segment after another. So a file that is cut, altered or of a
+// newer format changes nothing. After an interruption, the import can be repeated from the start.
+
+import { openAsBlob } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+import { errorOfReply, type HaloError, HaloNetworkError, type Problem } from "../../../client/errors.ts";
+import { parseBody } from "../../../client/json.ts";
+import { type HaloResponse, readBytes } from "../../../client/transport.ts";
+import type { SettingTexts } from "../../../settings/portable.ts";
+import { type ImportMode, type ImportReply, importReplySchema } from "../../../worker/admin/admin-schemas.ts";
+import { checked } from "../admin.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import type { Session } from "../session.ts";
+import { type Segment, surveySegments } from "../shared/segments.ts";
+import { printable } from "../terminal/escape.ts";
+import { Progress } from "../terminal/progress.ts";
+import { formatCount } from "../terminal/units.ts";
+import { differingSettings, linesOf, writeSettings } from "./settings.ts";
+
+export interface ImportOptions {
+  readonly mode: ImportMode;
+  /**
+   * The number of segments to leave out at the start of the file, because an earlier run has imported them. Default: 0.
+   */
+  readonly skip?: number;
+  /** The file that gets the export's settings. No value is imported then. */
+  readonly settings?: string;
+  /** The environment in that file. Default: its top level. */
+  readonly env?: string;
+}
+
+type Counts = Pick<ImportReply, "entries" | "stored" | "skipped" | "expired">;
+
+/** The most attempts to send the same segment. */
+const ATTEMPTS_MAX = 5;
+/** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further attempt. */
+const PAUSE_MS = 1_000;
+
+export async function importFrom(session: Session, file: string, options: ImportOptions): Promise<void> {
+  const { out } = session;
+  const { mode, skip = 0, settings, env } = options;
+  if (env !== undefined && settings === undefined)
+    throw usageError("--env needs --settings; --profile chooses a cluster");
+  const { blob, segments } = await checkedFile(file);
+  const exported = segments[0]?.settings;
+  if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
+  const otherSettings = await differingSettings(session, exported);
+  if (otherSettings.length > 0) {
+    out.note(`the export has other values of ${otherSettings.join(", ")}: --settings <file> imports them`);
+  }
+  const progress = new Progress(out, "entries");
+  const total = segments.reduce((sum, { entries }) => sum + entries, 0);
+  const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
+  let passed = segments.slice(0, skip).reduce((before, { entries }) => before + entries, 0);
+  try {
+    for (const [at, segment] of segments.entries()) {
+      if (at < skip) continue;
+      progress.at(passed, total);
+      const counts = await oneSegment(session, { blob, segment, mode, at, progress });
+      for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
+      passed += segment.entries;
+    }
+    progress.at(passed, total);
+  } finally {
+    progress.end();
+  }
+  if (out.isJson) return out.json({ file, segments: segments.length, ...sum, otherSettings });
+  const { stored, skipped, expired } = sum;
+  out.line(
+    `${formatCount(stored)} stored, ${formatCount(skipped)} kept as they were, ${formatCount(expired)} had expired`,
+  );
+}
+
+function printChanged({ out }: Session, file: string, changed: SettingTexts): void {
+  if (out.isJson) {
+    out.json({ file, changed });
+    return;
+  }
+  for (const line of linesOf(changed)) out.line(printable(line));
+  out.line(`${printable(file)} has the settings of the export: deploy it, then import again without --settings`);
+}
+
+async function checkedFile(file: string): Promise<{ readonly blob: Blob; readonly segments: readonly Segment[] }> {
+  const blob = await openAsBlob(file).catch((error: NodeJS.ErrnoException) => {
+    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
+  });
+  const { segments, fault } = await surveySegments(blob);
+  if (fault !== undefined) throw new CliError(EXIT.failed, `malformed-import: ${file}: ${fault}; nothing was sent`);
+  if (segments.at(-1)?.next === undefined) return { blob, segments };
+  throw new CliError(
+    EXIT.failed,
+    `malformed-import: ${file} is incomplete: finish it with \`npx halo-cache export --resume\`; nothing was sent`,
+  );
+}
+
+interface Sending {
+  readonly blob: Blob;
+  readonly segment: Segment;
+  readonly mode: ImportMode;
+  readonly at: number;
+  readonly progress: Progress;
+}
+
+async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
+  const { blob, segment, at } = sending;
+  const body = blob.slice(segment.start, segment.start + segment.bytes);
+  const idempotencyKey = crypto.randomUUID();
+  for (let attempt = 1; ; attempt++) {
+    const found = await sendSegment(session, body, sending.mode, idempotencyKey);
+    if (!(found instanceof Error)) return found;
+    const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
+    if (!isTemporary) throw found;
+    if (attempt === ATTEMPTS_MAX) {
+      throw new CliError(EXIT.unavailable, `${found.message}; pass \`--skip ${at}\` to continue from here`);
+    }
+    sending.progress.note(`retrying: ${printable(found.message)}`);
+    await pause(PAUSE_MS * 2 ** attempt, undefined, { signal: session.signal });
+  }
+}
+
+/**
+ * Sends one segment. Returns the counts in the cluster's reply, or the error that ended the segment. Sending a segment
+ * again with the same idempotency key is safe in every mode.
+ */
+async function sendSegment(
+  session: Session,
+  body: Blob,
+  mode: ImportMode,
+  idempotencyKey: string,
+): Promise<Counts | HaloError> {
+  let response: HaloResponse;
+  try {
+    response = await session.request("POST", `/admin/v1/import?mode=${mode}`, body, idempotencyKey);
+  } catch (error) {
+    if (error instanceof HaloNetworkError) return error;
+    throw error;
+  }
+  const bytes = await readBytes(response.body);
+  if (response.status === 200) return checked(importReplySchema, "/admin/v1/import", parseBody<unknown>(bytes));
+  return errorOfReply(response, problemIn(response, bytes));
+}
+
+function problemIn({ headers }: HaloResponse, bytes: Uint8Array): Problem {
+  return /json/.test(headers["content-type"] ?? "") ? parseBody<Problem>(bytes) : {};
+}

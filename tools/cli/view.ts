@@ -1,0 +1,43 @@
+// Pure. What several commands derive from a view of the cluster.
+
+import type { ClusterView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+
+export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {
+  return pairs.reduce((sum, { slots }) => sum + slots, 0);
+}
+
+/** Returns why the first pending move has to wait. Undefined: no shard has reported a reason. */
+export function waitingText({ waiting = [] }: ClusterView["moves"]): string | undefined {
+  const [first] = waiting;
+  if (first === undefined) return undefined;
+  const others = waiting.length === 1 ? "" : `, and ${waiting.length - 1} more`;
+  return `slot ${first.slot} from shard ${first.from} to ${first.to}: ${first.reason}${others}`;
+}
+
+export function followerText(replica: ReplicaView): string {
+  if (replica.error !== null) return `${replica.region} ${replica.health}`;
+  const role = replica.role === "follower" ? "" : ` ${replica.role}`;
+  const doubt = replica.health === "alive" ? "" : ` ${replica.health}`;
+  return `${placeOf(replica)}${role}${doubt} (${replica.lag ?? "?"})`;
+}
+
+export function placeOf({ region, colo }: ReplicaView): string {
+  return colo === null ? region : `${region}/${colo}`;
+}
+
+/** Names shards in a sentence: "shard 0" or "shards 0, 2". */
+export function shardNames(shards: readonly { readonly shard: number }[]): string {
+  return `${shards.length === 1 ? "shard" : "shards"} ${shards.map(({ shard }) => shard).join(", ")}`;
+}
+
+/** The regions with standbys. */
+export function standbyRegions(shards: readonly Pick<ShardView, "standby">[]): readonly string[] {
+  return [...new Set(shards.flatMap(({ standby }) => standby?.region ?? []))];
+}
+
+/** The standbys that are further behind than they may be. */
+export function lateStandbys(shards: readonly Pick<ShardView, "shard" | "standby">[]) {
+  return shards.flatMap(({ shard, standby }) =>
+    standby !== undefined && standby.behindMs > standby.behindMsMax ? [{ shard, ...standby }] : [],
+  );
+}

@@ -1,0 +1,80 @@
+// What the cluster costs at list prices, estimated from its own counters.
+
+import { compact, relative, UNKNOWN } from "../format.ts";
+import { view } from "../live.ts";
+import { Bar } from "../parts/badges.tsx";
+import { usePolled } from "../parts/hooks.ts";
+import { Figure, Table } from "../parts/panel.tsx";
+import { PolledPanel } from "../parts/polled-panel.tsx";
+
+const EVERY_MS = 10_000;
+
+interface CostReply {
+  /** Cost since midnight UTC, and of 30 days. */
+  readonly today: number;
+  readonly month: number;
+  readonly causes: readonly { readonly what: string; readonly share: number; readonly advice: string }[];
+  readonly sinceMs: number | null;
+  /** The cost of one day in US dollars. */
+  readonly perDay: { readonly total: number };
+  readonly perMillion: number | null;
+  readonly requestsPerDay: number;
+  readonly lines: readonly {
+    readonly what: string;
+    readonly units: number;
+    readonly unit: string;
+    readonly usd: number;
+  }[];
+  readonly prices: { readonly asOf: string; readonly plan: string };
+  readonly unanswered: readonly string[];
+}
+
+export function CostView() {
+  const polled = usePolled<CostReply>("/admin/v1/cost", EVERY_MS);
+  return (
+    <PolledPanel title="Cost" note="at list prices, without what the plan includes" polled={polled}>
+      {({ today, month, causes, sinceMs, perDay, perMillion, requestsPerDay, lines, prices, unanswered }) => (
+        <>
+          <dl class="figures">
+            <Figure name="Today so far" value={dollars(today)} />
+            <Figure name="A month at this rate" value={dollars(month)} />
+            <Figure name="A million requests" value={dollars(perMillion)} />
+            <Figure name="Requests a day" value={compact(Math.round(requestsPerDay))} />
+            <Figure name="Counted since" value={relative(sinceMs, view.value?.atMs ?? Date.now())} />
+          </dl>
+          <Table label="What it is made of" head={["What", "A day", "Unit", "US dollars", "Share"]} numeric={[1, 3]}>
+            {lines.map(({ what, units, unit, usd }) => (
+              <tr key={what}>
+                <th scope="row">{what.replaceAll("_", " ")}</th>
+                <td class="number">{units > 0 && units < 1 ? units.toPrecision(2) : compact(Math.round(units))}</td>
+                <td class="quiet">{unit}</td>
+                <td class="number">{dollars(usd)}</td>
+                <td class="share">
+                  <Bar value={usd} max={perDay.total} label={`${what}: share of the total`} />
+                </td>
+              </tr>
+            ))}
+          </Table>
+          <Table label="What would make it cheaper" head={["Dearest", "Share", "To make it cheaper"]} numeric={[1]}>
+            {causes.map(({ what, share, advice }) => (
+              <tr key={what}>
+                <th scope="row">{what.replaceAll("_", " ")}</th>
+                <td class="number">{Math.round(100 * share)} %</td>
+                <td>{advice}</td>
+              </tr>
+            ))}
+          </Table>
+          <p class="note">
+            Prices of {prices.plan}, as of {prices.asOf}.
+            {unanswered.length > 0 && ` Not in it, because they did not answer: ${unanswered.join(", ")}.`}
+          </p>
+        </>
+      )}
+    </PolledPanel>
+  );
+}
+
+function dollars(value: number | null | undefined): string {
+  if (value === null || value === undefined) return UNKNOWN;
+  return `$${value.toFixed(value < 0.01 ? 6 : value < 1 ? 4 : 2)}`;
+}

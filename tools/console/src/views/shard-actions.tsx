@@ -1,0 +1,233 @@
+// Operations on shards. Each explains itself and asks for confirmation; a change of the topology also shows its plan.
+
+import { useState } from "preact/hooks";
+import { REGIONS } from "../../../../routing/regions/region.ts";
+import type { ReplicaView, ShardView, TransferReply } from "../../../../worker/admin/admin-schemas.ts";
+import { callJson } from "../api.ts";
+import { count, plural } from "../format.ts";
+import { slotsToMove, view } from "../live.ts";
+import { ChangeDialog, type TopologyChange } from "../parts/change-dialog.tsx";
+import { ConfirmAction } from "../parts/dialog.tsx";
+
+interface OfReplica {
+  readonly shard: ShardView;
+  readonly replica: ReplicaView;
+}
+
+export type Deed =
+  | { readonly kind: "add" | "rebalance" | "cancel" }
+  | { readonly kind: "weight" | "replicas" | "drain" | "remove"; readonly shard: ShardView }
+  | ({ readonly kind: "transfer" | "replace" } & OfReplica);
+
+interface DeedProps {
+  readonly onClose: () => void;
+}
+
+export function DeedDialog({ deed, onClose }: DeedProps & { readonly deed: Deed }) {
+  switch (deed.kind) {
+    case "add":
+      return <AddShard onClose={onClose} />;
+    case "rebalance":
+      return (
+        <ChangeDialog title="Rebalance" action="Rebalance" change={{ kind: "rebalance" }} onClose={onClose}>
+          <p>Slots move until every shard has its share by weight. Reads and writes go on meanwhile.</p>
+        </ChangeDialog>
+      );
+    case "cancel":
+      return <CancelMoves onClose={onClose} />;
+    case "weight":
+      return <Weight shard={deed.shard} onClose={onClose} />;
+    case "replicas":
+      return <ReplicaCount shard={deed.shard} onClose={onClose} />;
+    case "drain":
+      return (
+        <ChangeDialog
+          title={`Drain shard ${deed.shard.shard}`}
+          action="Drain"
+          isDangerous
+          change={{ kind: "drain_shard", shard: deed.shard.shard }}
+          onClose={onClose}
+        >
+          <p>
+            All its {plural(deed.shard.slots, "slot")} move to the other shards, with {count(deed.shard.keys)} keys. It
+            can be removed when it owns nothing. Reads and writes go on meanwhile.
+          </p>
+        </ChangeDialog>
+      );
+    case "remove":
+      return (
+        <ChangeDialog
+          title={`Remove shard ${deed.shard.shard}`}
+          action="Remove"
+          isDangerous
+          change={{ kind: "remove_shard", shard: deed.shard.shard }}
+          onClose={onClose}
+        >
+          <p>It owns no slots. Its replicas delete their data.</p>
+        </ChangeDialog>
+      );
+    case "transfer":
+      return <Transfer {...deed} onClose={onClose} />;
+    case "replace":
+      return <Replace {...deed} onClose={onClose} />;
+  }
+}
+
+function AddShard({ onClose }: DeedProps) {
+  const [weight, setWeight] = useState("1");
+  const [replicas, setReplicas] = useState(view.value?.shards[0]?.replicas.length ?? 3);
+  const number = Number(weight);
+  const change: TopologyChange | undefined = number > 0 ? { kind: "add_shard", replicas, weight: number } : undefined;
+  return (
+    <ChangeDialog title="Add a shard" action="Add shard" change={change} onClose={onClose}>
+      <p>
+        It lives where the other shards do, and gets its share of the slots from them. Reads and writes go on meanwhile.
+      </p>
+      <WeightField min={0.1} weight={weight} onChange={setWeight} />
+      <CountField replicas={replicas} onChange={setReplicas} />
+    </ChangeDialog>
+  );
+}
+
+function Weight({ shard, onClose }: DeedProps & { readonly shard: ShardView }) {
+  const [weight, setWeight] = useState(String(shard.weight));
+  const number = Number(weight);
+  const isFit = weight !== "" && number >= 0 && number <= 8;
+  const change: TopologyChange | undefined = isFit
+    ? { kind: "set_weight", shard: shard.shard, weight: number }
+    : undefined;
+  return (
+    <ChangeDialog title={`Weight of shard ${shard.shard}`} action="Set weight" change={change} onClose={onClose}>
+      <p>A shard's share of the slots goes by its weight. Weight 0 drains it.</p>
+      <WeightField min={0} weight={weight} onChange={setWeight} />
+    </ChangeDialog>
+  );
+}
+
+function Replace({ shard, replica, onClose }: DeedProps & OfReplica) {
+  const [region, setRegion] = useState(replica.region);
+  const change = { kind: "replace_replica", shard: shard.shard, replica: replica.replica, region };
+  return (
+    <ChangeDialog title={`Replace ${replica.name}`} action="Replace" isDangerous change={change} onClose={onClose}>
+      <p>
+        A new object takes its place: it learns the log from the leader, votes when it has caught up, and the old one
+        deletes its data.
+      </p>
+      <label class="field">
+        Region
+        <select value={region} onChange={(event) => setRegion(event.currentTarget.value)}>
+          {REGIONS.map((name) => (
+            <option key={name} value={name}>
+              {name}
+            </option>
+          ))}
+        </select>
+      </label>
+    </ChangeDialog>
+  );
+}
+
+function ReplicaCount({ shard, onClose }: DeedProps & { readonly shard: ShardView }) {
+  const now = shard.replicas.length;
+  const [wanted, setWanted] = useState(now);
+  const change: TopologyChange | undefined =
+    wanted === now ? undefined : { kind: "set_replicas", shard: shard.shard, replicas: wanted };
+  const isFewer = wanted < now;
+  return (
+    <ChangeDialog
+      title={`Replicas of shard ${shard.shard}`}
+      action="Set replicas"
+      isDangerous={isFewer}
+      change={change}
+      onClose={onClose}
+    >
+      <p>
+        {isFewer
+          ? "The last ones leave, one after the other, and delete their data. A leader among them hands over first."
+          : "New ones live where the others do. They learn the log from the leader, and vote when they have caught up, one after the other."}{" "}
+        Three survive one failure, five survive two. Reads and writes go on meanwhile.
+      </p>
+      <CountField now={now} replicas={wanted} onChange={setWanted} />
+    </ChangeDialog>
+  );
+}
+
+function Transfer({ shard, replica, onClose }: DeedProps & OfReplica) {
+  const work = async () => {
+    const path = `/admin/v1/shards/${shard.shard}/transfer`;
+    const body = { to: replica.replica };
+    const { leader, term } = await callJson<TransferReply>(path, { method: "POST", body });
+    return `${leader} leads shard ${shard.shard} in term ${term}.`;
+  };
+  return (
+    <ConfirmAction title={`Make ${replica.name} the leader`} action="Transfer leadership" work={work} onClose={onClose}>
+      <p>
+        {shard.leader ?? "The leader"} hands shard {shard.shard} over to {replica.name} ({replica.region}) as soon as
+        that has all of the log. Writes wait for that long; reads of the lower levels do not.
+      </p>
+    </ConfirmAction>
+  );
+}
+
+function CancelMoves({ onClose }: DeedProps) {
+  const work = async () => {
+    await callJson(`/admin/v1/topology/moves?epoch=${view.value?.epoch}`, { method: "DELETE" });
+    return "The pending moves are called off.";
+  };
+  return (
+    <ConfirmAction title="Cancel moves" action="Cancel them" isDangerous work={work} onClose={onClose}>
+      <p>
+        {plural(slotsToMove.value, "slot")} stay where they are. Those that have moved already stay where they have
+        gone.
+      </p>
+    </ConfirmAction>
+  );
+}
+
+interface WeightFieldProps {
+  readonly min: number;
+  readonly weight: string;
+  readonly onChange: (weight: string) => void;
+}
+
+function WeightField({ min, weight, onChange }: WeightFieldProps) {
+  return (
+    <label class="field">
+      Weight
+      <input
+        type="number"
+        min={min}
+        max="8"
+        step="0.1"
+        value={weight}
+        onInput={(event) => onChange(event.currentTarget.value)}
+      />
+    </label>
+  );
+}
+
+const COUNTS = [1, 3, 5];
+
+interface CountFieldProps {
+  /** The present number of replicas. Absent for a new shard. */
+  readonly now?: number;
+  readonly replicas: number;
+  readonly onChange: (replicas: number) => void;
+}
+
+function CountField({ now, replicas, onChange }: CountFieldProps) {
+  return (
+    <label class="field">
+      Replicas
+      <select value={replicas} onChange={(event) => onChange(Number(event.currentTarget.value))}>
+        {[...new Set([...COUNTS, now ?? replicas])]
+          .toSorted((one, other) => one - other)
+          .map((number) => (
+            <option key={number} value={number}>
+              {number === now ? `${number}, as now` : number}
+            </option>
+          ))}
+      </select>
+    </label>
+  );
+}

@@ -1,0 +1,59 @@
+// GET /readyz: whether the cluster answers reads and writes. It reads from the leader of every shard, and commits one
+// deletion of a key that does not exist. On Cloudflare this would cost money with each request, and needs no token, so
+// only the container has it.
+
+import { fromInside } from "../../worker/auth/binding-callers.ts";
+
+/** Sends a request to Halo's own HTTP interface. */
+export type Ask = (request: Request) => Promise<Response>;
+
+/** A check that succeeded is valid for this long, so that many probes cost no more than one a second. */
+const VALID_MS = 1_000;
+/** An empty range of keys. */
+const PROBE = "halo-readyz/probe";
+
+export class Readiness {
+  readonly #now: () => number;
+  #readyMs = Number.NEGATIVE_INFINITY;
+  #running: Promise<string | undefined> | undefined;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  /** Returns why the cluster is not ready. Undefined: it is ready. Probes that arrive together share one check. */
+  check(ask: Ask): Promise<string | undefined> {
+    if (this.#now() - this.#readyMs < VALID_MS) return Promise.resolve(undefined);
+    this.#running ??= problemOf(ask).then((problem) => {
+      this.#running = undefined;
+      if (problem === undefined) this.#readyMs = this.#now();
+      return problem;
+    });
+    return this.#running;
+  }
+}
+
+async function problemOf(ask: Ask): Promise<string | undefined> {
+  const strong = { "Halo-Consistency": "strong" };
+  const answers = await Promise.all([
+    outcome("reads", ask(ownRequest("GET", `/v1/count?prefix=${encodeURIComponent(PROBE)}`, strong))),
+    outcome("writes", ask(ownRequest("DELETE", `/v1/kv/${encodeURIComponent(PROBE)}`, {}))),
+  ]);
+  const problems = answers.filter((problem) => problem !== undefined);
+  return problems.length === 0 ? undefined : problems.join("; ");
+}
+
+/** Makes a request like that of a binding: it needs no token, and the proxy never takes it. */
+function ownRequest(method: string, path: string, headers: Record<string, string>): Request {
+  return fromInside(new Request(`http://localhost${path}`, { method, headers }));
+}
+
+async function outcome(what: string, answer: Promise<Response>): Promise<string | undefined> {
+  try {
+    const response = await answer;
+    await response.body?.cancel();
+    return response.ok ? undefined : `${what}: status ${response.status}`;
+  } catch (error) {
+    return `${what}: ${error instanceof Error ? error.name : "failed"}`;
+  }
+}

@@ -1,0 +1,41 @@
+// The settings in a container's environment. A secret may be in a file instead: HALO_TOKEN_FILE=/run/secrets/token.
+
+import { readFile } from "node:fs/promises";
+import { SETTING_NAMES } from "../../settings/read.ts";
+import { SETTINGS, type Setting } from "../../settings/table.ts";
+import { ConfigError } from "../local/config-error.ts";
+
+/** Throws a `ConfigError` if a secret's file cannot be read, or if the root token is given but empty. */
+export async function variablesOf(
+  environment: Readonly<Record<string, string | undefined>>,
+): Promise<Record<string, string>> {
+  const variables: Record<string, string> = {};
+  for (const name of SETTING_NAMES) {
+    const { isSecret }: Setting = SETTINGS[name];
+    const file = isSecret === true ? environment[`${name}_FILE`] : undefined;
+    const value = file === undefined ? environment[name] : await secretIn(file, name);
+    if (file !== undefined && environment[name] !== undefined) {
+      throw new ConfigError(`${name} and ${name}_FILE are both set: remove one of them`);
+    }
+    if (value !== undefined) variables[name] = value;
+  }
+  // A variable that compose.yaml takes from a missing variable is empty. Creating a token instead would hide that.
+  if (variables.HALO_TOKEN?.trim() === "") {
+    throw new ConfigError("HALO_TOKEN is empty: set it to the output of `openssl rand -base64 32`, or remove it");
+  }
+  return variables;
+}
+
+async function secretIn(file: string, name: string): Promise<string> {
+  let text: string;
+  try {
+    text = (await readFile(file, "utf8")).trim();
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw new ConfigError(
+      `${name}_FILE: cannot read ${file} (${code}): mount the secret there, readable for this user`,
+    );
+  }
+  if (text === "") throw new ConfigError(`${name}_FILE: ${file} is empty: write the secret into it`);
+  return text;
+}

@@ -1,0 +1,33 @@
+// The Worker of the container: Halo's own, the check of Host, and /readyz.
+
+import halo from "../../worker/index.ts";
+import { Readiness } from "./readiness.ts";
+import { requestUrl } from "./request-url.ts";
+
+export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/index.ts";
+
+const MALFORMED = "expected a path, and a Host header with a host name and an optional port\n";
+
+const readiness = new Readiness(() => Date.now());
+
+export default {
+  fetch(request: Request, env: object, context: ExecutionContext): Response | Promise<Response> {
+    const url = requestUrl(request.url, request.headers.get("host"));
+    if (url === undefined) return new Response(MALFORMED, { status: 400 });
+    // A copy of the request would have a normalized path, and would lose the body of a GET.
+    Object.defineProperty(request, "url", { value: url });
+    const isProbe = url.includes("/readyz") && new URL(url).pathname === "/readyz";
+    return isProbe ? answerProbe(env, context) : halo.fetch(request, env, context);
+  },
+};
+
+async function answerProbe(env: object, context: ExecutionContext): Promise<Response> {
+  const check = readiness.check((request) => halo.fetch(request, env, context));
+  // Other probes share the check, so it must go on if this request ends first.
+  context.waitUntil(check);
+  const problem = await check;
+  const headers = { "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff" };
+  return problem === undefined
+    ? new Response("ok\n", { headers })
+    : new Response(`not ready: ${problem}\n`, { status: 503, headers });
+}

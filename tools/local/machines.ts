@@ -1,0 +1,47 @@
+// Pure. The processes of a region cluster. A machine is a process with replicas, and an edge is one to which clients
+// connect. If the replicas of a shard share a region, that region has several machines, and each replica is on the
+// machine of its own number.
+//
+//   regions of the replicas    machines
+//   weur, enam, apac           weur, enam, apac
+//   weur, weur, weur           weur-0, weur-1, weur-2
+
+import type { Region } from "../../routing/regions/region.ts";
+import { REPLICA_COUNTS } from "../../routing/topology/cluster-config.ts";
+import { ConfigError } from "./config-error.ts";
+
+/** Replica numbers from this one on are those of read replicas. A region has them on its first machine. */
+export const VOTER_NUMBERS_END = Math.max(...REPLICA_COUNTS);
+
+export type Machine = Region | `${Region}-${number}`;
+/** The first edge is `edge`. The others have their region in their name. */
+export type Edge = "edge" | `edge-${Region}`;
+export type Place = Machine | Edge;
+
+/**
+ * Returns the machines for shards whose replicas are in these regions. Throws a `ConfigError` if some replicas share a
+ * region and others do not: two of them could then be on one machine.
+ */
+export function machinesIn(regions: readonly Region[]): readonly Machine[] {
+  const different = new Set(regions).size;
+  if (different === regions.length) return regions;
+  if (different === 1) return regions.map((region, replica) => `${region}-${replica}` as const);
+  throw new ConfigError(`regions ${regions.join(", ")}: expected the same one for all replicas, or one for each`);
+}
+
+export function isEdge(place: Place): place is Edge {
+  return place === "edge" || place.startsWith("edge-");
+}
+
+export function regionOf(machine: Machine): Region {
+  return machine.replace(/-\d+$/, "") as Region;
+}
+
+/** Returns the machine of a replica. Undefined if its region has no machine. */
+export function machineOf(
+  machines: readonly Machine[],
+  { region, replica }: { readonly region: string; readonly replica: number },
+): Machine | undefined {
+  const here = machines.filter((machine) => regionOf(machine) === region);
+  return here[replica < VOTER_NUMBERS_END ? replica % here.length : 0];
+}

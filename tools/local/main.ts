@@ -1,0 +1,76 @@
+// `npm run cluster`: starts a cluster with one process for each replica of a shard, and prints the ids of the processes,
+// so that you can kill them by hand.
+
+import { parseArgs } from "node:util";
+import { SHARDS_MAX } from "../../routing/topology/cluster-config.ts";
+import { clusterConfig, parseRegions, variablesFrom } from "./cluster-options.ts";
+import { parseCount, parsePort, runCommand, untilAskedToEnd } from "./command.ts";
+import { announce } from "./running.ts";
+import { startRegionCluster } from "./supervisor.ts";
+import { keptToken, newToken } from "./token.ts";
+
+async function main(): Promise<number> {
+  const { values } = parseArgs({
+    options: {
+      regions: { type: "string" },
+      shards: { type: "string" },
+      port: { type: "string" },
+      data: { type: "string" },
+    },
+  });
+  const regions = parseRegions(values.regions);
+  const vars = variablesFrom(process.env);
+  const { cluster: config } = clusterConfig({
+    shards: values.shards,
+    regions,
+    replicas: typeof regions === "object" ? regions.length : regions,
+    vars,
+  });
+  const asked = untilAskedToEnd();
+  const [only, ...others] = config.regions;
+  const cluster = await startRegionCluster({
+    regions:
+      only !== undefined && others.length === 0 ? Array.from({ length: config.replicas }, () => only) : config.regions,
+    shards:
+      values.shards === undefined
+        ? config.weights.length
+        : parseCount("--shards", values.shards, { min: 1, max: SHARDS_MAX }),
+    port: parsePort(values.port),
+    dataDir: values.data,
+    vars,
+    token: values.data === undefined ? newToken() : await keptToken(values.data),
+  });
+  const withdraw = await announce(cluster, process.env);
+  try {
+    const processes = cluster.pids().map(({ name, node, workerd }) => `  ${name}: node ${node}, workerd ${workerd}`);
+    console.log(`Halo is running, with a process for each replica of a shard.
+
+  URL      ${cluster.url}
+  Console  ${cluster.url}/console
+  Token    ${cluster.token}
+  Logs     ${cluster.runDir}/logs
+
+${processes.join("\n")}
+
+  curl ${cluster.url}/v1/status -H 'Authorization: Bearer ${cluster.token}'
+
+\`kill -9 <node>\` ends a machine for good; a workerd that is killed alone is respawned.
+Ctrl-C ends everything.`);
+    await asked;
+  } finally {
+    await withdraw();
+    await cluster.stop();
+  }
+  return 0;
+}
+
+const USAGE = `npm run cluster -- [options]    a cluster of several processes, to be broken by hand
+
+  --regions NAMES or N          of the replicas of a shard; default: as the settings say
+  --shards N                    default: what wrangler.toml says
+  --port N                      default: one that is free
+  --data DIR                    keeps the data, which is temporary otherwise
+
+Settings (docs/operate/settings.md) are taken from the environment.`;
+
+await runCommand(USAGE, main);

@@ -1,0 +1,52 @@
+// Lets `halo` find the clusters that run on this machine. Each cluster has a file in the user's directory, named after
+// its process id. The file contains the token, so only its owner can read it.
+
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import path from "node:path";
+import { userDirectory } from "./project.ts";
+import { isAlive } from "./runtime/processes.ts";
+import type { Endpoint } from "./status.ts";
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+function directoryOf(environment: Environment): string {
+  return path.join(userDirectory(environment), "running");
+}
+
+/**
+ * Writes the file of this process's cluster. Resolves with a function that removes the file. If writing fails, the
+ * cluster still runs, but users must give its URL to `halo`.
+ */
+export async function announce({ url, token }: Endpoint, environment: Environment): Promise<() => Promise<void>> {
+  const directory = directoryOf(environment);
+  const file = path.join(directory, `${process.pid}.json`);
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await rm(file, { force: true });
+    await writeFile(file, JSON.stringify({ url, token, startedMs: Date.now() }), { mode: 0o600 });
+  } catch (error) {
+    console.error(
+      `halo: \`npx halo-cache\` cannot find this cluster without --url: ${error instanceof Error ? error.message : error}`,
+    );
+  }
+  return () => rm(file, { force: true });
+}
+
+/** Returns the cluster that was started last. Ignores files that killed processes have left behind. */
+export async function findRunning(environment: Environment): Promise<Endpoint | undefined> {
+  const directory = directoryOf(environment);
+  const files = await readdir(directory).catch((): string[] => []);
+  const alive = files.filter((file) => isAlive(Number.parseInt(file, 10)));
+  const found = await Promise.all(alive.map((file) => endpointIn(path.join(directory, file))));
+  return found.filter((one) => one !== undefined).toSorted((one, other) => other.startedMs - one.startedMs)[0];
+}
+
+async function endpointIn(file: string): Promise<(Endpoint & { readonly startedMs: number }) | undefined> {
+  try {
+    const { url, token, startedMs } = JSON.parse(await readFile(file, "utf8"));
+    return { url: String(url), token: String(token), startedMs: Number(startedMs) };
+  } catch {
+    // Race: the file is incomplete or gone, because its cluster is just starting or ending.
+    return undefined;
+  }
+}

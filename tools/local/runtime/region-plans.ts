@@ -1,0 +1,82 @@
+// Plans the processes of a region cluster. Every machine is a Worker with its own objects of class HaloReplica, and with
+// bindings to the same class on the other machines. An edge binds to those of all machines.
+//
+//   edge ──▶ HALO_REPLICA_WEUR ──▶ machine weur ◀──▶ machine enam      each box is a Node process with its own workerd;
+//        ──▶ HALO_REPLICA_ENAM ──▶ machine enam ◀──▶ machine apac      the arrows go through Miniflare's dev registry
+//
+// The Directory runs at the first edge, so that it survives the death of any machine. If that edge is down, no client
+// reaches the cluster anyway. Reads and writes do not need the Directory.
+
+import path from "node:path";
+import { DIRECTORY_BINDING, type Region, replicaBindingName } from "../../../routing/regions/region.ts";
+import type { CheckedConfig } from "../cluster-options.ts";
+import { isEdge, machinesIn, type Place, regionOf, VOTER_NUMBERS_END } from "../machines.ts";
+import type { Site } from "../network.ts";
+import type { ObjectBinding, RuntimePlan } from "./runtime-plan.ts";
+
+export interface PlanOptions {
+  readonly config: CheckedConfig;
+  readonly sites: readonly Site[];
+  readonly workerPath: string;
+  readonly vars: Readonly<Record<string, string>>;
+  readonly dataDir: string;
+  readonly registryDirOf: (processName: string) => string;
+  /** The port of the first edge. */
+  readonly edgePort: number;
+}
+
+/**
+ * Returns the processes: first the edges, one in each of `edges`, then the machines. `regions`: those of the replicas of
+ * a shard. `name`: that of the configured Worker.
+ */
+export function sitesOf(name: string, regions: readonly Region[], edges: readonly Region[]): readonly Site[] {
+  return [
+    ...edges.map((region, at) => {
+      const place = at === 0 ? "edge" : (`edge-${region}` as const);
+      return { place, region, processName: `${name}-${place}` } as const;
+    }),
+    ...machinesIn(regions).map((place) => ({ place, region: regionOf(place), processName: `${name}-region-${place}` })),
+  ];
+}
+
+export function planSites(options: PlanOptions): ReadonlyMap<Place, RuntimePlan> {
+  const { config, workerPath, vars, dataDir, registryDirOf, edgePort } = options;
+  const objects = bindingsOf(options.sites);
+  const plan = ({ place, processName }: Site): RuntimePlan => ({
+    name: processName,
+    workerPath,
+    compatibilityDate: config.compatibilityDate,
+    compatibilityFlags: config.compatibilityFlags,
+    vars,
+    classes: config.classes,
+    objects,
+    dataDir: path.join(dataDir, processName),
+    port: place === "edge" ? edgePort : 0,
+    registryDir: registryDirOf(processName),
+  });
+  return new Map(options.sites.map((site) => [site.place, plan(site)]));
+}
+
+/** Returns the bindings, which are the same for all processes: the Directory, and the replicas of each region. */
+export function bindingsOf(sites: readonly Site[]): readonly ObjectBinding[] {
+  const directory = sites
+    .filter(({ place }) => place === "edge")
+    .map(({ processName }) => ({ binding: DIRECTORY_BINDING, className: "HaloDirectory", worker: processName }));
+  const regions = [...new Set(sites.map(({ region }) => region))];
+  return [...directory, ...regions.flatMap((region) => replicaBindings(region, sites))];
+}
+
+/** Returns the bindings to a region's replicas. They lead to the same machines as `machineOf`. */
+function replicaBindings(region: Region, sites: readonly Site[]): readonly ObjectBinding[] {
+  const here = sites.filter((site) => site.region === region);
+  const machines = here.filter(({ place }) => !isEdge(place));
+  // Replicas may be placed in a region that has only an edge. Their objects then run in its process.
+  const hosts = machines.length === 0 ? here : machines;
+  const numbered = Array.from({ length: hosts.length === 1 ? 0 : VOTER_NUMBERS_END }, (_, replica) => ({
+    binding: replicaBindingName(region, replica),
+    host: hosts[replica % hosts.length],
+  }));
+  return [{ binding: replicaBindingName(region), host: hosts[0] }, ...numbered].flatMap(({ binding, host }) =>
+    host === undefined ? [] : [{ binding, className: "HaloReplica", worker: host.processName }],
+  );
+}

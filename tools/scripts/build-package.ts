@@ -1,0 +1,137 @@
+// Builds what `npm pack` publishes, in `dist/`: a bundle for each entry point of package.json with everything that it
+// needs, the declarations, and the licences of the bundled packages. `npm pack` and `npm publish` run it first.
+
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { type BuildOptions, build, type Metafile } from "esbuild";
+import { buildConsole } from "../console/build.ts";
+import { projectRoot } from "../local/project.ts";
+
+const dist = path.join(projectRoot, "dist");
+
+/** Source of each entry point, by the name of its file in `dist/`. */
+const LIBRARY = {
+  index: "client/index.ts",
+  signing: "client/signing.ts",
+  testing: "tools/testing/index.ts",
+  hono: "client/adapters/hono.ts",
+  keyv: "client/adapters/keyv.ts",
+  unstorage: "client/adapters/unstorage.ts",
+  bentocache: "client/adapters/bentocache.ts",
+  cachified: "client/adapters/cachified.ts",
+  opennext: "client/adapters/opennext.ts",
+  astro: "client/adapters/astro.ts",
+  "react-router": "client/adapters/react-router.ts",
+};
+const WORKER = { worker: "worker/index.ts" };
+const VITEST = { vitest: "tools/cli/vitest.ts" };
+const COMMAND = { cli: "tools/cli/main.ts" };
+
+const COMMON = {
+  absWorkingDir: projectRoot,
+  bundle: true,
+  metafile: true,
+  splitting: true,
+  format: "esm",
+  target: "es2022",
+  outdir: dist,
+  chunkNames: "chunks/[name]-[hash]",
+  loader: { ".txt": "text" },
+  define: { "process.env.NODE_ENV": '"production"' },
+  legalComments: "none",
+  logLevel: "warning",
+} as const satisfies BuildOptions;
+
+/** Code at the start of the bundle that defines `require`, for bundled packages that are CommonJS modules. */
+const banner = {
+  js: 'import { createRequire as newRequire } from "node:module"; const require = newRequire(import.meta.url);',
+};
+
+rmSync(dist, { recursive: true, force: true });
+const consoleSources = await buildConsole();
+const builds = await Promise.all([
+  // The bundles of the library share chunks, so that each error of the client is the same class in all of them.
+  build({
+    ...COMMON,
+    entryPoints: LIBRARY,
+    platform: "neutral",
+    mainFields: ["module", "main"],
+    external: ["http", "url"],
+  }),
+  build({
+    ...COMMON,
+    entryPoints: WORKER,
+    // tools/cli/vitest.ts loads all modules of this folder.
+    chunkNames: "worker/[name]-[hash]",
+    platform: "browser",
+    conditions: ["workerd", "worker", "browser"],
+    external: ["cloudflare:*", "node:*", "http", "url"],
+    // `process` exists in workerd, and the first access to it evaluates 27 modules. lru-cache only asks whether it exists.
+    define: { ...COMMON.define, process: "undefined" },
+    // The users' own build decides about the whitespace. Without it, esbuild would also leave out the marks of pure
+    // calls, with which that build finds out what a Worker does not use.
+    minifyIdentifiers: true,
+    minifySyntax: true,
+  }),
+  // `module` first: the CommonJS form of jsonc-parser cannot be bundled.
+  build({ ...COMMON, entryPoints: COMMAND, platform: "node", mainFields: ["module", "main"], banner }),
+  build({ ...COMMON, entryPoints: VITEST, platform: "node", external: ["wrangler"] }),
+]);
+withoutBareImports(builds[1].metafile);
+writeLicences([...consoleSources, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))]);
+writeDeclarations({ ...LIBRARY, ...WORKER, ...VITEST });
+
+/**
+ * Removes the imports that import no name. esbuild writes them for their side effects. These modules have none, as
+ * package.json says, so Wrangler would warn of each.
+ */
+function withoutBareImports({ outputs }: Metafile): void {
+  for (const output of Object.keys(outputs)) {
+    const file = path.join(projectRoot, output);
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^import "\.[^"]+";\n/gm, ""));
+  }
+}
+
+/** Writes the licences of the bundled packages to one file, because most of them ask for a copy of their text. */
+function writeLicences(sources: readonly string[]): void {
+  const packages = new Set(sources.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []));
+  const texts = [...packages].sort().map((directory) => {
+    const { name, version, license } = JSON.parse(
+      readFileSync(path.join(projectRoot, directory, "package.json"), "utf8"),
+    );
+    const file = readdirSync(path.join(projectRoot, directory)).find((name) => /^licen[cs]e/i.test(name));
+    const text = file === undefined ? "" : readFileSync(path.join(projectRoot, directory, file), "utf8").trim();
+    return `${name} ${version} (${license})\n\n${text}\n`;
+  });
+  writeFileSync(path.join(dist, "LICENSES.txt"), texts.join(`\n${"-".repeat(80)}\n\n`));
+}
+
+/**
+ * Writes the declarations that the entry points need to `dist/types/`, and one beside each bundle: `wrangler types`
+ * refers to the bundle itself.
+ */
+function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void {
+  const all = mkdtempSync(path.join(tmpdir(), "halo-types-"));
+  const compiler = path.join(projectRoot, "node_modules/typescript/bin/tsc");
+  // Two runs, because the types of workerd and of Node do not fit into one program.
+  for (const project of ["tools/scripts/tsconfig.package.json", "tools/cli/tsconfig.package.json"])
+    execFileSync(process.execPath, [compiler, "-p", project, "--outDir", all], { cwd: projectRoot, stdio: "inherit" });
+  const files = new Set(Object.values(entryPoints).map((source) => source.replace(/\.ts$/, ".d.ts")));
+  // This loop also reaches the files that it adds to the set.
+  for (const file of files) {
+    const target = path.join(dist, "types", file);
+    cpSync(path.join(all, file), target);
+    const text = readFileSync(target, "utf8");
+    for (const [, at = ""] of text.matchAll(/"(\.[^"]+)\.ts"/g)) files.add(path.join(path.dirname(file), `${at}.d.ts`));
+    // Users' compilers look for `x.d.ts` where a declaration imports `x.js`.
+    writeFileSync(target, text.replaceAll(/"(\.[^"]+)\.ts"/g, '"$1.js"'));
+  }
+  rmSync(all, { recursive: true });
+  for (const [name, source] of Object.entries(entryPoints)) {
+    const types = `./types/${source.replace(/\.ts$/, ".js")}`;
+    const more = source === WORKER.worker ? `export { default } from "${types}";\n` : "";
+    writeFileSync(path.join(dist, `${name}.d.ts`), `export * from "${types}";\n${more}`);
+  }
+}

@@ -1,0 +1,19 @@
+// `npm run generate`: writes the generated parts of docs/ and package.json. Run it after you change a setting, route,
+// header, problem, command or metric.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { projectRoot } from "../local/project.ts";
+import { readWorkerConfig, TOKEN_VARIABLE } from "../local/worker-config.ts";
+import { TABLES, withTables } from "./reference-tables.ts";
+import { bindingDescriptions, settingsPage } from "./settings-page.ts";
+
+function rewrite(name: string, change: (text: string) => string): void {
+  const file = path.join(projectRoot, name);
+  writeFileSync(file, change(readFileSync(file, "utf8")));
+}
+
+const bindings = bindingDescriptions([TOKEN_VARIABLE, ...Object.keys(readWorkerConfig().vars)]);
+rewrite("package.json", (text) => `${JSON.stringify({ ...JSON.parse(text), cloudflare: { bindings } }, null, 2)}\n`);
+rewrite("docs/operate/settings.md", () => settingsPage());
+for (const page of Object.keys(TABLES)) rewrite(page, (text) => withTables(page, text));

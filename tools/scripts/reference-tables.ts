@@ -1,0 +1,112 @@
+// The tables in docs/ that are generated from code: routes, headers and problems of the API, commands of the CLI, and
+// metrics. Each table is between two marks in its page. `npm run generate` (generate.ts) writes them, and `npm run
+// settings` (settings.ts) writes the settings.
+
+import type { Command } from "commander";
+import { PROBLEMS } from "../../common/http/problem.ts";
+import { ROUTES } from "../../worker/admin/all-routes.ts";
+import { openApiDocument } from "../../worker/admin/openapi.ts";
+import { type Route, templateOf } from "../../worker/router/route.ts";
+import { EVERY_REQUEST, HEADERS, type HeaderName } from "../../worker/router/route-headers.ts";
+import { METRICS } from "../../worker/telemetry/catalogue.ts";
+import { createProgram } from "../cli/program.ts";
+import { markdownTable } from "./markdown-table.ts";
+
+/** The functions that write the tables, by page, then by the name in the table's marks. */
+export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
+  "docs/use/api.md": { routes, headers, problems },
+  "docs/operate/cli.md": { commands },
+  "docs/operate/metrics.md": {
+    "metrics of an isolate": () => metrics("halo_edge_"),
+    "metrics of replicas": () => metrics("halo_replica_"),
+  },
+};
+
+/** Returns the page's text with its tables regenerated. */
+export function withTables(page: string, text: string): string {
+  return Object.entries(TABLES[page] ?? {}).reduce((before, [name, table]) => {
+    const [begin, end] = [`<!-- ${name}: written by npm run generate -->`, `<!-- ${name}: end -->`];
+    const [head, rest] = before.split(begin);
+    const tail = rest?.split(end)[1];
+    if (head === undefined || tail === undefined) throw new Error(`${page} has no place for the table "${name}"`);
+    return `${head}${begin}\n\n${table()}\n\n${end}${tail}`;
+  }, text);
+}
+
+function routes(): string {
+  const rows = ROUTES.flatMap((route) =>
+    Object.entries(route.methods).map(([method, { scope, summary }]) => [
+      `\`${method} ${templateOf(route)}\``,
+      [scope].flat().join(", "),
+      summary,
+    ]),
+  );
+  return markdownTable(["request", "scope", "does"], rows);
+}
+
+function headers(): string {
+  const contract = JSON.stringify(openApiDocument());
+  const isInReplies = (name: string) => contract.includes(`"#/components/headers/${name}"`);
+  const rows = Object.entries(HEADERS).map(([name, meaning]) => [
+    `\`${name}\``,
+    EVERY_REQUEST.includes(name as HeaderName)
+      ? "all"
+      : ROUTES.flatMap((route) => takersOf(route, name as HeaderName)).join(", "),
+    isInReplies(name) ? "yes" : "",
+    meaning,
+  ]);
+  return markdownTable(["header", "in requests to", "in replies", "meaning"], rows);
+}
+
+/**
+ * Returns the route and its methods that read the header, such as `kv (GET, HEAD)`, or only `kv` if all its methods do.
+ */
+function takersOf({ path, methods }: Route, header: HeaderName): string[] {
+  const all = Object.entries(methods);
+  const taking = all.filter(([, operation]) => operation.headers.includes(header)).map(([method]) => method);
+  const name = path.replace(/^\/|v1\/|\/$/g, "");
+  if (taking.length === 0) return [];
+  return [taking.length === all.length ? name : `${name} (${taking.join(", ")})`];
+}
+
+function problems(): string {
+  const rows = Object.entries(PROBLEMS).map(([slug, { status, title }]) => [`\`${slug}\``, String(status), title]);
+  return markdownTable(["type", "status", "meaning"], rows);
+}
+
+/** Commands that the table leaves out. The completion library adds `complete`, which users never type. */
+const HIDDEN = ["complete"];
+
+function commands(): string {
+  const { stdin, stdout, stderr } = process;
+  const { signal } = new AbortController();
+  const program = createProgram({ stdin, stdout, stderr, environment: {}, signal });
+  const listed = program.commands.filter((command) => !HIDDEN.includes(command.name()));
+  return markdownTable(
+    ["command", "does", "options"],
+    listed.flatMap((command) => commandRows(command, "")),
+  );
+}
+
+function commandRows(command: Command, before: string): string[][] {
+  const name = `${before}${command.name()}`;
+  if (command.commands.length > 0) return command.commands.flatMap((each) => commandRows(each, `${name} `));
+  const taken = command.registeredArguments.map((argument) => {
+    const words = `${argument.name()}${argument.variadic ? "..." : ""}`;
+    return argument.required ? ` <${words}>` : ` [${words}]`;
+  });
+  const options = command.options.map(({ long }) => `\`${long}\``);
+  return [[`\`${name}${taken.join("")}\``, command.description(), options.join(" ")]];
+}
+
+function metrics(prefix: string): string {
+  const rows = Object.entries(METRICS)
+    .filter(([name]) => name.startsWith(prefix))
+    .map(([name, { kind, labels, help }]) => [
+      `\`${name}\``,
+      kind,
+      labels.map((label) => `\`${label}\``).join(", "),
+      help,
+    ]);
+  return markdownTable(["metric", "kind", "labels", "meaning"], rows);
+}

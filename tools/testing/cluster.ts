@@ -1,0 +1,114 @@
+// A cluster of one replica in memory: the code of the edge and of the replica as in production, without a network
+// between them. So a test meets the same answers, limits and errors as a deployment.
+
+import type { HaloBinding } from "../../client/transport.ts";
+import { replicaSettings } from "../../durable/object/replica-settings.ts";
+import { Ownership } from "../../durable/shard/ownership.ts";
+import { ShardReplica } from "../../durable/shard/shard-replica.ts";
+import { pack, unpack } from "../../durable/wire/codec.ts";
+import { RoundRobin } from "../../routing/balancing/load-balancer.ts";
+import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
+import { foundingTopologyOf } from "../../routing/topology/bootstrap-topology.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
+import { TopologyView } from "../../routing/topology/topology-view.ts";
+import { readSettings } from "../../settings/read.ts";
+import { createApp } from "../../worker/app.ts";
+import { edgeConfigOf } from "../../worker/config.ts";
+import { answerBinding } from "../../worker/entrypoint.ts";
+import type { ReplicaPort, Timers } from "../../worker/shards/ports.ts";
+import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
+import type { SkippingClock } from "./clock.ts";
+import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
+
+// Loads these modules in advance. They would be loaded at their first use, which takes real time, and a test with
+// fake timers would not wait for it.
+await import("../../worker/v1/other-routes.ts");
+await import("../../client/responses/client.ts");
+
+/** The most bytes of log that the replica keeps in memory: more than it can have proposed and not applied yet. */
+const LOG_BYTES_MAX = 16 * 1_048_576;
+
+export function createCluster(clock: SkippingClock): HaloBinding {
+  const read = readSettings({ HALO_CLUSTER: "test", HALO_SHARDS: "1", HALO_REPLICAS: "1" });
+  if (!read.ok) throw new Error(read.problems.join("; "));
+  const { settings } = read;
+  const config = edgeConfigOf(settings);
+  const topology = foundingTopologyOf(config.cluster);
+  const app = createApp({
+    config,
+    port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),
+    topology: new TopologyHolder(new TopologyView(topology)),
+    timers: edgeTimers(clock),
+    balancer: new RoundRobin(),
+    loads: new ReplicaLoads(),
+    now: clock.now,
+    random: Math.random,
+    admin: { read: async () => topology, change: unsupported, pauseBackground: unsupported },
+    replicas: { transferLeadership: unsupported, pauseBackground: unsupported },
+    onInternalError: (name) => console.error(`halo: unexpected ${name} in the test Halo`),
+  });
+  return { request: (request) => answerBinding((sent) => app.fetch(sent), request) };
+}
+
+/**
+ * The timers of the edge, except those that end a call to a silent replica: this replica always answers. With those
+ * timers, a test that skips an hour would end every call that waits for a few seconds of that hour.
+ */
+function edgeTimers(clock: SkippingClock): Timers {
+  return { after: (ms, run, isCalling) => (isCalling === true ? () => undefined : clock.after(ms, run)) };
+}
+
+function createReplica(
+  clock: SkippingClock,
+  ownership: Ownership,
+  settings: ReturnType<typeof replicaSettings>,
+): ShardReplica {
+  const [placed] = ownership.placed(0);
+  if (placed === undefined) throw new Error("a topology has at least one replica");
+  const options = {
+    ...placed,
+    ...settings,
+    shard: 0,
+    random: Math.random,
+    checkpoints: NO_CHECKPOINTS,
+    // The replica must not hold writes back to send them in larger batches: under a test's fake timers, they would
+    // hang.
+    gathersWrites: false,
+    limits: { logCacheBytesMax: LOG_BYTES_MAX },
+  };
+  return new ShardReplica(options, {
+    storage: forgetfulStorage(memberId(placed)),
+    transport: { send: unsupported, sendSnapshotPart: unsupported, ping: unsupported },
+    timers: clock,
+    ownership,
+    restart(error) {
+      throw error;
+    },
+  });
+}
+
+function portOf(replica: ShardReplica): ReplicaPort {
+  return {
+    read: async (_, request) => sent(await replica.read(sent(request))),
+    write: async (_, request) => sent(await replica.write(sent(request))),
+    batch: async (_, request) => sent(await replica.batch(sent(request))),
+    fill: async (_, request) => sent(await replica.fill(sent(request))),
+    scan: async (_, request) => sent(await replica.scan(sent(request))),
+    purge: async (_, request) => sent(await replica.purge(sent(request))),
+    part: async (_, request) => sent(await replica.part(sent(request))),
+    suspect: (_, request) => replica.suspect(request),
+    status: async (_, request) => replica.status(request),
+  };
+}
+
+/**
+ * Returns a copy of the message, as the other side would receive it. Without a copy, the other side could change the
+ * sender's bytes.
+ */
+function sent<Message extends object>(message: Message): Message {
+  return unpack(structuredClone(pack(message)));
+}
+
+function unsupported(): Promise<never> {
+  return Promise.reject(new Error("a test Halo has one replica, which cannot be administered"));
+}

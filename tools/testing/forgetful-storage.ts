@@ -1,0 +1,71 @@
+// The storage of a replica that never restarts and takes no checkpoint. Its store and the end of its log are in memory,
+// so nothing that it writes is ever read.
+
+import type { HardState } from "../../durable/raft/log/log-reader.ts";
+import type { CheckpointLimits } from "../../durable/shard/maintenance/checkpoint-limits.ts";
+import type { ReplicaStorage } from "../../durable/shard/ports.ts";
+import { EMPTY_STORE_STATE } from "../../durable/store/store.ts";
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+export const NO_CHECKPOINTS: CheckpointLimits = {
+  dirtyKeys: NEVER,
+  dirtyBytes: NEVER,
+  logBytes: NEVER,
+  sliceRows: NEVER,
+  sliceBytes: NEVER,
+  entriesKept: NEVER,
+  snapshotHoldBytes: NEVER,
+};
+
+function unused(): never {
+  throw new Error("halo: the replica of a test Halo reads no log and takes no checkpoint");
+}
+
+/** Creates the storage. `member`: the only member of the replica's group. */
+export function forgetfulStorage(member: string): ReplicaStorage {
+  let hardState: HardState = { term: 0, quiesced: true };
+  let lastIndex = 0;
+  return {
+    get hardState() {
+      return hardState;
+    },
+    get lastIndex() {
+      return lastIndex;
+    },
+    snapshot: { index: 0, term: 0, membership: { voters: [member], learners: [] } },
+    commitIndex: 0,
+    checkpointIndex: 0,
+    checkpointState: EMPTY_STORE_STATE,
+    rowsWritten: 0,
+    logBytes: 0,
+    logBytesAfter: () => 0,
+    recovered: undefined,
+    saveHardState(state) {
+      hardState = state;
+    },
+    appendLog(entries) {
+      lastIndex = entries.at(-1)?.index ?? lastIndex;
+    },
+    assertNotFenced() {},
+    term: () => undefined,
+    entries: unused,
+    configEntries: () => [],
+    entry: () => undefined,
+    peek: () => undefined,
+    idempotency: () => undefined,
+    records: () => [],
+    heads: () => [],
+    headsAfter: () => [],
+    marks: () => [],
+    condemn: unused,
+    stageRows: unused,
+    saveCheckpoint: unused,
+    tidy: unused,
+    compactLog: unused,
+    exportChunk: unused,
+    beginImport: unused,
+    importChunk: unused,
+    finishImport: unused,
+  };
+}

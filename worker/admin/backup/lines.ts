@@ -1,0 +1,37 @@
+// Splits a stream of bytes into lines of limited length.
+
+import { GrowingBytes } from "../../http/growing-bytes.ts";
+
+const NEWLINE = 0x0a;
+
+/**
+ * Returns the lines. Each has its newline, except the last line of a stream that ends without one. `broken`: the stream
+ * has failed.
+ */
+export async function* linesOf(
+  body: ReadableStream<Uint8Array>,
+  lineBytesMax: number,
+): AsyncGenerator<Uint8Array | "too_long" | "broken", void> {
+  const reader = body.getReader();
+  const line = new GrowingBytes(lineBytesMax);
+  try {
+    for (;;) {
+      // Reading a body fails only if the client disconnects or breaks the framing.
+      const read = await reader.read().catch(() => "broken" as const);
+      if (read === "broken") return yield "broken";
+      if (read.done) break;
+      const chunk = read.value;
+      for (let at = 0; at < chunk.byteLength; ) {
+        const end = chunk.indexOf(NEWLINE, at);
+        const piece = chunk.subarray(at, end === -1 ? undefined : end + 1);
+        if (line.add(piece).byteLength > 0) return yield "too_long";
+        at += piece.byteLength;
+        if (end !== -1) yield line.take();
+      }
+    }
+    if (line.length > 0) yield line.take();
+  } finally {
+    // The rest of the body stays unread; ../../router/unread-body.ts reads it before the reply leaves.
+    reader.releaseLock();
+  }
+}

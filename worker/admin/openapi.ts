@@ -1,0 +1,230 @@
+// GET /openapi.json: the API's contract (OpenAPI 3.1), generated from the route table and the schemas that check
+// requests.
+
+import * as z from "zod";
+import { PROBLEM_CONTENT_TYPE, PROBLEM_TYPE_PREFIX, PROBLEMS, type ProblemSlug } from "../../common/http/problem.ts";
+import { VERSION } from "../../common/version.ts";
+import {
+  type Content,
+  type Method,
+  type Route,
+  type RouteOperation,
+  type RouteReply,
+  templateOf,
+} from "../router/route.ts";
+import { EVERY_REPLY, EVERY_REQUEST, HEADERS, type HeaderName, NUMERIC_HEADERS } from "../router/route-headers.ts";
+import { components } from "../v1/schemas/schema-parts.ts";
+import { ROUTES } from "./all-routes.ts";
+
+/** Problems that every request can have. */
+const COMMON_PROBLEMS: readonly ProblemSlug[] = [
+  "unauthorized",
+  "forbidden",
+  "rate-limited",
+  "no-token-configured",
+  "misconfigured",
+  "internal",
+];
+const VERSION_HEADERS = ["ETag", "Halo-Source-Version"] as const;
+const RETRY = ["Retry-After"] as const;
+const PROBLEM_HEADERS: Readonly<Partial<Record<ProblemSlug, readonly HeaderName[]>>> = {
+  unauthorized: ["WWW-Authenticate"],
+  forbidden: ["WWW-Authenticate"],
+  "rate-limited": ["Retry-After", "RateLimit", "RateLimit-Policy"],
+  "method-not-allowed": ["Allow"],
+  "precondition-failed": VERSION_HEADERS,
+  "not-a-number": ["ETag"],
+  "fill-refused": ["ETag"],
+  "range-not-satisfiable": ["Content-Range"],
+  "lock-held": RETRY,
+  "purge-incomplete": RETRY,
+  "import-incomplete": RETRY,
+  "unknown-outcome": RETRY,
+  "too-many-streams": RETRY,
+  unavailable: RETRY,
+  overloaded: RETRY,
+};
+const SIGNED_URL_OPERATIONS: ReadonlySet<string> = new Set(["getValue", "headValue", "putValue"]);
+const REFERENCE = "#/components/schemas/";
+const IN_PATH = { in: "path", required: true } as const;
+const NUMBER = { type: "integer", minimum: 0 } as const;
+const TEXT = { type: "string" } as const;
+const BYTES = { type: "string", format: "binary" } as const;
+
+let document: object | undefined;
+
+/** Returns the document. The first call builds it, and later calls return the same object. */
+export function openApiDocument(): object {
+  document ??= {
+    openapi: "3.1.0",
+    info: {
+      title: "Halo",
+      version: VERSION,
+      description: "A highly available, low-latency edge cache. What the fields and headers mean: docs/use/api.md.",
+      license: { name: "MIT", identifier: "MIT" },
+    },
+    servers: [{ url: "/" }],
+    security: [{ token: [] }],
+    paths: Object.fromEntries(ROUTES.map((route) => [templateOf(route), pathItem(route)])),
+    components: {
+      securitySchemes: {
+        token: {
+          type: "http",
+          scheme: "bearer",
+          description:
+            "A root token, a scoped token (halo_…) or a signed one (JWT); listed are the scopes that it needs",
+        },
+        signedUrl: {
+          type: "apiKey",
+          in: "query",
+          name: "halo-signature",
+          description:
+            "With halo-expires, and halo-namespace unless it is the default: the right to one key and method",
+        },
+      },
+      schemas: schemas(),
+      headers: mapValues(HEADERS, (description, name) => ({ description, schema: schemaOfHeader(name) })),
+      responses: Object.fromEntries(slugs().map((slug) => [slug, problemResponse(slug)])),
+    },
+  };
+  return document;
+}
+
+function slugs(): readonly ProblemSlug[] {
+  return Object.keys(PROBLEMS) as ProblemSlug[];
+}
+
+function schemas(): object {
+  const { schemas: found } = z.toJSONSchema(components, { io: "input", uri: (id) => `${REFERENCE}${id}` });
+  return Object.fromEntries(Object.entries(found).map(([id, { $schema: _, $id: __, ...schema }]) => [id, schema]));
+}
+
+function pathItem({ path, parameter, methods }: Route): object {
+  const operations = Object.entries(methods).map(([method, operation]) => [
+    method.toLowerCase(),
+    operationObject(method as Method, operation),
+  ]);
+  const numbers = [...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, ...IN_PATH, schema: NUMBER }));
+  const description = "Percent-encoded UTF-8, slashes as they are";
+  const named = parameter === undefined ? [] : [{ name: parameter, ...IN_PATH, schema: TEXT, description }];
+  const parameters = [...numbers, ...named];
+  if (parameters.length === 0) return Object.fromEntries(operations);
+  return { parameters, ...Object.fromEntries(operations) };
+}
+
+function operationObject(method: Method, operation: RouteOperation): object {
+  const { id, summary, headers, query, body, replies, problems } = operation;
+  const parameters = [
+    ...[...headers, ...EVERY_REQUEST].map((name) => ({
+      name,
+      in: "header",
+      description: HEADERS[name],
+      schema: schemaOfHeader(name),
+    })),
+    ...Object.entries(query?.shape ?? {}).map(([name, schema]) => ({
+      name,
+      in: "query",
+      schema: inlineSchema(schema as z.ZodType),
+    })),
+  ];
+  return {
+    operationId: id,
+    summary,
+    security: securityOf(operation),
+    parameters,
+    ...(body === undefined
+      ? {}
+      : { requestBody: { required: body.isOptional !== true, content: requestContentOf(body.schema) } }),
+    responses: { ...mapValues(replies, (reply) => replyObject(method, reply)), ...problemReplies(problems) },
+  };
+}
+
+/** The ways to authenticate, one in each element. */
+function securityOf({ id, scope }: RouteOperation): readonly object[] {
+  const tokens = [scope].flat().map((one) => ({ token: [one] }));
+  return SIGNED_URL_OPERATIONS.has(id) ? [...tokens, { signedUrl: [] }] : tokens;
+}
+
+function replyObject(method: Method, { description, headers, body }: RouteReply): object {
+  return {
+    description,
+    headers: headersObject(headers),
+    ...(body === undefined || method === "HEAD" ? {} : { content: contentOf(body) }),
+  };
+}
+
+function schemaOfHeader(name: HeaderName): object {
+  return NUMERIC_HEADERS.has(name) ? NUMBER : TEXT;
+}
+
+function headersObject(names: readonly HeaderName[] = []): object {
+  return Object.fromEntries([...names, ...EVERY_REPLY].map((name) => [name, { $ref: `#/components/headers/${name}` }]));
+}
+
+/**
+ * The media types of a request body. Without an explicit type and schema, generated clients would send the bytes as a
+ * JSON string.
+ */
+function requestContentOf(body: z.ZodType | Content): object {
+  if (body === "lines") return { "application/x-ndjson": { schema: BYTES } };
+  // The media types in this line are examples, because every content type is accepted.
+  if (body === "bytes") return { "application/octet-stream": { schema: BYTES }, "text/plain": { schema: TEXT } };
+  return contentOf(body);
+}
+
+function contentOf(body: z.ZodType | Content): object {
+  switch (body) {
+    case "bytes":
+      return { "*/*": { schema: BYTES } };
+    case "events":
+      return { "text/event-stream": { schema: TEXT } };
+    case "metrics":
+      return { "text/plain": { schema: TEXT }, "application/openmetrics-text": { schema: TEXT } };
+    case "lines":
+      return { "application/x-ndjson": { schema: TEXT } };
+    default:
+      return { "application/json": { schema: inlineSchema(body) } };
+  }
+}
+
+/** Returns the schema, or a reference to it if it has a name. */
+function inlineSchema(schema: z.ZodType): object {
+  const id = components.get(schema)?.id;
+  if (id !== undefined) return { $ref: `${REFERENCE}${id}` };
+  const { $schema: _, ...found } = z.toJSONSchema(schema, { io: "input" });
+  return found;
+}
+
+/** Groups problems by status: OpenAPI allows one response for each. */
+function problemReplies(problems: readonly ProblemSlug[]): object {
+  const all = [...new Set([...problems, ...COMMON_PROBLEMS])];
+  const byStatus = Map.groupBy(all, (slug) => PROBLEMS[slug].status);
+  return Object.fromEntries(
+    [...byStatus].map(([status, list]) => {
+      const [only] = list;
+      if (list.length === 1 && only !== undefined) return [status, { $ref: `#/components/responses/${only}` }];
+      return [status, problemsObject(list.map((slug) => PROBLEMS[slug].title).join("; "), list)];
+    }),
+  );
+}
+
+function problemResponse(slug: ProblemSlug): object {
+  return problemsObject(PROBLEMS[slug].title, [slug]);
+}
+
+function problemsObject(description: string, list: readonly ProblemSlug[]): object {
+  const type = { enum: list.map((slug) => `${PROBLEM_TYPE_PREFIX}${slug}`) };
+  const schema = { allOf: [{ $ref: `${REFERENCE}Problem` }, { properties: { type } }] };
+  return {
+    description,
+    headers: headersObject(list.flatMap((slug) => PROBLEM_HEADERS[slug] ?? [])),
+    content: { [PROBLEM_CONTENT_TYPE]: { schema } },
+  };
+}
+
+function mapValues<Name extends string, From, To>(
+  record: Readonly<Record<Name, From>>,
+  map: (value: From, name: Name) => To,
+): Record<string, To> {
+  return Object.fromEntries(Object.entries<From>(record).map(([name, value]) => [name, map(value, name as Name)]));
+}

@@ -1,0 +1,230 @@
+// Builds the view of the cluster for operators, from the Directory's topology and the status of every replica. A
+// replica that does not answer is listed with the reason. Asking for a status wakes no sleeping group.
+
+import { isolateId } from "../../../common/isolate.ts";
+import { inTime } from "../../../common/time/in-time.ts";
+import { VERSION } from "../../../common/version.ts";
+import type { HealthView } from "../../../durable/wire/health-protocol.ts";
+import { addedHits } from "../../../durable/wire/hit-counts.ts";
+import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import { hexHasSlot } from "../../../routing/slots.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import {
+  type ShardView as ListedShard,
+  type ReplicaView as Placed,
+  TopologyView,
+} from "../../../routing/topology/topology-view.ts";
+import { underReplicated } from "../../health-check/health-check.ts";
+import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
+import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS, type StatusDeps } from "./status.ts";
+import { progressOf, type TopologyDeps } from "./topology.ts";
+
+export interface ClusterViewDeps extends StatusDeps {
+  readonly admin: Pick<TopologyDeps["admin"], "read">;
+  /** The consistency level and the balance policy of requests that name none. */
+  readonly defaults: ClusterView["defaults"];
+  now(): number;
+}
+
+/** The data that a view is built from. */
+export interface Findings {
+  readonly view: TopologyView;
+  /** The report of each replica, by its name. */
+  readonly reports: ReadonlyMap<string, ReplicaReport>;
+  /** The health of the replicas, as the Directory knows it. Null: the Directory did not answer. */
+  readonly health: HealthView | null;
+}
+
+export async function readClusterView(deps: ClusterViewDeps): Promise<ClusterView> {
+  const { topology, health } = await readDirectory(deps);
+  const replicas = topology.shards.flatMap((shard) =>
+    shard.replicas.map((placed) => ({ ...placed, shard: shard.shard })),
+  );
+  const wishes = { wantsColo: true, isolate: isolateId() } as const;
+  const reports = await Promise.all(replicas.map((address) => replicaReport(deps, address, wishes)));
+  const byName = new Map(reports.map((report) => [report.name, report]));
+  return {
+    version: VERSION,
+    defaults: deps.defaults,
+    atMs: deps.now(),
+    background: { paused: health?.pausedUntilMs !== undefined, untilMs: health?.pausedUntilMs ?? null },
+    ...clusterViewOf({ view: topology, reports: byName, health }),
+  };
+}
+
+/**
+ * Returns the Directory's topology, and installs it in this edge. If the Directory does not answer, returns the edge's
+ * own. The two may differ in epoch 0: the edge takes the regions from the variables, and the Directory knows those with
+ * which the cluster was founded.
+ */
+export async function readTopology({ admin, topology, timers }: ClusterViewDeps): Promise<TopologyView> {
+  const document = await inTime(admin.read(), STATUS_DEADLINE_MS, timers);
+  topology.maybeInstall(document);
+  const isFirst = document?.epoch === 0 && topology.view.epoch === 0;
+  return isFirst ? new TopologyView(document) : topology.view;
+}
+
+async function readDirectory(deps: ClusterViewDeps): Promise<{ topology: TopologyView; health: HealthView | null }> {
+  const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
+  return { topology, health };
+}
+
+/** Builds the part of the view that depends only on the findings. */
+export function clusterViewOf({
+  view,
+  reports,
+  health,
+}: Findings): Omit<ClusterView, "version" | "defaults" | "atMs" | "background"> {
+  const { topology, epoch } = view;
+  const doubts = new Map((health?.doubted ?? []).map(({ name, state }) => [name, state]));
+  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, doubts));
+  return {
+    cluster: topology.cluster,
+    epoch,
+    moves: { ...progressOf(topology), ...waitingAmong(view, reports) },
+    hits: addedHits([...reports.values()].flatMap((report) => ("error" in report ? [] : report.hits))),
+    underReplicated: view.shards.flatMap((shard) => underReplicated({ shard, answers: answersOf(shard, reports) })),
+    ...ownershipAmong(view, reports),
+    shards,
+  };
+}
+
+/**
+ * Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are skipped.
+ * Race: a replica that lags, or has hibernated and forgotten its commit index, may not have applied the last move. So
+ * only a leader that has applied its whole log is judged by slots that have moved.
+ */
+function ownershipAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView, "ownership"> {
+  const { slots, moves = [], cancelled = [] } = view.topology;
+  const moving = new Set([...moves, ...cancelled].map(({ slot }) => slot));
+  const resting = [...slots.keys()].filter((slot) => !moving.has(slot));
+  const differences = view.shards.flatMap((listed) => {
+    const statuses = [...answersOf(listed, reports).values()];
+    const best = leaderAmong(statuses) ?? statuses.toSorted((one, other) => other.appliedIndex - one.appliedIndex)[0];
+    if (best?.ownedSlots === undefined) return [];
+    const { appliedIndex, lastIndex, ownedSlots, role } = best;
+    const isCurrent = role === "leader" && appliedIndex === lastIndex;
+    return resting
+      .filter((slot) => isCurrent || view.movedAt(slot) === 0)
+      .map((slot) => ({ slot, isOwned: hexHasSlot(ownedSlots, slot) }))
+      .filter(({ slot, isOwned }) => isOwned !== (slots[slot] === listed.shard));
+  });
+  const slotsWith = (owned: boolean) =>
+    [...new Set(differences.flatMap(({ slot, isOwned }) => (isOwned === owned ? [slot] : [])))].sort((a, b) => a - b);
+  const [unowned, conflicting] = [slotsWith(false), slotsWith(true)];
+  return unowned.length + conflicting.length === 0 ? {} : { ownership: { unowned, conflicting } };
+}
+
+/** Returns the moves that wait for room in their target shard. The leaders of the source shards report them. */
+function waitingAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView["moves"], "waiting"> {
+  const waiting = view.shards.flatMap((listed) => {
+    const leader = leaderAmong([...answersOf(listed, reports).values()]);
+    return (leader?.moves?.waiting ?? []).map(({ slot, to, reason }) => ({ slot, from: listed.shard, to, reason }));
+  });
+  return waiting.length === 0 ? {} : { waiting };
+}
+
+type Doubts = ReadonlyMap<string, "suspect" | "dead">;
+
+function shardViewOf(
+  listed: ListedShard,
+  { slots }: Topology,
+  reports: Findings["reports"],
+  doubts: Doubts,
+): ShardView {
+  const { shard, weight, replicas } = listed;
+  const owned = slots.filter((owner) => owner === shard).length;
+  const statuses = [...answersOf(listed, reports).values()];
+  const leader = leaderAmong(statuses);
+  // Without a leader, the replica with the highest commit index has the latest state of the shard.
+  const best = leader ?? statuses.toSorted((one, other) => other.commitIndex - one.commitIndex)[0];
+  return {
+    shard,
+    weight,
+    slots: owned,
+    state: owned === 0 ? "empty" : weight === 0 ? "draining" : "active",
+    leader: leader?.name ?? null,
+    term: best?.term ?? null,
+    keys: best?.keys ?? 0,
+    bytes: best?.bytes ?? 0,
+    standby: standbyAmong(statuses),
+    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, doubts)),
+  };
+}
+
+/** What the replicas know of the standby. Only one of them knows what it lacks: the leader, or the last one. */
+function standbyAmong(statuses: readonly ReplicaStatus[]): ReplicaStatus["standby"] {
+  return statuses.flatMap(({ standby }) => standby ?? []).toSorted((one, other) => other.behindMs - one.behindMs)[0];
+}
+
+function answersOf({ replicas }: ListedShard, reports: Findings["reports"]): ReadonlyMap<string, ReplicaStatus> {
+  const answers = new Map<string, ReplicaStatus>();
+  for (const { name } of replicas) {
+    const report = reports.get(name);
+    if (report !== undefined && !("error" in report)) answers.set(name, report);
+  }
+  return answers;
+}
+
+/** Returns the leader with the highest term. A deposed leader may still report that it leads. */
+function leaderAmong(statuses: readonly ReplicaStatus[]): ReplicaStatus | undefined {
+  return statuses.filter(({ role }) => role === "leader").toSorted((one, other) => other.term - one.term)[0];
+}
+
+function replicaViewOf(
+  shard: number,
+  { name, replica, generation, region }: Placed,
+  report: ReplicaReport | undefined,
+  leader: ReplicaStatus | undefined,
+  doubts: Doubts,
+): ReplicaView {
+  const placed = { name, shard, replica, generation, region };
+  if (report === undefined || "error" in report) {
+    const health = doubts.get(name) ?? "suspect";
+    return { ...placed, ...NOTHING_KNOWN, health, error: report?.error ?? "was not asked" };
+  }
+  const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, checkpointIndex } = report;
+  return {
+    ...placed,
+    colo: report.colo ?? null,
+    isolate: report.isolate ?? null,
+    // This replica has answered this edge, but other edges may have failed to reach it.
+    health: doubts.get(name) ?? "alive",
+    error: null,
+    role,
+    term,
+    firstIndex,
+    lastIndex,
+    commitIndex,
+    appliedIndex,
+    checkpointIndex,
+    // The two replicas answered at different moments, so the difference can be negative.
+    lag: leader === undefined ? null : Math.max(0, leader.commitIndex - appliedIndex),
+    keys: report.keys,
+    transactions: report.transactions,
+    logBytes: report.logBytes,
+    bytes: report.bytes,
+    quiesced: report.quiesced,
+    leaseRemainingMs: report.leaseRemainingMs,
+    counters: report.counters,
+  };
+}
+
+const NOTHING_KNOWN = {
+  colo: null,
+  isolate: null,
+  role: null,
+  term: null,
+  firstIndex: null,
+  lastIndex: null,
+  commitIndex: null,
+  appliedIndex: null,
+  checkpointIndex: null,
+  lag: null,
+  keys: null,
+  logBytes: null,
+  bytes: null,
+  quiesced: null,
+  leaseRemainingMs: null,
+  counters: null,
+} as const;

@@ -1,0 +1,154 @@
+// GET /admin/v1/events: the cluster's state and its changes, as server-sent events (WHATWG HTML, section 9.2). Clients
+// read them with `fetch`, because `EventSource` cannot send a token. Replicas are asked only when the client reads on.
+// A stream ends after a few minutes, and the client opens another.
+
+import { problem } from "../../../common/http/problem.ts";
+import type { AccessDeps } from "../../audit/audit.ts";
+import { problemReply } from "../../router/replies.ts";
+import { readQuery } from "../../v1/schemas/request-body.ts";
+import { type ClusterChange, type ClusterView, type EventsEnd, eventsQuerySchema } from "../admin-schemas.ts";
+import { EVENTS_INTERVAL_MS_DEFAULT } from "../event-interval.ts";
+import { changesBetween } from "./cluster-changes.ts";
+import { type ClusterViewDeps, readClusterView } from "./cluster-view.ts";
+import type { OpenStreams } from "./open-streams.ts";
+
+export const EVENTS_PATH = "/admin/v1/events";
+
+/** The longest stream. It is bounded so that a forgotten tab does not keep one isolate busy for ever. */
+export const STREAM_MS_MAX = 5 * 60_000;
+/** The most calls to objects in one stream. On the free plan, the platform stops a request after 1,000 calls. */
+export const STREAM_CALLS_MAX = 900;
+/** Calls for one view in addition to those to the replicas: for the topology and for the health. */
+const DIRECTORY_CALLS = 2;
+/**
+ * The longest silence in a stream. After that, a comment shows that the stream is alive, because proxies close silent
+ * connections.
+ */
+export const HEARTBEAT_MS = 4_000;
+/**
+ * How long a client waits before it opens the next stream. Up to half as much is added at random, so that clients
+ * spread out.
+ */
+const RETRY_MS = 500;
+
+const encoder = new TextEncoder();
+
+export interface EventsDeps extends ClusterViewDeps, Pick<AccessDeps, "principal"> {
+  readonly streams: OpenStreams;
+  random(): number;
+}
+
+export function handleEvents(deps: EventsDeps, request: Request): Response {
+  const query = readQuery(request.url, eventsQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  const intervalMs = Number(query.value.interval_ms ?? EVENTS_INTERVAL_MS_DEFAULT);
+  const stream = deps.streams.open(deps.principal.id, deps.now());
+  if (stream === undefined) {
+    const { max, ofOneMax } = deps.streams.limits;
+    const detail = `this isolate serves at most ${ofOneMax} streams of one token, and ${max} in all; come again, or read /admin/v1/cluster`;
+    return problemReply(problem("too-many-streams", detail), { "Retry-After": "5" });
+  }
+  const watch = new Watch(deps, stream, intervalMs);
+  // With a high-water mark of 0, replicas are asked only when the client reads.
+  const body = new ReadableStream<Uint8Array>(watch, { highWaterMark: 0 });
+  return new Response(body, {
+    headers: {
+      "Content-Type": "text/event-stream",
+      // A compressing proxy would hold events back until it has enough of them.
+      "Cache-Control": "no-store, no-transform",
+      "X-Content-Type-Options": "nosniff",
+    },
+  });
+}
+
+/** Produces the events of one stream. */
+class Watch {
+  readonly #deps: EventsDeps;
+  readonly #stream: symbol;
+  readonly #intervalMs: number;
+  readonly #startMs: number;
+  #calls = 0;
+  #last: ClusterView | undefined;
+  #nextMs: number;
+  #sentMs: number;
+  #cancelWait: () => void = () => undefined;
+  #isCancelled = false;
+
+  constructor(deps: EventsDeps, stream: symbol, intervalMs: number) {
+    this.#deps = deps;
+    this.#stream = stream;
+    this.#intervalMs = intervalMs;
+    this.#startMs = deps.now();
+    this.#nextMs = this.#startMs;
+    this.#sentMs = this.#startMs;
+  }
+
+  /** Waits until the next event is due, and sends it. */
+  async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    const text = await this.#next();
+    // Race: the client has disconnected while the replicas were asked.
+    if (this.#isCancelled) return;
+    const nowMs = this.#deps.now();
+    this.#sentMs = nowMs;
+    this.#deps.streams.read(this.#stream, nowMs);
+    controller.enqueue(encoder.encode(text));
+    if (!this.#isOver(nowMs)) return;
+    this.#deps.streams.close(this.#stream);
+    controller.enqueue(encoder.encode(event("end", { atMs: nowMs, reason: "come again: a stream is bounded" })));
+    controller.close();
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#cancelWait();
+    this.#deps.streams.close(this.#stream);
+  }
+
+  async #next(): Promise<string> {
+    const heartbeatMs = this.#sentMs + HEARTBEAT_MS;
+    await this.#until(Math.min(this.#nextMs, heartbeatMs));
+    if (this.#isCancelled) return "";
+    const nowMs = this.#deps.now();
+    if (nowMs < this.#nextMs) return ": still here\n\n";
+    // The next view is due one interval after this one, so a slow client skips views instead of getting all of them
+    // late.
+    this.#nextMs = nowMs + this.#intervalMs;
+    const view = await readClusterView(this.#deps);
+    this.#calls += callsOf(view);
+    const last = this.#last;
+    this.#last = view;
+    if (last === undefined) return `retry: ${this.#retryMs()}\n\n${event("cluster", view)}`;
+    const changes = changesBetween(last, view).map((change) => event("change", change));
+    return [...changes, event("cluster", view)].join("");
+  }
+
+  #isOver(nowMs: number): boolean {
+    const isTooLong = nowMs - this.#startMs >= STREAM_MS_MAX;
+    return isTooLong || (this.#last !== undefined && this.#calls + callsOf(this.#last) > STREAM_CALLS_MAX);
+  }
+
+  #until(atMs: number): Promise<void> {
+    const waitMs = atMs - this.#deps.now();
+    if (waitMs <= 0) return Promise.resolve();
+    return new Promise((resolve) => {
+      const cancel = this.#deps.timers.after(waitMs, resolve);
+      this.#cancelWait = () => {
+        cancel();
+        resolve();
+      };
+    });
+  }
+
+  #retryMs(): number {
+    return Math.round(RETRY_MS * (1 + this.#deps.random() / 2));
+  }
+}
+
+function callsOf({ shards }: ClusterView): number {
+  return shards.reduce((sum, { replicas }) => sum + replicas.length, DIRECTORY_CALLS);
+}
+
+/** Writes one event. JSON.stringify writes no line breaks, so one `data` line is enough. */
+function event(name: "cluster" | "change" | "end", data: ClusterView | ClusterChange | EventsEnd): string {
+  return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`;
+}

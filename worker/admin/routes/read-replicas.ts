@@ -1,0 +1,36 @@
+// Finds the read replicas. The topology does not list them, so this asks every object that can be one.
+
+import { inTime } from "../../../common/time/in-time.ts";
+import type { ReadReplicaReport } from "../../../durable/wire/protocol.ts";
+import { readReplicasOf } from "../../../routing/regions/read-replicas.ts";
+import type { ReplicaAddress } from "../../shards/ports.ts";
+import { STATUS_DEADLINE_MS, type StatusDeps } from "./status.ts";
+
+/** The most shards whose read replicas are looked for. Each takes a call for every region. */
+const SHARDS_MAX = 64;
+
+export interface ReadReplicaDeps extends Pick<StatusDeps, "timers" | "topology"> {
+  /** Asks an object whether it is a read replica, and creates none. Absent: there are none. */
+  readonly findReadReplica?: ((address: ReplicaAddress) => Promise<ReadReplicaReport | null>) | undefined;
+}
+
+export interface FoundReadReplica {
+  readonly address: ReplicaAddress;
+  readonly report: ReadReplicaReport;
+}
+
+export async function findReadReplicas(deps: ReadReplicaDeps): Promise<readonly FoundReadReplica[]> {
+  const { findReadReplica, timers, topology } = deps;
+  if (findReadReplica === undefined) return [];
+  const { shards, topology: document } = topology.view;
+  const addresses = shards
+    .slice(0, SHARDS_MAX)
+    .flatMap(({ shard }) => readReplicasOf({ ...document, shard }).map((placed) => ({ ...placed, shard })));
+  const answers = await Promise.all(
+    addresses.map(async (address) => {
+      const report = await inTime(findReadReplica(address), STATUS_DEADLINE_MS, timers, () => null);
+      return report === null ? [] : [{ address, report }];
+    }),
+  );
+  return answers.flat();
+}

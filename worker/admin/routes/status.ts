@@ -1,0 +1,118 @@
+// GET /v1/status: the status of every replica, asked directly and in parallel, so that it shows the cluster as this
+// edge reaches it. A replica that does not answer in time is listed with the reason.
+
+import { inTime } from "../../../common/time/in-time.ts";
+import type { HealthView } from "../../../durable/wire/health-protocol.ts";
+import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../../durable/wire/protocol.ts";
+import { hasScope, OBSERVING, type Principal } from "../../../settings/principal.ts";
+import type { AccessDeps } from "../../audit/audit.ts";
+import { keyRefusal } from "../../auth/guarded-client.ts";
+import { problemReply } from "../../router/replies.ts";
+import { classifyTransportError } from "../../shards/call/transport-errors.ts";
+import type { ReplicaAddress, ReplicaPort, Timers } from "../../shards/ports.ts";
+import type { TopologyHolder } from "../../shards/topology-holder.ts";
+import { readQuery } from "../../v1/schemas/request-body.ts";
+import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
+
+export interface StatusDeps {
+  readonly port: Pick<ReplicaPort, "status">;
+  readonly topology: TopologyHolder;
+  readonly timers: Timers;
+  /** Asks the Directory for the health of the replicas. Absent: the cluster has no Directory. */
+  readonly readHealth?: (() => Promise<HealthView>) | undefined;
+}
+
+/** How long the edge waits for the status of a replica. After that, the replica is reported as not answering. */
+export const STATUS_DEADLINE_MS = 1_000;
+
+export type ReplicaReport =
+  | ReplicaStatus
+  | { readonly name: string; readonly replica: number; readonly region: string; readonly error: string };
+
+export interface ClusterReport {
+  readonly cluster: string;
+  readonly epoch: number;
+  /** The health of the replicas, as edges and the health sweep have found it. Null: the Directory did not answer. */
+  readonly health: HealthView | null;
+  readonly shards: readonly {
+    readonly shard: number;
+    readonly weight: number;
+    readonly replicas: readonly ReplicaReport[];
+  }[];
+}
+
+export async function handleStatus(
+  deps: StatusDeps & Pick<AccessDeps, "principal">,
+  request: Request,
+): Promise<Response> {
+  const query = readQuery(request.url, noQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  const { shards, ...report } = await clusterReport(deps);
+  const seen = shards.map((shard) => ({
+    ...shard,
+    replicas: shard.replicas.map((replica) => seenBy(deps.principal, replica)),
+  }));
+  return new Response(`${JSON.stringify({ ...report, shards: seen }, null, 2)}\n`, {
+    headers: {
+      "Content-Type": "application/json",
+      "Cache-Control": "no-store",
+      "X-Content-Type-Options": "nosniff",
+    },
+  });
+}
+
+/**
+ * Hides the names of keys and namespaces that the token may not read. Observers and administrators see everything.
+ * Other tokens see only the hot keys that they may read. They see neither hits by namespace nor waiting moves, because
+ * those name namespaces.
+ */
+function seenBy(principal: Principal, report: ReplicaReport): ReplicaReport {
+  if ("error" in report || hasScope(principal, OBSERVING)) return report;
+  const { hotKeys, moves, ...others } = report;
+  return {
+    ...others,
+    hotKeys: hotKeys.filter(({ key }) => keyRefusal(principal, "read", key) === undefined),
+    hits: [],
+    moves: moves === undefined ? undefined : { ...moves, waiting: undefined },
+  };
+}
+
+async function clusterReport(deps: StatusDeps): Promise<ClusterReport> {
+  const { topology, epoch } = deps.topology.view;
+  const [health, shards] = await Promise.all([healthReport(deps), shardReports(deps)]);
+  return { cluster: topology.cluster, epoch, health, shards };
+}
+
+/** Asks all replicas in parallel. */
+export function shardReports(deps: StatusDeps): Promise<ClusterReport["shards"]> {
+  return Promise.all(
+    deps.topology.view.shards.map(async ({ shard, weight, replicas }) => ({
+      shard,
+      weight,
+      replicas: await Promise.all(
+        replicas.map(({ replica, generation, region, name }) =>
+          replicaReport(deps, { shard, replica, generation, region, name }),
+        ),
+      ),
+    })),
+  );
+}
+
+export function healthReport({ readHealth, timers }: StatusDeps): Promise<HealthView | null> {
+  if (readHealth === undefined) return Promise.resolve(null);
+  return inTime(readHealth(), STATUS_DEADLINE_MS, timers, () => null);
+}
+
+export function replicaReport(
+  { port, timers }: StatusDeps,
+  address: ReplicaAddress,
+  wishes: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wakes" | "isolate"> = {},
+): Promise<ReplicaReport> {
+  const { name, replica, region } = address;
+  const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...wishes });
+  return inTime(status, STATUS_DEADLINE_MS, timers, (error) => {
+    const reason =
+      error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind;
+    return { name, replica, region, error: reason };
+  });
+}

@@ -1,0 +1,76 @@
+// POST /admin/v1/verify: compares the replicas of each shard. It asks each for hashes of its state, and compares them
+// at a log index that they have in common. It changes no data, and wakes a group only if there is no such index.
+
+import { problem } from "../../../common/http/problem.ts";
+import type { StateSummary, StatusRequest } from "../../../durable/wire/protocol.ts";
+import type { ShardView } from "../../../routing/topology/topology-view.ts";
+import { agreementOf, type Known } from "../../health-check/agreement.ts";
+import { jsonReply, problemReply } from "../../router/replies.ts";
+import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../v1/schemas/request-body.ts";
+import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
+import { type VerifyView, verifyRequestSchema } from "../admin-schemas.ts";
+import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
+import { replicaReport, type StatusDeps } from "./status.ts";
+
+export const VERIFY_PATH = "/admin/v1/verify";
+
+/** Maximum number of further questions to a sleeping group: one elects its leader, one wakes it, and one compares. */
+const REPEATS_MAX = 3;
+/** Time between these questions, in which a leader tells its followers what is committed. */
+const REPEAT_AFTER_MS = 500;
+
+export async function handleVerify(deps: ClusterViewDeps & BodyDeps, request: Request): Promise<Response> {
+  const query = readQuery(request.url, noQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  const body = await readJson(deps, request, verifyRequestSchema, SMALL_BODY_BYTES_MAX);
+  if (!body.ok) return problemReply(body.problem);
+  const { shard: only } = body.value;
+  const { epoch, shards } = await readTopology(deps);
+  const chosen = shards.filter(({ shard }) => only === undefined || shard === only);
+  if (chosen.length === 0) return problemReply(problem("unknown-shard", `there is no shard ${only}`));
+  const view: VerifyView = { epoch, shards: await Promise.all(chosen.map((shard) => verifyShard(deps, shard))) };
+  return jsonReply(view, {});
+}
+
+async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes: Pick<StatusRequest, "wakes"> = {}) {
+  const reports = await Promise.all(
+    replicas.map((placed) => replicaReport(deps, { ...placed, shard }, { wantsStates: true, ...wishes })),
+  );
+  return reports.map((report) => ({
+    name: report.name,
+    error: "error" in report ? report.error : null,
+    states: "error" in report ? [] : (report.states ?? []),
+    isAsleep: !("error" in report) && report.quiesced,
+  }));
+}
+
+/** Whether all replicas that report hashes have one for the same log index. */
+function areComparable(known: readonly Known[]): boolean {
+  const reporting = known.filter(({ states }) => states.length > 0);
+  return reporting.length < 2 || agreementOf(reporting)?.silent.length === 0;
+}
+
+export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<VerifyView["shards"][number]> {
+  const { shard } = view;
+  let known = await statesOf(deps, view);
+  // Lone writes leave each replica of a sleeping group at another log index.
+  const repeats = known.some(({ isAsleep }) => isAsleep) ? REPEATS_MAX : 0;
+  for (let repeat = 0; repeat < repeats && !areComparable(known); repeat++) {
+    if (repeat > 0) await new Promise<void>((resolve) => deps.timers.after(REPEAT_AFTER_MS, resolve));
+    known = await statesOf(deps, view, { wakes: true });
+  }
+  const agreement = agreementOf(known);
+  return {
+    shard,
+    index: agreement?.index ?? null,
+    replicas: known.map(({ name, error, states }) => {
+      const own = states.find(({ index, way }) => index === agreement?.index && way === agreement.common.way);
+      if (agreement === undefined || own === undefined) return { name, agrees: null, ranges: null, error };
+      return { name, agrees: own.hash === agreement.common.hash, ranges: differing(own, agreement.common), error };
+    }),
+  };
+}
+
+function differing(own: StateSummary, common: StateSummary): number[] {
+  return own.ranges.flatMap((sum, range) => (sum === common.ranges[range] ? [] : [range]));
+}

@@ -1,0 +1,33 @@
+// Pure. What the audit log says about one act, and a page of such records.
+
+import * as z from "zod";
+import { once } from "../../common/once.ts";
+
+export const recordSchema = once(() =>
+  z.object({
+    atMs: z.number(),
+    principal: z.string(),
+    action: z.string(),
+    target: z.string(),
+    detail: z.record(z.string(), z.unknown()),
+    outcome: z.string(),
+  }),
+);
+export const auditEntrySchema = once(() =>
+  recordSchema().extend({
+    /** The record's number in its log, from 1. */
+    id: z.int(),
+  }),
+);
+export type AuditRecord = z.infer<ReturnType<typeof recordSchema>>;
+export type AuditEntry = z.infer<ReturnType<typeof auditEntrySchema>>;
+
+export interface AuditPage {
+  readonly status: "ok";
+  /** The records of the page, newest first. */
+  readonly entries: readonly AuditEntry[];
+  /** Record numbers on this page whose record was lost or has expired. */
+  readonly missing: readonly number[];
+  /** The value of `before` with which to read the next page. Undefined: there are no older records. */
+  readonly next: number | undefined;
+}

@@ -1,0 +1,89 @@
+// Recognises the sender of a request by its bearer token (RFC 6750). The time of a comparison depends only on what the
+// sender presents. This is a plain function, because a chain of Hono middleware would cost every request more than the
+// check itself.
+//
+// Root tokens are compared first, without a promise. Other tokens need a digest, which is asynchronous.
+
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { TOKEN_CHARS_MAX } from "../../settings/access.ts";
+import { type Principal, ROOT } from "../../settings/principal.ts";
+import { equalsInConstantTime } from "./constant-time.ts";
+import { findScopedToken, SCOPED_TOKEN, type ScopedToken } from "./scoped-tokens.ts";
+import { SIGNED_TOKEN, type VerifySignedToken } from "./signed-tokens.ts";
+
+export interface Visitor {
+  readonly principal: Principal;
+  /** The sender's token, if it is one of HALO_TOKENS. Only these tokens can have limits of their own. */
+  readonly token?: ScopedToken | undefined;
+}
+
+/** Recognises the sender by the Authorization header. Returns a promise only if the token is not a root token. */
+export type Authenticator = (authorization: string | null) => Parsed<Visitor> | Promise<Parsed<Visitor>>;
+
+export interface OtherTokens {
+  readonly scopedTokens: readonly ScopedToken[];
+  /** Verifies signed tokens. Absent: the deployment has no signing key, so it accepts no signed tokens. */
+  readonly signedTokens?: VerifySignedToken | undefined;
+  now(): number;
+}
+
+/**
+ * The longest header. It has room for a signed token with all its claims, and bounds the time of a comparison and of a
+ * digest.
+ */
+export const AUTHORIZATION_CHARS_MAX = 8_192;
+const SPACE = 0x20;
+const BEARER = /^bearer +/i;
+
+/** The result for every root token. Callers compare with this object. */
+export const WELCOME: Parsed<Visitor> = parsed({ principal: ROOT });
+const CLOSED: Parsed<Visitor> = refused(
+  "no-token-configured",
+  "no token is set, so every data request is refused; set one with `npx wrangler secret put HALO_TOKEN`, " +
+    "or for development with a line HALO_TOKEN=<token> in .dev.vars, which `wrangler dev` reads when it starts",
+);
+const MISSING: Parsed<Visitor> = refused("unauthorized", "expected the header Authorization: Bearer <token>");
+const UNKNOWN: Parsed<Visitor> = refused("unauthorized", "the token is not one of this deployment's");
+
+export function createAuthenticator(rootTokens: readonly string[], others?: OtherTokens): Authenticator {
+  const hasOthers = others !== undefined && (others.scopedTokens.length > 0 || others.signedTokens !== undefined);
+  if (rootTokens.length === 0 && !hasOthers) return () => CLOSED;
+  return (authorization) => {
+    if (authorization === null) return MISSING;
+    const presented = bearerToken(authorization);
+    if (presented === undefined || authorization.length > AUTHORIZATION_CHARS_MAX) return MISSING;
+    if (isRootToken(rootTokens, presented)) return WELCOME;
+    return hasOthers ? otherVisitor(others, presented) : UNKNOWN;
+  };
+}
+
+/** Returns the token in the header. Tries the usual spelling first, because it needs no pattern. */
+function bearerToken(authorization: string): string | undefined {
+  if (authorization.startsWith("Bearer ") && authorization.charCodeAt(7) !== SPACE) return authorization.slice(7);
+  const scheme = BEARER.exec(authorization);
+  return scheme === null ? undefined : authorization.slice(scheme[0].length);
+}
+
+/** Compares all tokens, so that the time does not reveal which one matched. */
+function isRootToken(tokens: readonly string[], presented: string): boolean {
+  if (presented.length > TOKEN_CHARS_MAX) return false;
+  let isKnown = false;
+  for (const token of tokens) {
+    const isEqual = equalsInConstantTime(presented, token);
+    isKnown = isKnown || isEqual;
+  }
+  return isKnown;
+}
+
+async function otherVisitor(others: OtherTokens, presented: string): Promise<Parsed<Visitor>> {
+  const { scopedTokens, signedTokens, now } = others;
+  if (SCOPED_TOKEN.test(presented) && scopedTokens.length > 0) {
+    const found = await findScopedToken(scopedTokens, presented, now());
+    return found.ok ? parsed({ principal: found.value.principal, token: found.value }) : found;
+  }
+  if (signedTokens !== undefined && SIGNED_TOKEN.test(presented)) {
+    const found = await signedTokens(presented);
+    return found.ok ? parsed({ principal: found.value }) : found;
+  }
+  return UNKNOWN;
+}

@@ -1,0 +1,153 @@
+// Pure. Enforces the rights of a token to keys. Handlers get this client in place of the shard client. So every request
+// to a shard is checked here, by the stored key, and no handler can forget the check. Root tokens get the shard client
+// itself, at no extra cost.
+//
+// Each operation of a batch is checked by itself, and a transaction as a whole. A write that returns the previous
+// value also needs the right to read it.
+
+import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
+import { type KeyName, parseKey } from "../../common/keys/keyspace.ts";
+import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
+import type { Principal, Scope } from "../../settings/principal.ts";
+import type { BatchAnswer, BatchOperation, Forbidden, ShardClient, Wanted } from "../shards/operations.ts";
+
+/**
+ * Kinds of keys that only Halo itself uses. Data requests cannot name them. If a bug lets such a request through, it is
+ * refused here.
+ */
+const HALOS_OWN: ReadonlySet<KeyName["kind"]> = new Set(["audit", "quota"]);
+
+const OUTSIDE: Forbidden = { status: "forbidden", reason: "the token has no right to this key" };
+const OUTSIDE_PREFIX: Forbidden = {
+  status: "forbidden",
+  reason: "the token has no right to all keys with this prefix or tag",
+};
+
+export function lacks(scope: Scope): Forbidden {
+  return { status: "forbidden", reason: `the token lacks the scope ${scope}` };
+}
+
+type Judged = Pick<Principal, "id" | "scopes" | "allows" | "allowsPrefix">;
+
+/**
+ * Returns a client that checks each request. `changing`: the scope that is needed to change a key. It is `purge` for
+ * purges of single keys, which are sent as deletes.
+ */
+export function guardedClient(
+  client: ShardClient,
+  principal: Judged,
+  changing: "write" | "purge" = "write",
+): ShardClient {
+  const onKey = (scope: Scope, stored: string) => keyRefusal(principal, scope, stored);
+  const onPrefix = (namespace: string, prefix: string) =>
+    scopeRefusal(principal, "read") ?? (principal.allowsPrefix(namespace, prefix) ? undefined : OUTSIDE_PREFIX);
+  // The owner is the token whose share of the shards' tables a request uses. Administrators have a reserved share, so
+  // they send no owner.
+  const owner = principal.scopes.has("admin") ? undefined : principal.id;
+  const owned = <T extends object>(asked: T): T => (owner === undefined ? asked : { ...asked, owner });
+  const onOperation = (operation: BatchOperation | KeyMutation) => operationRefusal(onKey, changing, operation);
+  return {
+    breakers: () => client.breakers(),
+    read: async (read) => onKey("read", read.key) ?? client.read(read),
+    write: async (mutation, options) => onOperation(mutation) ?? client.write(owned(mutation), options),
+    batch: (operations, wanted) =>
+      guardedBatch(
+        client,
+        operations.map((operation) => (operation.kind === "get" ? operation : owned(operation))),
+        wanted,
+        onOperation,
+      ),
+    // While one caller loads a value, all other readers wait until that caller writes it. So the caller must be allowed
+    // to write.
+    fill: async (wish) => onKey("read", wish.key) ?? onKey(changing, wish.key) ?? client.fill(owned(wish)),
+    scan: async (query) => onPrefix(query.namespace, query.prefix) ?? client.scan(query),
+    count: async (query) => onPrefix(query.namespace, query.prefix) ?? client.count(query),
+    part: async (slot, key, upload, part) => onKey("read", key) ?? client.part(slot, key, upload, part),
+    // The call names no key, so it needs no right to keys.
+    leader: (shard) => client.leader(shard),
+    purge: async (scopes, isSoft, _owner, id) => {
+      // The route has already checked the whole purge. A refusal here, shard by shard, would leave the purge half done.
+      if (purgeRefusal(principal, scopes) !== undefined) throw new Error("halo: a purge is judged before it is sent");
+      return client.purge(scopes, isSoft, owner, id);
+    },
+  };
+}
+
+/**
+ * Returns the refusal of a purge, or undefined if it is allowed. Any key can have a tag, so purging by tag needs the
+ * whole namespace.
+ */
+export function purgeRefusal(principal: Judged, scopes: readonly PurgeScope[]): Forbidden | undefined {
+  const isAllowed = scopes.every((scope) =>
+    principal.allowsPrefix(scope.namespace, scope.kind === "prefix" ? scope.prefix : ""),
+  );
+  // A purged lock has two holders for a while, and a purged limit allows its budget again.
+  const notAdmin = scopes.some(({ kind }) => kind === "locks") ? scopeRefusal(principal, "admin") : undefined;
+  return scopeRefusal(principal, "purge") ?? notAdmin ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
+}
+
+export function keyRefusal(principal: Judged, scope: Scope, stored: string): Forbidden | undefined {
+  const name = parseKey(stored);
+  const isAllowed = name !== undefined && !HALOS_OWN.has(name.kind) && principal.allows(name.namespace, name.key);
+  const refusal = scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
+  const writesResponse = scope === "write" && name?.key.startsWith(RESPONSE_PREFIX) === true;
+  return refusal ?? (writesResponse ? scopeRefusal(principal, "responses") : undefined);
+}
+
+function scopeRefusal({ scopes }: Judged, scope: Scope): Forbidden | undefined {
+  return scopes.has(scope) ? undefined : lacks(scope);
+}
+
+type Judge = (scope: Scope, stored: string) => Forbidden | undefined;
+
+function operationRefusal(
+  judge: Judge,
+  changing: "write" | "purge",
+  operation: BatchOperation | KeyMutation | TransactionOperation,
+): Forbidden | undefined {
+  const { kind, key } = operation;
+  switch (kind) {
+    case "get":
+      return judge("read", key);
+    case "touch":
+      // The edge itself sends this touch after a read of a value with a sliding lifetime. So the right to read is
+      // enough.
+      return judge(operation.isAccess === true ? "read" : changing, key);
+    case "transaction":
+      return firstOf([
+        ...operation.compare.map((comparison) => judge("read", comparison.key)),
+        ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(judge, changing, one)),
+      ]);
+    case "put":
+    case "delete":
+      return judge(changing, key) ?? (operation.returnPrevious === true ? judge("read", key) : undefined);
+    default:
+      return judge(changing, key);
+  }
+}
+
+function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | undefined {
+  return refusals.find((refusal) => refusal !== undefined);
+}
+
+/** Sends only the allowed operations of a batch. In the result, each of the others has its refusal. */
+async function guardedBatch(
+  client: Pick<ShardClient, "batch">,
+  operations: readonly BatchOperation[],
+  wanted: Wanted,
+  judge: (operation: BatchOperation) => Forbidden | undefined,
+): Promise<BatchAnswer> {
+  const refusals = operations.map(judge);
+  const allowed = operations.filter((_, at) => refusals[at] === undefined);
+  if (allowed.length === 0)
+    return { items: refusals.flatMap((one) => one ?? []), from: [], level: undefined, clockMs: 0 };
+  const answer = await client.batch(allowed, wanted);
+  if (allowed.length === operations.length) return answer;
+  let at = 0;
+  const items = refusals.map((refusal) => {
+    const item = refusal ?? answer.items[at++];
+    if (item === undefined) throw new Error("halo: one item for each operation");
+    return item;
+  });
+  return { ...answer, items };
+}

@@ -1,0 +1,57 @@
+// Tokens with limited rights: `halo_<id>_<secret>`. The deployment stores only the SHA-256 of each token, so a reader
+// of its variables cannot use them. One round of a fast digest is enough, because a secret has at least 192 random bits
+// and cannot be guessed as a password can.
+//
+// To replace a token, add a second entry with the same id. Both are valid until you remove the older one, or it
+// expires.
+
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import type { TokenEntry } from "../../settings/access.ts";
+import { type Principal, principalWith } from "../../settings/principal.ts";
+import { equalsInConstantTime } from "./constant-time.ts";
+
+export interface ScopedToken {
+  readonly principal: Principal;
+  /** SHA-256 of the whole token, in lower-case hexadecimal. */
+  readonly sha256: string;
+  readonly expiresMs?: number | undefined;
+  readonly ratePerSecond?: number | undefined;
+  readonly quotaPerDay?: number | undefined;
+}
+
+export const SECRET_CHARS_MIN = 32;
+export const SCOPED_TOKEN = new RegExp(`^halo_[a-z0-9-]{1,32}_[A-Za-z0-9_-]{${SECRET_CHARS_MIN},256}$`);
+
+export function scopedTokenOf({ id, sha256, expires, ratePerSecond, quotaPerDay, ...rights }: TokenEntry): ScopedToken {
+  return {
+    principal: principalWith({ id: `token:${id}`, kind: "token", ...rights }),
+    sha256,
+    expiresMs: expires === undefined ? undefined : Date.parse(expires),
+    ratePerSecond,
+    quotaPerDay,
+  };
+}
+
+/** Finds the entry of a token. Compares all entries, so that the time does not reveal which one matched. */
+export async function findScopedToken(
+  tokens: readonly ScopedToken[],
+  presented: string,
+  nowMs: number,
+): Promise<Parsed<ScopedToken>> {
+  const digest = await sha256Hex(presented);
+  let found: ScopedToken | undefined;
+  for (const token of tokens) {
+    const isEqual = equalsInConstantTime(digest, token.sha256);
+    found = isEqual ? token : found;
+  }
+  if (found === undefined) return refused("unauthorized", "the token is not one of this deployment's");
+  // Only a sender that has the token gets this far and learns that it has expired.
+  if (found.expiresMs !== undefined && found.expiresMs <= nowMs)
+    return refused("unauthorized", "the token has expired");
+  return parsed(found);
+}
+
+export async function sha256Hex(text: string): Promise<string> {
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+  return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}

@@ -1,0 +1,152 @@
+// Signed tokens: short-lived JSON Web Tokens (RFC 7519) that state the rights of their bearer. The edge checks them
+// with a key of the deployment, without a look-up. The key determines the algorithm (RFC 8725 section 3.1): a token
+// that names another one, or `none`, is refused.
+//
+//   { "scope": "read write", "exp": 1785542400, "ns": ["sessions"], "prefix": ["user:7/"], "sub": "user-7" }
+//
+// The isolate remembers valid tokens by their digest until they expire, so that further requests only cost a digest. A
+// single token cannot be revoked: `exp` is bounded, and replacing the key ends all its tokens.
+
+import { errors, importJWK, jwtVerify } from "jose";
+import { LRUCache } from "lru-cache";
+import * as z from "zod";
+import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { once } from "../../common/once.ts";
+import {
+  isClusterUnlimited,
+  namespacesSchema,
+  prefixesSchema,
+  type SigningKey,
+  scopesSchema,
+} from "../../settings/access.ts";
+import { firstProblem } from "../../settings/kinds.ts";
+import { type Principal, principalWith, SCOPES } from "../../settings/principal.ts";
+import { sha256Hex } from "./scoped-tokens.ts";
+
+/** The longest time from now to `exp`. Bounds how long a stolen token is useful. */
+export const SIGNED_TOKEN_SECONDS_MAX = 24 * 60 * 60;
+/** How many valid tokens this isolate remembers at most. After that, it forgets the least recently used one. */
+export const VERIFIED_TOKENS_MAX = 1_000;
+
+const EXPECTED_CLAIMS = "the claims of a token are scope, ns, prefix, sub, exp, aud, iss, iat, nbf and jti";
+
+/** The shape of a JWT in compact form. */
+export const SIGNED_TOKEN = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/;
+
+/** Accepts a registered claim of RFC 7519 that has no effect on the token's rights. */
+const ignored = z.unknown().optional();
+
+/** Refuses unknown claims, such as `namespaces`. Otherwise, a signer could rely on a limit that Halo ignores. */
+const claimsSchema = once(() =>
+  z
+    .strictObject({
+      scope: z
+        .string(`scope: expected some of ${SCOPES.join(", ")} between spaces`)
+        .transform((text) => text.split(" ").filter((word) => word !== ""))
+        .pipe(scopesSchema()),
+      ns: namespacesSchema().optional(),
+      prefix: prefixesSchema().optional(),
+      sub: z
+        .string()
+        .regex(/^[\x21-\x7e]{1,64}$/, "expected 1 to 64 visible ASCII characters")
+        .optional(),
+      exp: z.number(),
+      aud: ignored,
+      iss: ignored,
+      iat: ignored,
+      nbf: ignored,
+      jti: ignored,
+    })
+    .refine(
+      ({ scope, ns, prefix }) => isClusterUnlimited({ scopes: scope, namespaces: ns, prefixes: prefix }),
+      "admin and observe are of the whole cluster; expected no ns and no prefix beside them",
+    ),
+);
+
+interface Verified {
+  readonly principal: Principal;
+  readonly expiresMs: number;
+}
+
+export interface SignedTokenDeps {
+  readonly keys: readonly SigningKey[];
+  /** The name of this cluster. A token with an `aud` claim must name this cluster. */
+  readonly cluster: string;
+  now(): number;
+}
+
+export type VerifySignedToken = (token: string) => Promise<Parsed<Principal>>;
+
+export function createSignedTokens({ keys, cluster, now }: SignedTokenDeps): VerifySignedToken {
+  const verified = new LRUCache<string, Verified>({ max: VERIFIED_TOKENS_MAX });
+  const imported = keys.map((key) => ({ ...key, key: importedOnce(key) }));
+  return async (token) => {
+    const digest = await sha256Hex(token);
+    const known = verified.get(digest);
+    if (known !== undefined && known.expiresMs > now()) return parsed(known.principal);
+    let problem = refused<Principal>("unauthorized", "the token's signature is not one of this deployment's");
+    for (const { algorithm, key } of imported) {
+      const checked = await check(token, algorithm, await key(), cluster, now());
+      if (checked.ok) {
+        verified.set(digest, checked.value);
+        return parsed(checked.value.principal);
+      }
+      // `checked.problem` is set only if the signature is valid. So only the holder of a signed token learns what is
+      // wrong with it.
+      if (checked.problem !== undefined) problem = refused("unauthorized", checked.problem);
+    }
+    return problem;
+  };
+}
+
+type JwtKey = Awaited<ReturnType<typeof importJWK>>;
+type Checked = { readonly ok: true; readonly value: Verified } | { readonly ok: false; readonly problem?: string };
+
+async function check(
+  token: string,
+  algorithm: SigningKey["algorithm"],
+  key: JwtKey,
+  cluster: string,
+  nowMs: number,
+): Promise<Checked> {
+  try {
+    const { payload } = await jwtVerify(token, key, {
+      algorithms: [algorithm],
+      requiredClaims: ["exp"],
+      currentDate: new Date(nowMs),
+    });
+    const { aud } = payload;
+    if (aud !== undefined && ![aud].flat().includes(cluster)) return { ok: false, problem: "aud: not this cluster" };
+    const claims = claimsSchema().safeParse(payload);
+    if (!claims.success) return { ok: false, problem: firstProblem(claims.error, EXPECTED_CLAIMS) };
+    const { scope, ns, prefix, sub, exp } = claims.data;
+    if (exp * 1_000 - nowMs > SIGNED_TOKEN_SECONDS_MAX * 1_000) {
+      return { ok: false, problem: `exp: expected at most ${SIGNED_TOKEN_SECONDS_MAX} seconds from now` };
+    }
+    const id = sub === undefined ? "signed" : `signed:${sub}`;
+    const principal = principalWith({ id, kind: "signed_token", scopes: scope, namespaces: ns, prefixes: prefix });
+    return { ok: true, value: { principal, expiresMs: exp * 1_000 } };
+  } catch (error) {
+    // The library throws these errors only after it has verified the signature.
+    if (error instanceof errors.JWTExpired) return { ok: false, problem: "the token has expired" };
+    if (error instanceof errors.JWTClaimValidationFailed)
+      return { ok: false, problem: `${error.claim}: ${error.reason}` };
+    return { ok: false };
+  }
+}
+
+/**
+ * Imports the key at the first token. Keeps the key instead of its promise, because a promise ends with the request
+ * that made it.
+ */
+function importedOnce(key: SigningKey): () => Promise<JwtKey> {
+  if (key.algorithm === "HS256") {
+    const secret = new TextEncoder().encode(key.secret);
+    return () => Promise.resolve(secret);
+  }
+  let imported: JwtKey | undefined;
+  return async () => {
+    imported ??= await importJWK({ ...key.jwk }, key.algorithm);
+    return imported;
+  };
+}

@@ -1,0 +1,312 @@
+// The sweep: a cron trigger checks the replicas, a limited number of shards at a time, even those that have no clients.
+// It asks each replica for its status and records in the Directory which replicas do not answer and which shards lack
+// voters. Asking wakes no Raft group: a hibernating object is loaded and hibernates again after ten seconds. The sweep
+// wakes only shards that still have slots to give away. They fall asleep if their target does not answer, and without
+// clients nothing else would wake them.
+//
+// The sweep also repairs. If no sweep has reached a replica for the configured time, it publishes a replacement. This
+// passes all checks of an operator's `replace_replica`. This file decides when that happens: at most once per
+// cool-down, and only while a majority of the shard answers. Another replica must have failed to reach the lost one,
+// too, since the sweep itself may be cut off. In the same way, it places voters again that share an isolate
+// (separation.ts). Platform-free.
+
+import type {
+  DivergedShard,
+  SweepRecord,
+  UnderReplicatedShard,
+  UnreachableReplica,
+} from "../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
+import { haveFormerLeft } from "../../durable/wire/stubs/former-replicas.ts";
+import type { ChangeConditions } from "../../durable/wire/stubs/topology-changes.ts";
+import { hasMajorityWithFormerVoters, newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
+import { homeOf, isSpread } from "../../routing/regions/home.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { regionsByDistance } from "../../routing/regions/region-distance.ts";
+import { addedTraffic, agedTraffic } from "../../routing/regions/traffic.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
+import { memberId, replicaName } from "../../routing/topology/replica-name.ts";
+import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import { type ReplicaView, type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
+import { agreementOf } from "./agreement.ts";
+import { nextSeparation, type Replacement } from "./separation.ts";
+
+/**
+ * Maximum number of shards that one sweep asks. With five replicas per shard these are 320 calls. One invocation may
+ * make 10,000.
+ */
+export const SWEEP_SHARDS_MAX = 64;
+/**
+ * Number of shards that are asked at the same time. This keeps the sweep well below the number of connections that an
+ * isolate may have open.
+ */
+const SHARDS_AT_ONCE = 2;
+/**
+ * Minimum time between two replacements in the cluster, so that each has succeeded or visibly failed before the next.
+ */
+export const REPLACE_COOLDOWN_MS = 600_000;
+
+export interface SweepPorts {
+  now(): number;
+  topology(): Promise<Topology>;
+  /** The result of the previous sweep. Undefined before the first one. */
+  lastRecord(): Promise<SweepRecord | undefined>;
+  record(record: SweepRecord): Promise<void>;
+  /** Asks a replica for its status. Undefined if the replica does not answer in time. Never rejects. */
+  status(replica: ReplicaView): Promise<ReplicaStatus | undefined>;
+  /** Whether `witness` reaches the member of its shard with this id. Never rejects. */
+  reaches(witness: ReplicaView, member: string): Promise<boolean>;
+  /**
+   * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
+   * Returns true once it holds no data. May be repeated. Never rejects.
+   */
+  wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
+  /**
+   * Removes `wiped` from the document's list of objects to wipe. Rejects if the Directory does not answer. A later
+   * sweep then asks the objects again.
+   */
+  settleWiped(wiped: readonly RetiredReplica[]): Promise<void>;
+  /** Wakes the shards that still have slots to give away, and `others`. Never rejects. */
+  rouse(topology: Topology, others: readonly number[]): Promise<void>;
+  /** Publishes a replacement. Returns its epoch, or undefined if the change was refused. */
+  replace(replacement: Replacement, epoch: number, conditions: ChangeConditions): Promise<number | undefined>;
+}
+
+export interface SweepOptions {
+  /** How long sweeps must have failed to reach a replica before it is replaced. 0: replicas are never replaced. */
+  readonly replaceAfterMs: number;
+  /** Minimum time between two replacements. Default: REPLACE_COOLDOWN_MS. */
+  readonly cooldownMs?: number | undefined;
+}
+
+/** The replies of one shard's replicas, by replica name. */
+interface Heard {
+  readonly shard: ShardView;
+  readonly answers: ReadonlyMap<string, ReplicaStatus>;
+}
+
+export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<SweepRecord> {
+  const view = new TopologyView(await ports.topology());
+  const last = await ports.lastRecord();
+  const { chosen, nextShard } = chooseShards(view, last?.nextShard ?? 0);
+  const heard: Heard[] = [];
+  for (let at = 0; at < chosen.length; at += SHARDS_AT_ONCE) {
+    heard.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map((shard) => ask(ports, shard)))));
+  }
+  const nowMs = ports.now();
+  // For shards that this sweep does not ask, the findings of earlier sweeps remain valid.
+  const isListed = ({ shard }: { readonly shard: number }) => view.shard(shard) !== undefined;
+  const isKept = (kept: { readonly shard: number }) =>
+    isListed(kept) && !chosen.some((asked) => asked.shard === kept.shard);
+  const found: SweepRecord = {
+    atMs: nowMs,
+    epoch: view.epoch,
+    nextShard,
+    unreachable: [
+      ...(last?.unreachable ?? []).filter(isKept),
+      ...heard.flatMap((shard) => unreachableIn(shard, last, nowMs)),
+    ],
+    underReplicated: [...(last?.underReplicated ?? []).filter(isKept), ...heard.flatMap(underReplicated)],
+    diverged: [...(last?.diverged ?? []).filter(isKept), ...heard.flatMap(divergedIn)],
+    ...(last?.replaced === undefined ? {} : { replaced: last.replaced }),
+    ...trafficIn(heard, last, nowMs),
+  };
+  const repaired = await maybeRepair(ports, options, { ...found, separated: last?.separated?.filter(isListed) }, heard);
+  const wiping = await wipeRetired(ports, view.topology, heard, last?.nextWipe ?? 0);
+  const unfinished = heard.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
+  const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
+  if (isMoving || unfinished.length > 0) await ports.rouse(view.topology, unfinished);
+  const record = { ...found, ...repaired, ...wiping };
+  await ports.record(record);
+  return record;
+}
+
+function hasOpenTransactions({ answers }: Heard): boolean {
+  const { intents = 0, records = 0 } = newestStatus(answers)?.transactions ?? {};
+  return intents + records > 0;
+}
+
+function chooseShards({ shards }: TopologyView, from: number) {
+  const count = Math.min(shards.length, SWEEP_SHARDS_MAX);
+  const chosen = Array.from({ length: count }, (_, step) => shards[(from + step) % shards.length]);
+  return { chosen: chosen.filter((shard) => shard !== undefined), nextShard: (from + count) % shards.length };
+}
+
+async function ask(ports: SweepPorts, shard: ShardView): Promise<Heard> {
+  const answers = new Map<string, ReplicaStatus>();
+  await Promise.all(
+    shard.replicas.map(async (replica) => {
+      const status = await ports.status(replica);
+      if (status !== undefined) answers.set(replica.name, status);
+    }),
+  );
+  return { shard, answers };
+}
+
+function unreachableIn({ shard, answers }: Heard, last: SweepRecord | undefined, nowMs: number): UnreachableReplica[] {
+  return shard.replicas
+    .filter(({ name }) => !answers.has(name))
+    .map(({ name }) => ({
+      shard: shard.shard,
+      name,
+      sinceMs: last?.unreachable.find((before) => before.name === name)?.sinceMs ?? nowMs,
+    }));
+}
+
+/** Adds what the replicas have counted since the last sweep. This costs no row, because each sweep writes its record. */
+function trafficIn(
+  heard: readonly Heard[],
+  last: SweepRecord | undefined,
+  nowMs: number,
+): Pick<SweepRecord, "traffic"> {
+  const counted = heard.flatMap(({ answers }) => [...answers.values()].flatMap(({ traffic }) => traffic ?? []));
+  const traffic = addedTraffic([...(last?.traffic === undefined ? [] : [last.traffic]), ...counted]);
+  return traffic === undefined ? {} : { traffic: agedTraffic(traffic, nowMs) };
+}
+
+/** The shard, if some of its listed replicas do not answer or are not voters; otherwise an empty list. */
+export function underReplicated({ shard, answers }: Heard): UnderReplicatedShard[] {
+  const voters = newestStatus(answers)?.voters;
+  const missing = shard.replicas.filter(
+    (replica) => !answers.has(replica.name) || voters?.includes(memberId(replica)) === false,
+  );
+  return missing.length === 0 ? [] : [{ shard: shard.shard, missing: missing.map(({ name }) => name) }];
+}
+
+/**
+ * The shard, if its replicas hold different data at the same log index; otherwise an empty list. Its leader repairs
+ * this once it has traffic.
+ */
+export function divergedIn({ shard, answers }: Heard): DivergedShard[] {
+  const replicas = [...answers].map(([name, { states = [] }]) => ({ name, states }));
+  const agreement = agreementOf(replicas);
+  if (agreement === undefined || agreement.differing.length === 0) return [];
+  return [{ shard: shard.shard, index: agreement.index, differing: agreement.differing }];
+}
+
+/**
+ * Maximum number of objects that one sweep wipes. Objects that do not answer are asked again in a later sweep.
+ */
+export const WIPES_MAX = 16;
+
+/**
+ * Wipes the objects of removed shards, and former replicas that have left their group. If the sweep or an object dies
+ * halfway, the next sweep completes the work: wiping may be repeated, and only wiped objects leave the document.
+ */
+async function wipeRetired(
+  ports: SweepPorts,
+  { cluster, epoch, retired = [] }: Topology,
+  heard: readonly Heard[],
+  from: number,
+): Promise<Pick<SweepRecord, "unwiped" | "nextWipe">> {
+  const left = heard
+    .filter(({ shard, answers }) => haveFormerLeft(shard, answers))
+    .map(({ shard: { shard, former = [] } }) => ({ shard, epoch, replicas: former }));
+  const all = [...retired, ...left].flatMap(({ shard, epoch, replicas }) =>
+    replicas.map((placed) => ({ shard, epoch, ...placed, name: replicaName({ cluster, shard, ...placed }) })),
+  );
+  if (all.length === 0) return {};
+  const start = from % all.length;
+  const chosen = [...all.slice(start), ...all.slice(0, start)].slice(0, WIPES_MAX);
+  const answers = await Promise.all(chosen.map((object) => ports.wipe(object, object.epoch)));
+  const wiped = chosen.filter((_, at) => answers[at]);
+  if (wiped.length > 0) {
+    const names = wiped.map(({ shard, replica, generation }) => ({ shard, replica, generation }));
+    await ports.settleWiped(names).catch(() => undefined);
+  }
+  const unwiped = all.length - wiped.length;
+  return unwiped === 0 ? {} : { unwiped, nextWipe: (start + chosen.length - wiped.length) % unwiped };
+}
+
+/** Replaces one replica at most. Returns what this adds to the record. */
+async function maybeRepair(
+  ports: SweepPorts,
+  { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS }: SweepOptions,
+  found: SweepRecord,
+  heard: readonly Heard[],
+): Promise<Pick<SweepRecord, "replaced" | "separated">> {
+  const { atMs, replaced, separated } = found;
+  const kept = separated === undefined ? {} : { separated };
+  if (replaced !== undefined && atMs - replaced.atMs < cooldownMs) return kept;
+  const successor = replaceAfterMs === 0 ? undefined : await maybeReplaceLost(ports, replaceAfterMs, found, heard);
+  if (successor !== undefined) return { ...kept, replaced: successor };
+  return (await maybeSeparate(ports, found, heard)) ?? kept;
+}
+
+/** Replaces a replica that shares its isolate with another one of its shard. Leaves shards alone that lack voters. */
+async function maybeSeparate(
+  { replace }: SweepPorts,
+  { atMs, epoch, separated = [] }: SweepRecord,
+  heard: readonly Heard[],
+): Promise<Pick<SweepRecord, "replaced" | "separated"> | undefined> {
+  for (const of of heard) {
+    const { shard, replicas } = of.shard;
+    const times = separated.find((before) => before.shard === shard)?.times ?? 0;
+    const next = underReplicated(of).length > 0 ? undefined : nextSeparation(of.shard, of.answers, times);
+    const name = replicas.find(({ replica }) => replica === next?.replica)?.name;
+    if (next === undefined || name === undefined) continue;
+    const inEpoch = await replace(next, epoch, {});
+    if (inEpoch === undefined) return undefined;
+    const others = separated.filter((before) => before.shard !== shard);
+    return { replaced: { atMs, name, epoch: inEpoch }, separated: [...others, { shard, times: times + 1 }] };
+  }
+  return undefined;
+}
+
+async function maybeReplaceLost(
+  ports: SweepPorts,
+  replaceAfterMs: number,
+  { atMs, epoch, unreachable }: SweepRecord,
+  heard: readonly Heard[],
+): Promise<SweepRecord["replaced"]> {
+  const due = unreachable
+    .filter(({ sinceMs }) => atMs - sinceMs >= replaceAfterMs)
+    .toSorted((left, right) => left.sinceMs - right.sinceMs);
+  for (const { name } of due) {
+    const of = heard.find(({ shard }) => shard.replicas.some((replica) => replica.name === name));
+    const lost = of?.shard.replicas.find((replica) => replica.name === name);
+    if (of === undefined || lost === undefined || !(await hasMajority(ports, of))) continue;
+    const witness = of.shard.replicas.find((replica) => of.answers.has(replica.name));
+    // Replaces the lost replica only if another replica does not reach it either. Otherwise the sweep itself is cut
+    // off.
+    if (witness === undefined || (await ports.reaches(witness, memberId(lost)))) continue;
+    const region = successorRegion(lost, of.shard, heard);
+    const inEpoch = await ports.replace({ shard: of.shard.shard, replica: lost.replica, region }, epoch, {
+      onlyOfTheDead: true,
+    });
+    // What prevented this replacement (another change, a lost majority) may prevent others too. So the sweep tries no
+    // other replica.
+    return inEpoch === undefined ? undefined : { atMs, name, epoch: inEpoch };
+  }
+  return undefined;
+}
+
+/**
+ * Whether a majority of the listed replicas and a majority of the voters answer; the two sets differ while members
+ * change. If too few listed replicas are left, the voters that are no longer listed may still make up a majority.
+ */
+async function hasMajority({ status }: SweepPorts, { shard, answers }: Heard): Promise<boolean> {
+  const voters = newestStatus(answers)?.voters ?? [];
+  const answering = shard.replicas.filter(({ name }) => answers.has(name));
+  const voting = answering.filter((replica) => voters.includes(memberId(replica)));
+  if (answering.length >= quorumSize(shard.replicas.length) && voting.length >= quorumSize(voters.length)) return true;
+  return hasMajorityWithFormerVoters(shard, answers, status);
+}
+
+/**
+ * Region for the replacement of a lost replica: the shard's home, or the region of the lost one if the replicas are
+ * spread. If no replica answers there, it is the nearest region in which the shard has no replica.
+ */
+export function successorRegion(
+  lost: Pick<ReplicaView, "region">,
+  shard: Pick<ShardView, "replicas">,
+  heard: readonly { readonly shard: ShardView; readonly answers: ReadonlyMap<string, unknown> }[],
+): Region {
+  const wanted = isSpread([shard]) ? lost.region : homeOf(shard.replicas);
+  const isReached = heard.some(({ shard: { replicas }, answers }) =>
+    replicas.some(({ region, name }) => region === wanted && answers.has(name)),
+  );
+  if (isReached) return wanted;
+  return regionsByDistance(wanted).find((near) => shard.replicas.every(({ region }) => region !== near)) ?? wanted;
+}

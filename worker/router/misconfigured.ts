@@ -1,0 +1,26 @@
+// The edge of a deployment with invalid settings. Settings can name regions, namespaces and hosts, so only a request
+// with the root token, or one through a binding, learns which one is invalid. The log names it as well.
+
+import { problem } from "../../common/http/problem.ts";
+import { readSetting, textOf, type Variables } from "../../settings/read.ts";
+import { createAuthenticator, WELCOME } from "../auth/authenticator.ts";
+import { isFromInside } from "../auth/binding-callers.ts";
+import { problemReply } from "./replies.ts";
+
+const HIDDEN_PROBLEM =
+  "a setting of this deployment is not valid, so it refuses all requests; its log names the setting, and so do " +
+  "`npx halo-cache doctor` and a request with the root token";
+
+/** Creates the edge. `problems`: what `readSettings` found wrong. */
+export function createClosedEdge(variables: Variables, problems: readonly string[]): (request: Request) => Response {
+  const token = textOf(variables.HALO_TOKEN);
+  const authenticate = createAuthenticator(token === "" ? [] : [token]);
+  const own = readSetting("HALO_TOKEN", token);
+  // If HALO_TOKEN itself is invalid, it may be short enough to guess. Its holder then learns only what is wrong with
+  // the token.
+  const said = own.ok ? problems.join("; ") : own.problem;
+  return (request) => {
+    const isRoot = isFromInside(request) || authenticate(request.headers.get("Authorization")) === WELCOME;
+    return problemReply(problem("misconfigured", isRoot ? said : HIDDEN_PROBLEM));
+  };
+}

@@ -1,0 +1,167 @@
+// Builds responses from results: problems, refusals and JSON, all with the same headers.
+
+import {
+  PROBLEM_CONTENT_TYPE,
+  PROBLEMS,
+  type Problem,
+  type ProblemSlug,
+  problem,
+  problemBody,
+} from "../../common/http/problem.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { InvalidCode, Provenance } from "../../durable/wire/protocol.ts";
+import { SERVED_BY, servedBy } from "../http/served-by.ts";
+import { CHUNK_BYTES, type RequestMemory } from "../memory/request-memory.ts";
+import type { FinalRefusal } from "../shards/operations.ts";
+
+export type ReplyHeaders = Record<string, string>;
+
+/** The usual Retry-After, in whole seconds. A group of replicas recovers within about one election. */
+const RETRY_AFTER_SECONDS = 1;
+/** Retry-After of `table-full`. A sweep for old purges begins at once, and most leases last a few seconds. */
+export const TABLE_RETRY_AFTER_SECONDS = 5;
+
+const INVALID_PROBLEMS = {
+  misfounded: "misconfigured",
+  value_too_large: "value-too-large",
+  too_many_shards: "too-many-shards",
+  foreign_bookmark: "foreign-bookmark",
+} as const satisfies Record<InvalidCode, ProblemSlug>;
+
+/** Builds the reply for a problem. `members`: extra members of its JSON (RFC 9457, section 3.2). */
+export function problemReply(found: Problem, extra?: ReplyHeaders, members?: object): Response {
+  const headers: ReplyHeaders = {
+    ...extra,
+    "Content-Type": PROBLEM_CONTENT_TYPE,
+    "Cache-Control": "no-store",
+    "X-Content-Type-Options": "nosniff",
+  };
+  if (found.slug === "unauthorized") headers["WWW-Authenticate"] ??= bearerChallenge();
+  if (found.slug === "overloaded") headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
+  return new Response(problemBody(found, members), { status: PROBLEMS[found.slug].status, headers });
+}
+
+/** Returns the WWW-Authenticate header (RFC 6750, section 3). `attributes`: what is wrong with the given token. */
+export function bearerChallenge(attributes?: string): string {
+  return attributes === undefined ? 'Bearer realm="halo"' : `Bearer realm="halo", ${attributes}`;
+}
+
+export function methodNotAllowed(method: string, allow: string): Response {
+  return problemReply(problem("method-not-allowed", `${method} is not supported here; expected ${allow}`), {
+    Allow: allow,
+  });
+}
+
+/**
+ * Returns the headers that name the replica that answered, its position in the log, and the consistency level of the
+ * answer.
+ */
+export function provenanceHeaders(from: Provenance, level: ConsistencyLevel): ReplyHeaders {
+  return { "Halo-Consistency": level, [SERVED_BY]: servedBy(from) };
+}
+
+export function problemOfRefusal(refusal: FinalRefusal): Problem {
+  switch (refusal.status) {
+    case "unavailable":
+      return problem("unavailable", `${refusal.reason}; nothing was changed`);
+    case "overloaded":
+      return problem("overloaded", "the request was shed before anything was done");
+    case "full":
+      return problem(
+        refusal.isTable === true ? "table-full" : "storage-full",
+        `${refusal.reason}; nothing was changed`,
+      );
+    case "forbidden":
+      return problem("forbidden", refusal.reason);
+    case "invalid":
+      return problemOfInvalid(refusal);
+  }
+}
+
+/**
+ * Maps a replica's refusal of invalid input to a problem. If this edge does not know the code, because the replica is
+ * newer, the problem is `refused-by-replica`.
+ */
+export function problemOfInvalid({
+  code,
+  reason,
+}: {
+  readonly code?: InvalidCode | undefined;
+  readonly reason: string;
+}) {
+  return problem((code === undefined ? undefined : INVALID_PROBLEMS[code]) ?? "refused-by-replica", reason);
+}
+
+export function refusalReply(refusal: FinalRefusal): Response {
+  const found = problemOfRefusal(refusal);
+  if (refusal.status === "invalid" || refusal.status === "forbidden") return problemReply(found);
+  return retryLater(found, retryAfterSeconds(refusal));
+}
+
+function retryAfterSeconds(refusal: FinalRefusal): number {
+  if (refusal.status === "full" && refusal.isTable === true) return TABLE_RETRY_AFTER_SECONDS;
+  return refusal.status === "overloaded"
+    ? Math.max(RETRY_AFTER_SECONDS, Math.ceil(refusal.retryAfterMs / 1_000))
+    : RETRY_AFTER_SECONDS;
+}
+
+export const UNKNOWN_DETAIL =
+  "the write may have been applied, or may still be. " +
+  "Repeat it with the same Idempotency-Key, if it carried one, or read the key to see";
+
+export function unknownReply(reason: string): Response {
+  return retryLater(problem("unknown-outcome", `${reason}; ${UNKNOWN_DETAIL}`), RETRY_AFTER_SECONDS);
+}
+
+/** A reply whose body is JSON. */
+export function jsonReply(body: object, headers: ReplyHeaders, status = 200): Response {
+  return encodedReply(`${JSON.stringify(body)}\n`, headers, status);
+}
+
+/** The estimated memory of one element of a list, apart from its value. */
+const ELEMENT_BYTES = 256;
+const encoder = new TextEncoder();
+
+/**
+ * A reply whose JSON has a list under `name`, after the members of `rest`. A long list is encoded while the client
+ * reads it: the whole text would take several times the memory of its values. This empties `list`.
+ */
+export function jsonListReply<Element>(
+  memory: RequestMemory,
+  { name, list, jsonOf }: { name: string; list: Element[]; jsonOf: (element: Element) => unknown },
+  rest: object,
+  headers: ReplyHeaders,
+): Response {
+  const nextText = () => {
+    let text = "";
+    while (list.length > 0 && text.length < CHUNK_BYTES) {
+      text += JSON.stringify(jsonOf(list.shift() as Element)) + (list.length > 0 ? "," : "");
+    }
+    return list.length > 0 ? text : `${text}]}\n`;
+  };
+  const first = JSON.stringify({ ...rest, [name]: [] }).slice(0, -"]}".length) + nextText();
+  if (first.length < CHUNK_BYTES && list.length === 0) return encodedReply(first, headers);
+  memory.settle("reply", memory.held("reply") + 2 * CHUNK_BYTES + list.length * ELEMENT_BYTES);
+  const unsent = [first];
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
+    controller.enqueue(encoder.encode(unsent.pop() ?? nextText()));
+    if (list.length === 0) controller.close();
+  };
+  return encodedReply(new ReadableStream({ pull }, { highWaterMark: 0 }), headers);
+}
+
+function encodedReply(json: string | ReadableStream<Uint8Array>, headers: ReplyHeaders, status = 200): Response {
+  return new Response(json, {
+    status,
+    headers: {
+      ...headers,
+      "Content-Type": "application/json",
+      "Cache-Control": "no-store",
+      "X-Content-Type-Options": "nosniff",
+    },
+  });
+}
+
+function retryLater(found: Problem, seconds: number): Response {
+  return problemReply(found, { "Retry-After": String(seconds) });
+}

@@ -1,0 +1,104 @@
+// Divides a batch among the shards that own its keys. If a slot moves in the meantime, its operations go to the new
+// owner.
+
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { BatchItem, Provenance } from "../../durable/wire/protocol.ts";
+import {
+  type BatchAnswer,
+  type BatchOperation,
+  type FinalRefusal,
+  REPLY_VALUE_BYTES_MAX,
+  VIEWS_MAX,
+  type Wanted,
+} from "./operations.ts";
+import { OVERTAKEN, weakest } from "./shard-answers.ts";
+import type { ShardBatchResult, ShardRequests } from "./shard-requests.ts";
+import type { TopologyHolder } from "./topology-holder.ts";
+
+/** An operation and its position in the batch. */
+interface Placed {
+  readonly operation: BatchOperation;
+  readonly at: number;
+}
+
+export async function batchByShard(
+  requests: ShardRequests,
+  topology: TopologyHolder,
+  operations: readonly BatchOperation[],
+  wanted: Wanted,
+): Promise<BatchAnswer> {
+  const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(OVERTAKEN);
+  const from: Provenance[] = [];
+  const levels: ConsistencyLevel[] = [];
+  const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = wanted;
+  const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValue).length);
+  let clockMs = 0;
+  let open: readonly Placed[] = operations.map((operation, at) => ({ operation, at }));
+  for (let round = 1; round <= VIEWS_MAX && open.length > 0; round++) {
+    const answers = await askOwners(requests, topology, open, wanted, bytesPerValue);
+    const moved: Placed[] = [];
+    for (const { group, reply, isOutdated } of answers) {
+      if (reply.status === "ok") {
+        from.push(reply.from);
+        levels.push(reply.level);
+        clockMs = Math.max(clockMs, reply.clockMs);
+      }
+      for (const [position, placed] of group.entries()) {
+        const item = itemAt(reply, position, placed.operation);
+        const hasMoved = (reply.status === "unavailable" && isOutdated) || learnMove(topology, item);
+        if (hasMoved && round < VIEWS_MAX) moved.push(placed);
+        else items[placed.at] = item;
+      }
+    }
+    open = moved;
+  }
+  return { items, from, level: weakest(levels), clockMs };
+}
+
+/** Whether the result of the operation may contain a stored value. */
+export function returnsValue(operation: { readonly kind: string; readonly returnPrevious?: boolean | undefined }) {
+  return operation.kind === "get" || operation.returnPrevious === true;
+}
+
+/**
+ * Sends each shard the operations on its keys, and its part of the reply's bytes. `isOutdated`: the edge has learned of
+ * newer slot owners in the meantime.
+ */
+async function askOwners(
+  requests: ShardRequests,
+  topology: TopologyHolder,
+  open: readonly Placed[],
+  wanted: Wanted,
+  bytesPerValue: number,
+): Promise<readonly { group: readonly Placed[]; reply: ShardBatchResult; isOutdated: boolean }[]> {
+  const { view } = topology;
+  const groups = Map.groupBy(open, ({ operation }) => view.ownerOf(operation.slot).shard);
+  const replies = await Promise.all(
+    [...groups].map(async ([shard, group]) => {
+      const operations = group.map(({ operation }) => operation);
+      const replyBytesMax = Math.floor(operations.filter(returnsValue).length * bytesPerValue);
+      return { group, reply: await requests.batch(shard, view, operations, wanted, replyBytesMax) };
+    }),
+  );
+  const isOutdated = topology.view !== view;
+  return replies.map((answered) => ({ ...answered, isOutdated }));
+}
+
+/**
+ * Notes the new owner if the shard no longer owns the operation's slot. Returns whether to send the operation to the
+ * new owner. Race: a shard may give a slot away while it carries out the rest of the batch. The item then says so, and
+ * the operation has certainly not been applied.
+ */
+function learnMove(topology: TopologyHolder, item: BatchItem | FinalRefusal): boolean {
+  const moved = "kind" in item && item.kind === "not_done" ? item.moved : undefined;
+  if (moved !== undefined && moved !== "elsewhere") topology.maybeMove(moved);
+  return moved !== undefined;
+}
+
+function itemAt(reply: ShardBatchResult, position: number, operation: BatchOperation): BatchItem | FinalRefusal {
+  if (reply.status === "ok") return reply.items[position] ?? OVERTAKEN;
+  if (reply.status !== "unknown") return reply;
+  // A get changes nothing, so a missing reply leaves no doubt about its effect.
+  if (operation.kind === "get") return { status: "unavailable", reason: reply.reason, term: reply.term };
+  return { kind: "unknown", reason: reply.reason };
+}

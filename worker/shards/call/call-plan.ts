@@ -1,0 +1,132 @@
+// What a call to one shard needs (CallContext, CallPlan). shard-call.ts carries it out.
+
+import type { Freshness, MovedSlot, Provenance } from "../../../durable/wire/protocol.ts";
+import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
+import type { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
+import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
+import type { CallCounts } from "../../telemetry/edge-metrics.ts";
+import type { FinalRefusal, Redirect, WriteResult } from "../operations.ts";
+import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
+import type { GroupMember } from "./group-member.ts";
+import type { ShardGroup } from "./shard-group.ts";
+
+/** Times in milliseconds. shard-client.ts has the defaults and their reasons. */
+export interface CallTimes {
+  readonly deadlineMs: number;
+  readonly attemptMs: number;
+  readonly silenceMsMin: number;
+  readonly replyMarginMs: number;
+  readonly backoffMinMs: number;
+  readonly backoffMaxMs: number;
+  /**
+   * The `Retry-After` for clients if the platform sheds a call, because the platform's error does not say when to come
+   * back.
+   */
+  readonly overloadedRetryAfterMs: number;
+}
+
+/** What all calls of one client share. */
+export interface CallContext {
+  readonly port: Pick<ReplicaPort, "suspect">;
+  readonly timers: Timers;
+  readonly times: CallTimes;
+  now(): number;
+  /** Returns a random number in [0, 1). */
+  random(): number;
+  /** Returns the group that owns the slot in the newest topology that the edge knows. */
+  groupOf(slot: number): ShardGroup;
+  /** Returns the group of the shard. Undefined: the newest topology that the edge knows has no such shard. */
+  groupOfShard(shard: number): ShardGroup | undefined;
+  maybeInstall(topology: unknown): boolean;
+  /** Called when the pings of a group are due; absent: this edge sends no pings. */
+  readonly pingDue?: ((group: ShardGroup, nowMs: number) => void) | undefined;
+  /** The given replicas, in the order in which to ask them who leads. */
+  inTurn(members: readonly GroupMember[], nowMs: number, balance: BalancePolicy | undefined): readonly GroupMember[];
+  readonly counts: CallCounts;
+  /** The budget for repeating requests that had no answer, or that no replica could serve. */
+  readonly retries: RequestBudget;
+  /** The budget for sending a read below `strong` to one more replica. */
+  readonly hedges: RequestBudget;
+  /**
+   * Notes that a slot has moved to another shard, as a replica reports. Returns whether the edge did not know that yet.
+   */
+  maybeMove(moved: MovedSlot): boolean;
+  /**
+   * Called when every known replica of the shard was asked in vain. The topology may have changed, so the client looks
+   * for a newer one.
+   */
+  onStranded(): void;
+}
+
+/** The part of an answer that the call itself reads. */
+interface Answered {
+  readonly status: "ok";
+  readonly from: Pick<Provenance, "role" | "term" | "index">;
+}
+
+/** How a call can end. Redirects are missing here, because the call follows them itself. */
+export type CallResult = Answered | FinalRefusal | Extract<WriteResult, { status: "unknown" }>;
+
+/** A request to one shard: where it goes, and when it may be repeated. */
+export interface CallPlan<Result extends CallResult> {
+  /** The call asks the shard that owns this slot, and follows the slot if it moves. */
+  readonly slot: number;
+  /** If present, the call asks this shard instead of the owner of `slot`. */
+  readonly shard?: number | undefined;
+  /**
+   * Sends the request to one replica. `remainingMs`: how long that replica may take, so that its answer arrives before
+   * the call stops waiting.
+   */
+  send(address: ReplicaAddress, epoch: number, remainingMs: number): Promise<Result | Redirect>;
+  /** The replicas that may answer, best first; undefined: only the leader can answer. */
+  order(group: ShardGroup, nowMs: number): readonly GroupMember[] | undefined;
+  /** For `bounded` reads: the answer may be at most this old, in milliseconds. Absent: the plan has no bound. */
+  readonly boundMs?: number | undefined;
+  /**
+   * Whether the request may be sent again, or to two replicas at once, even if an earlier attempt may have been
+   * applied.
+   */
+  readonly isRepeatable: boolean;
+  /**
+   * How long a read waits for its first replica before it asks one more, in milliseconds. With a `meter`, this applies
+   * only until the edge has measured how long most reads take. Absent: the read waits until the replica counts as
+   * silent.
+   */
+  readonly hedgeAfterMs?: number | undefined;
+  /**
+   * The replica itself may hold the request this long before it answers, in milliseconds. Absent: it answers at once.
+   */
+  readonly waitsMs?: number | undefined;
+  /**
+   * How much longer the replica may hold the request in rare cases, in milliseconds. It counts as silent before that, but
+   * the call still waits for its answer.
+   */
+  readonly rarelyWaitsMs?: number | undefined;
+  /**
+   * For requests over several slots: whether this edge has learned of newer slot owners since it grouped the slots by
+   * shard. If it has, and a replica answers `wrong_owner`, the call ends and its caller plans again. Absent: the
+   * request has one slot, and the call finds the new owner itself.
+   */
+  isOutdated?(): boolean;
+  /** Writes only: the result for a write that may have been applied. */
+  unknown?(reason: string, term: number): Result;
+  /**
+   * Corrects the reply to a batch that was sent more than once. An operation that the last attempt refused may have
+   * been applied by an earlier attempt.
+   */
+  doubted?(result: Result): Result;
+  /** Counts and times the attempts; absent: they are not measured. */
+  readonly meter?: CallMeter | undefined;
+  /** How urgent the request is. Absent: `DEFAULT_URGENCY`. */
+  readonly urgency?: number | undefined;
+  /** The policy that orders the replicas while no leader is known; absent: the client's. */
+  readonly balance?: BalancePolicy | undefined;
+}
+
+/** Each attempt calls `begin`, then either `end` or `abandon`, once. */
+export type CallMeter = Pick<ReplicaLoads, "begin" | "end" | "abandon">;
+
+/** Returns `CallPlan.boundMs` for a read with this freshness. */
+export function boundOf({ level, boundMs = 0 }: Pick<Freshness, "level" | "boundMs">): number | undefined {
+  return level === "bounded" ? boundMs : undefined;
+}

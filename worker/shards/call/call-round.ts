@@ -1,0 +1,237 @@
+// One round of a call: it asks the replicas of one shard, each at most once, which bounds the hops. The round chooses
+// the next replica, and says how long to wait for its answer. shard-call.ts decides what follows from the answers.
+
+import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
+import { type AnswerTimer, RECENT_MS } from "../../../routing/health/answer-timer.ts";
+import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
+import type { Redirect } from "../operations.ts";
+import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
+import type { GroupMember } from "./group-member.ts";
+import type { ShardGroup } from "./shard-group.ts";
+
+export interface Attempt {
+  /** The group that `member` belongs to. The call may have gone on to another shard before the answer arrives. */
+  readonly group: ShardGroup;
+  readonly member: GroupMember;
+  readonly startedMs: number;
+  /** If there is no answer by this time, the replica may be down. */
+  readonly silentAtMs: number;
+  /** The call stops waiting for this attempt at this time. */
+  readonly endsAtMs: number;
+  /**
+   * The term of the leader that the edge knew when it sent the attempt. 0: no leader had answered or been named yet.
+   */
+  readonly term: number;
+  /** Whether the missing answer was counted as evidence that the replica is down. */
+  isSilent: boolean;
+}
+
+/** The length of the shortest attempt, as a multiple of the silence after which the replica may be down. */
+const ATTEMPT_PER_SILENCE = 2;
+
+/**
+ * The share of requests that the edge still sends to a replica that sheds load. The edge keeps back all others. Through
+ * this share, it notices when the shedding ends.
+ */
+const SHED_TRICKLE = 0.1;
+
+/** Rounds with a majority until a sleeping group answers: pre-votes, votes, and the first entry of the term. */
+const ELECTION_ROUNDS = 3;
+
+export const NEVER = Number.POSITIVE_INFINITY;
+
+/** What the edge knows about a group. Once it knows more, a request that no replica could serve may succeed. */
+interface Knowledge {
+  readonly leader: GroupMember | undefined;
+  readonly term: number;
+  readonly trusted: number;
+}
+
+export class CallRound<Result extends CallResult> {
+  readonly group: ShardGroup;
+  readonly #context: CallContext;
+  readonly #plan: CallPlan<Result>;
+  readonly #asked: GroupMember[];
+  /**
+   * The replicas that may answer, best first. Undefined: only the leader can answer, or `choose` was not called yet.
+   */
+  #order: readonly GroupMember[] | undefined;
+
+  /** What the edge knew about the group when the call last paused. */
+  #known: Knowledge | undefined;
+
+  /** `inFlight`: attempts of earlier rounds. Their replicas are not asked again in this one. */
+  constructor(context: CallContext, plan: CallPlan<Result>, group: ShardGroup, inFlight: readonly Attempt[] = []) {
+    this.#context = context;
+    this.#plan = plan;
+    this.group = group;
+    this.#asked = inFlight.map(({ member }) => member);
+  }
+
+  /** Returns the replica to ask next, or undefined if the round has asked every replica worth asking. */
+  choose(nowMs: number): GroupMember | undefined {
+    const { group } = this;
+    this.#order ??= this.#orderAt(nowMs);
+    if (this.#order !== undefined) return this.#order.find((member) => !this.#asked.includes(member));
+    const { leader, members } = group;
+    if (leader !== undefined && !this.#asked.includes(leader) && leader.breaker.isAllowed(nowMs)) return leader;
+    // No leader is known, but any replica that answers can name it. A doubted replica is asked only if all are doubted,
+    // because a write that gets lost there ends as `unknown`.
+    const trusted = members.filter((member) => group.isTrusted(member, nowMs));
+    const open = (trusted.length > 0 ? trusted : members).filter((member) => !this.#asked.includes(member));
+    const ordered = this.#context.inTurn(open, nowMs, this.#plan.balance);
+    // Race: the edge had lost all replicas, so it doubts all of them, and its suspicion of the dead leader has ended. The
+    // policy might choose that leader again and again, and each write would be lost there. The same holds for a replica
+    // whose breaker is open while others may be tried again.
+    const others = ordered.filter((member) => member !== group.lastMissed);
+    // Such a write has one attempt, and by the next one each breaker allows a probe again. So the replicas take turns.
+    if (trusted.length === 0 && !this.#plan.isRepeatable) others.sort((one, other) => one.missedMs - other.missedMs);
+    return others.find(({ breaker }) => breaker.isAllowed(nowMs)) ?? others[0] ?? ordered[0];
+  }
+
+  noteAsked(member: GroupMember): void {
+    this.#asked.push(member);
+  }
+
+  /** Whether a replica other than the leader may answer, and has not been asked yet. */
+  get hasAlternative(): boolean {
+    return this.#order?.some((member) => !this.#asked.includes(member)) === true;
+  }
+
+  noteKnowledge(nowMs: number): void {
+    this.#known = knowledgeOf(this.group, nowMs);
+  }
+
+  /**
+   * Whether it is worth asking again, because other requests have learned something since `noteKnowledge`. `group`: the
+   * group that owns the slot now.
+   */
+  isKnownBetter(group: ShardGroup, nowMs: number): boolean {
+    if (group !== this.group || this.#known === undefined) return true;
+    const { leader, term, trusted } = knowledgeOf(group, nowMs);
+    if (trusted > this.#known.trusted) return true;
+    return leader !== undefined && (leader !== this.#known.leader || term !== this.#known.term);
+  }
+
+  /** Whether to keep the request back, because the replica currently sheds requests of this urgency. */
+  isShed({ shedUntilMs, shedFrom }: GroupMember, nowMs: number): boolean {
+    if (nowMs >= shedUntilMs || (this.#plan.urgency ?? DEFAULT_URGENCY) < shedFrom) return false;
+    return this.#context.random() >= SHED_TRICKLE;
+  }
+
+  attemptAt(member: GroupMember, nowMs: number): Attempt {
+    const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
+    const { group } = this;
+    const patienceMs = this.#patienceMs(member, nowMs);
+    const expectedMs = waitsMs + this.#wakingMs(member, nowMs);
+    // The objects of a sleeping group have to start first, which can take long on a busy machine. So a request that
+    // cannot be repeated waits until the deadline.
+    const mayWake = !isRepeatable && !group.isAwake(nowMs);
+    const attemptMs =
+      Math.max(this.#context.times.attemptMs, patienceMs * ATTEMPT_PER_SILENCE) + expectedMs + rarelyWaitsMs;
+    return {
+      group,
+      member,
+      startedMs: nowMs,
+      silentAtMs: nowMs + patienceMs + expectedMs,
+      endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
+      term: group.leaderTerm,
+      isSilent: false,
+    };
+  }
+
+  /** Returns the time at which to ask one more replica, if `attempt` has no answer by then. */
+  hedgeAtMs({ member, startedMs, silentAtMs }: Attempt): number {
+    const { meter, hedgeAfterMs, isRepeatable } = this.#plan;
+    if (!isRepeatable) return NEVER;
+    // If only the leader can answer, another replica would just redirect the request to it.
+    if (hedgeAfterMs === undefined || this.#order === undefined || !isHedged(this.#plan, this.#context))
+      return silentAtMs;
+    const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs;
+    const usualMs = meter === undefined ? undefined : this.group.hedgeAfterMs;
+    return startedMs + Math.max(travelMs, usualMs ?? travelMs + hedgeAfterMs) + this.#wakingMs(member, startedMs);
+  }
+
+  /**
+   * How much longer than usual the answer may take, because the group may be asleep and its voters far apart. A request
+   * that needs a leader waits for an election, any other for one question to another replica.
+   */
+  #wakingMs(member: GroupMember, nowMs: number): number {
+    if (nowMs - this.group.servedMs < RECENT_MS || member === this.group.near?.member) return 0;
+    const needsLeader = this.#order === undefined || this.#plan.boundMs !== undefined;
+    return ROUND_TRIP_MARGIN * member.spreadMs * (needsLeader ? ELECTION_ROUNDS : 1);
+  }
+
+  #orderAt(nowMs: number): readonly GroupMember[] | undefined {
+    const { boundMs } = this.#plan;
+    const order = this.#plan.order(this.group, nowMs);
+    // A follower that usually lags by more than the bound would refuse the read.
+    return order === undefined || boundMs === undefined ? order : this.group.freshEnough(order, boundMs, nowMs);
+  }
+
+  #patienceMs({ readTimer, writeTimer }: GroupMember, nowMs: number): number {
+    if (this.#order !== undefined) return readTimer.patienceMs(nowMs);
+    // If the leader is just committing another write, a new write first waits for that commit: one more round trip to a
+    // majority.
+    const commitMs = writeTimer.meanMs - readTimer.meanMs;
+    const writeMs = writeTimer.patienceMs(nowMs, commitMs);
+    // A strong read may take as long as a write, because a leader without a lease first asks a majority.
+    return isWrite(this.#plan) ? writeMs : Math.max(readTimer.patienceMs(nowMs), writeMs);
+  }
+}
+
+function knowledgeOf(group: ShardGroup, nowMs: number): Knowledge {
+  return { leader: group.leader, term: group.leaderTerm, trusted: group.countTrusted(nowMs) };
+}
+
+/** Returns the group to ask, by the newest topology that the edge knows. Undefined: the topology has no such shard. */
+export function currentGroup(
+  context: CallContext,
+  { shard, slot }: Pick<CallPlan<never>, "shard" | "slot">,
+): ShardGroup | undefined {
+  return shard === undefined ? context.groupOf(slot) : context.groupOfShard(shard);
+}
+
+/**
+ * Whether the plan sends hedges. A second request counts as a hedge only if it leaves before the first replica counts
+ * as silent. Otherwise it is a retry, and the retry budget pays for it.
+ */
+export function isHedged({ hedgeAfterMs }: Pick<CallPlan<never>, "hedgeAfterMs">, { times }: CallContext): boolean {
+  return hedgeAfterMs !== undefined && hedgeAfterMs < times.silenceMsMin;
+}
+
+export function isWrite(plan: Pick<CallPlan<CallResult>, "unknown">): boolean {
+  return plan.unknown !== undefined;
+}
+
+export function answerTimerOf(plan: Pick<CallPlan<CallResult>, "unknown">, member: GroupMember): AnswerTimer {
+  return isWrite(plan) ? member.writeTimer : member.readTimer;
+}
+
+/** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
+export function learnFromReply<Result extends CallResult>(
+  plan: CallPlan<Result>,
+  { group, member, startedMs, term }: Attempt,
+  reply: Result | Redirect,
+  nowMs: number,
+): void {
+  const latencyMs = nowMs - startedMs;
+  member.breaker.onSuccess(plan.meter === undefined ? undefined : latencyMs);
+  const { boundMs } = plan;
+  if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);
+  if (reply.status !== "ok") {
+    // A refused bound says only that the data is older than that, which `lag` has noted.
+    if (boundMs === undefined && member === group.near?.member) group.near.onRefused(nowMs);
+    return;
+  }
+  const { from } = reply;
+  group.servedMs = nowMs;
+  // If the answer had to wait for an election, its latency says nothing about how long answers take.
+  const hasWaited = plan.waitsMs !== undefined || (term > 0 && from.term > term);
+  if (!hasWaited) answerTimerOf(plan, member).onAnswer(latencyMs, nowMs);
+  if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
+  else if (boundMs !== undefined) member.lag.onServed(boundMs);
+  if ("hasReadReplica" in reply) group.near?.begin();
+  // Reads show a committed position too, but noting it would cost more than it saves.
+  if (isWrite(plan)) group.noteAcknowledged(from);
+}

@@ -1,0 +1,422 @@
+// One request to one shard, from the first attempt to the answer. The call keeps at most one timer, for the next event:
+// a hedge, the silence of a replica, the end of an attempt or of a pause, or the deadline.
+//
+// A read may go to several replicas, and may be repeated. A write is sent again only if the last attempt certainly did
+// nothing, or if the store recognises the repetition (`isRepeatable`). Otherwise the call ends with `unknown`: the
+// write may have been applied.
+
+import type { Refusal } from "../../../durable/wire/protocol.ts";
+import type { FailureKind } from "../../../routing/health/circuit-breaker.ts";
+import type { FinalRefusal, Redirect } from "../operations.ts";
+import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
+import {
+  type Attempt,
+  answerTimerOf,
+  CallRound,
+  currentGroup,
+  isHedged,
+  isWrite,
+  learnFromReply,
+  NEVER,
+} from "./call-round.ts";
+import { CallTimer } from "./call-timer.ts";
+import type { GroupMember } from "./group-member.ts";
+import { classifyTransportError } from "./transport-errors.ts";
+
+export class ShardCall<Result extends CallResult> {
+  readonly #context: CallContext;
+  readonly #plan: CallPlan<Result>;
+  readonly #deadlineAtMs: number;
+  readonly #resolve: (result: Result | FinalRefusal) => void;
+  readonly #reject: (error: unknown) => void;
+  readonly #timer: CallTimer;
+  #round: CallRound<Result>;
+  /** The attempts in flight. The first answer to any of them counts. */
+  #attempts: Attempt[] = [];
+  #resumes = 0;
+  /** Why the next attempt is sent. The metrics count attempts by this. */
+  #cause: "first" | "hedge" | "retry" | "redirect" = "first";
+  #hedgeAtMs = NEVER;
+  #resumeAtMs = NEVER;
+  /** Whether an attempt of a write ended without an answer. The write may then have been applied. */
+  #isFateOpen = false;
+  /** Whether the call has already followed its slot to another shard. */
+  #hasMoved = false;
+  #isDone = false;
+  #lastReason = "no replica of the shard answered in time";
+
+  private constructor(
+    context: CallContext,
+    plan: CallPlan<Result>,
+    nowMs: number,
+    resolve: (result: Result | FinalRefusal) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#context = context;
+    this.#plan = plan;
+    this.#deadlineAtMs = nowMs + context.times.deadlineMs + (plan.waitsMs ?? 0);
+    this.#resolve = resolve;
+    this.#reject = reject;
+    this.#timer = new CallTimer(context.timers, (dueMs) => this.#onTimer(dueMs));
+    const group = currentGroup(context, plan);
+    if (group === undefined) throw new Error(`halo: a call to shard ${plan.shard}, which the topology does not have`);
+    this.#round = new CallRound(context, plan, group);
+  }
+
+  /**
+   * Runs the call. Rejects only for a bug in the client, or for a reply that breaks the protocol. Every other outcome
+   * is a result.
+   */
+  static run<Result extends CallResult>(context: CallContext, plan: CallPlan<Result>): Promise<Result | FinalRefusal> {
+    return new Promise((resolve, reject) => {
+      const nowMs = context.now();
+      context.retries.noteRequest();
+      const call = new ShardCall(context, plan, nowMs, resolve, reject);
+      if (isHedged(plan, context)) context.hedges.noteRequest();
+      const { group } = call.#round;
+      call.#proceed(nowMs);
+      group.requestsSincePing++;
+      // The pings leave after the request, so that the request wakes a sleeping group.
+      if (nowMs >= group.pingDueMs) context.pingDue?.(group, nowMs);
+    });
+  }
+
+  /** Asks the next replica, or pauses if this round has asked every replica worth asking. */
+  #proceed(nowMs: number): void {
+    // This late, a write would have no answer before the deadline, and would end as `unknown`. So it is not sent.
+    const { replyMarginMs } = this.#context.times;
+    if (isWrite(this.#plan) && nowMs > this.#deadlineAtMs - replyMarginMs) {
+      this.#giveUp(this.#lastReason);
+      return;
+    }
+    const next = this.#round.choose(nowMs);
+    if (next !== undefined) this.#send(next, nowMs);
+    else this.#pause(nowMs);
+  }
+
+  /**
+   * Asks again after an attempt without an answer. If the retry budget is spent, the call waits until other requests
+   * have found a replica that answers. Failing at once would only move the retry to the client, which has no budget.
+   */
+  #retry(nowMs: number): void {
+    this.#cause = "retry";
+    if (this.#context.retries.maybeSpend(nowMs)) this.#proceed(nowMs);
+    else this.#pause(nowMs);
+  }
+
+  #pause(nowMs: number): void {
+    const { backoffMinMs, backoffMaxMs } = this.#context.times;
+    this.#context.onStranded();
+    this.#round.noteKnowledge(nowMs);
+    const backoffMs = Math.min(backoffMinMs * 2 ** this.#resumes, backoffMaxMs);
+    // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
+    // return together.
+    this.#resumeAtMs = nowMs + backoffMs * (0.5 + this.#context.random() / 2);
+    // Followers whose data is too old would only name the leader again, whose answer is not late yet.
+    const atLeader = this.#attempts.find(({ member }) => member === this.#round.group.leader);
+    if (this.#plan.boundMs !== undefined) this.#resumeAtMs = Math.max(this.#resumeAtMs, atLeader?.silentAtMs ?? nowMs);
+    this.#arm(nowMs);
+  }
+
+  /**
+   * Begins a new round after a pause. That costs retry budget, unless other requests have learned more about the group.
+   */
+  #resume(nowMs: number): void {
+    const group = currentGroup(this.#context, this.#plan) ?? this.#round.group;
+    if (!this.#round.isKnownBetter(group, nowMs) && !this.#context.retries.maybeSpend(nowMs)) {
+      this.#pause(nowMs);
+      return;
+    }
+    this.#resumes += 1;
+    this.#cause = "retry";
+    this.#round = new CallRound(this.#context, this.#plan, group, this.#attempts);
+    this.#proceed(nowMs);
+  }
+
+  /** Whether the budgets allow asking one more replica while the answer is late. */
+  #maySpendOnHedge(nowMs: number): boolean {
+    const { hedges, retries } = this.#context;
+    // If every replica that was asked counts as silent, the next request is a retry and not a hedge.
+    const isHedge = isHedged(this.#plan, this.#context) && this.#attempts.some(({ isSilent }) => !isSilent);
+    return (isHedge ? hedges : retries).maybeSpend(nowMs);
+  }
+
+  #send(member: GroupMember, nowMs: number): void {
+    this.#round.noteAsked(member);
+    if (this.#round.isShed(member, nowMs)) {
+      this.#context.counts.keptBack++;
+      this.#onOverloaded(member.shedUntilMs - nowMs);
+      return;
+    }
+    this.#context.counts[this.#cause]++;
+    this.#cause = "redirect";
+    const attempt = this.#round.attemptAt(member, nowMs);
+    this.#attempts.push(attempt);
+    this.#hedgeAtMs = this.#round.hedgeAtMs(attempt);
+    member.breaker.onAttempt(nowMs);
+    this.#plan.meter?.begin(member.address.name, nowMs);
+    this.#arm(nowMs);
+    const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - member.readTimer.meanMs;
+    let reply: Promise<Result | Redirect>;
+    try {
+      reply = this.#plan.send(member.address, attempt.group.epoch, remainingMs);
+    } catch (error) {
+      this.#onError(attempt, error);
+      return;
+    }
+    reply
+      .then(
+        (received) => this.#onReply(attempt, received),
+        (error) => this.#onError(attempt, error),
+      )
+      .catch((error) => this.#abort(error));
+  }
+
+  #onReply(attempt: Attempt, reply: Result | Redirect): void {
+    const { member, group, startedMs } = attempt;
+    const { meter } = this.#plan;
+    const answeredMs = this.#context.now();
+    learnFromReply(this.#plan, attempt, reply, answeredMs);
+    if (!this.#isWanted(attempt)) return;
+    if (meter !== undefined) {
+      meter.end(member.address.name, startedMs, answeredMs, answeredMs - startedMs);
+      group.noteReadTime(answeredMs - startedMs);
+    }
+    switch (reply.status) {
+      case "not_leader":
+      case "unavailable":
+        this.#onRefusal(member, reply);
+        return;
+      case "wrong_owner":
+        this.#onWrongOwner(reply);
+        return;
+      case "overloaded":
+        this.#context.counts.overloaded++;
+        if (reply.shedFrom !== undefined) this.#noteShed(member, reply.retryAfterMs, reply.shedFrom);
+        this.#onOverloaded(reply.retryAfterMs);
+        return;
+      case "unknown":
+        this.#onFateOpen(reply.reason);
+        return;
+      case "invalid":
+      case "full":
+        // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied.
+        this.#finish(this.#mayBeDone ? this.#fateUnknown(reply.reason) : reply);
+        return;
+      default:
+        this.#finish(this.#mayBeDone ? (this.#plan.doubted?.(reply) ?? reply) : reply);
+    }
+  }
+
+  #onRefusal(by: GroupMember, reply: Extract<Refusal, { status: "not_leader" | "unavailable" }>): void {
+    const nowMs = this.#context.now();
+    if (reply.status === "unavailable") this.#lastReason = reply.reason;
+    // If the refusal names its own sender as leader, that leader is not ready yet. It stays the replica to ask.
+    const isLeaderItself = reply.status === "unavailable" && reply.leader === by.address.replica;
+    if (!isLeaderItself) this.#round.group.learnFromRefusal(by, reply.leader, reply.term, nowMs);
+    this.#proceed(nowMs);
+  }
+
+  /**
+   * Follows the slot to its new owner at once, but only the first time. A second `wrong_owner` means that the slot is
+   * changing hands right now, which takes the new owner a moment. So the call pauses, then asks again.
+   */
+  #onWrongOwner({ topology, moved }: Extract<Refusal, { status: "wrong_owner" }>): void {
+    this.#context.maybeInstall(topology);
+    if (moved !== undefined) this.#context.maybeMove(moved);
+    this.#lastReason = "the edge and the replicas do not agree yet on which shard owns the key";
+    if (this.#plan.isOutdated?.() === true) {
+      this.#giveUp(this.#lastReason);
+      return;
+    }
+    const nowMs = this.#context.now();
+    const owner = currentGroup(this.#context, this.#plan) ?? this.#round.group;
+    if (owner === this.#round.group) {
+      this.#proceed(nowMs);
+      return;
+    }
+    if (this.#hasMoved) {
+      this.#pause(nowMs);
+      return;
+    }
+    this.#hasMoved = true;
+    // Race: the old shard may have applied another attempt of this write. From now on, the call ignores the answer to
+    // that attempt.
+    if (isWrite(this.#plan) && this.#attempts.length > 0) this.#isFateOpen = true;
+    this.#abandon(this.#attempts);
+    this.#attempts = [];
+    this.#round = new CallRound(this.#context, this.#plan, owner);
+    this.#proceed(nowMs);
+  }
+
+  /**
+   * Continues after a replica has refused because of overload. Asks another replica if one may answer, but not the same
+   * one again.
+   */
+  #onOverloaded(retryAfterMs: number): void {
+    const nowMs = this.#context.now();
+    if (this.#round.hasAlternative) this.#proceed(nowMs);
+    else if (this.#attempts.length > 0 && this.#plan.isRepeatable) this.#arm(nowMs);
+    else if (this.#isFateOpen) this.#finish(this.#fateUnknown("the retry was shed"));
+    else this.#finish({ status: "overloaded", retryAfterMs });
+  }
+
+  #noteShed(member: GroupMember, forMs: number, shedFrom: number): void {
+    member.shedUntilMs = this.#context.now() + forMs;
+    member.shedFrom = shedFrom;
+  }
+
+  #onError(attempt: Attempt, error: unknown): void {
+    const failure = classifyTransportError(error);
+    const nowMs = this.#context.now();
+    if (failure.kind === "overloaded") {
+      this.#context.counts.overloaded++;
+      // The platform sheds load without regard to urgency, so requests of every urgency are affected.
+      this.#noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
+    } else this.#onNoAnswer(attempt, "refused", nowMs);
+    if (!this.#isWanted(attempt)) return;
+    this.#plan.meter?.end(attempt.member.address.name, attempt.startedMs, nowMs);
+    if (failure.kind === "overloaded") this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
+    else if (failure.maybeDelivered) this.#onFateOpen("the connection to the replica broke");
+    else this.#retry(nowMs);
+  }
+
+  /**
+   * Continues after an attempt that may have been applied. A read can simply be repeated, a write only if it is
+   * repeatable.
+   */
+  #onFateOpen(reason: string): void {
+    this.#lastReason = reason;
+    if (isWrite(this.#plan)) this.#isFateOpen = true;
+    if (this.#plan.isRepeatable) this.#retry(this.#context.now());
+    else this.#finish(this.#fateUnknown(reason));
+  }
+
+  #onNoAnswer({ group, member, startedMs }: Attempt, kind: FailureKind, nowMs: number): void {
+    this.#context.counts[kind]++;
+    group.onNoAnswer(member, { kind, startedMs }, nowMs, this.#context.port);
+  }
+
+  #onTimer(dueMs: number): void {
+    try {
+      this.#onDue(Math.max(this.#context.now(), dueMs));
+    } catch (error) {
+      this.#abort(error);
+    }
+  }
+
+  #onDue(nowMs: number): void {
+    if (nowMs >= this.#deadlineAtMs) {
+      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory knows better.
+      this.#context.onStranded();
+      this.#giveUp(this.#lastReason);
+      return;
+    }
+    const hasExpired = this.#expireAttempts(nowMs);
+    if (hasExpired && !this.#plan.isRepeatable) {
+      this.#finish(this.#fateUnknown("the leader did not answer in time"));
+      return;
+    }
+    if (nowMs >= this.#resumeAtMs) {
+      this.#resumeAtMs = NEVER;
+      this.#resume(nowMs);
+    } else if ((hasExpired || nowMs >= this.#hedgeAtMs) && !this.#maySpendOnHedge(nowMs)) {
+      this.#hedgeAtMs = nowMs + this.#context.times.backoffMaxMs;
+    } else if (hasExpired || nowMs >= this.#hedgeAtMs) {
+      this.#hedgeAtMs = NEVER;
+      this.#cause = hasExpired ? "retry" : "hedge";
+      const next = this.#round.choose(nowMs);
+      if (next !== undefined) this.#send(next, nowMs);
+      else if (this.#attempts.length === 0 && this.#resumeAtMs === NEVER) this.#proceed(nowMs);
+    }
+    this.#arm(nowMs);
+  }
+
+  /** Records the silence of late attempts, and removes attempts that have ended. Returns whether it removed any. */
+  #expireAttempts(nowMs: number): boolean {
+    const before = this.#attempts.length;
+    for (const attempt of this.#attempts) {
+      if (attempt.isSilent || nowMs < attempt.silentAtMs) continue;
+      attempt.isSilent = true;
+      answerTimerOf(this.#plan, attempt.member).onSilence(attempt.startedMs, nowMs);
+      this.#onNoAnswer(attempt, "silent", nowMs);
+    }
+    const isOver = ({ endsAtMs }: Attempt) => nowMs >= endsAtMs;
+    this.#abandon(this.#attempts.filter(isOver));
+    this.#attempts = this.#attempts.filter((attempt) => !isOver(attempt));
+    const hasExpired = this.#attempts.length < before;
+    if (hasExpired && isWrite(this.#plan)) this.#isFateOpen = true;
+    if (hasExpired) this.#context.onStranded();
+    return hasExpired;
+  }
+
+  #arm(nowMs: number): void {
+    let nextMs = Math.min(this.#deadlineAtMs, this.#hedgeAtMs, this.#resumeAtMs);
+    for (const { silentAtMs, endsAtMs, isSilent } of this.#attempts) {
+      nextMs = Math.min(nextMs, isSilent ? endsAtMs : silentAtMs);
+    }
+    if (!this.#isDone) this.#timer.arm(nextMs, nowMs, this.#attempts.length > 0);
+  }
+
+  /**
+   * Removes the attempt from those in flight. Returns false if the call has already gone on without the attempt, and
+   * ignores its result.
+   */
+  #isWanted(attempt: Attempt): boolean {
+    const at = this.#attempts.indexOf(attempt);
+    if (this.#isDone || at === -1) return false;
+    this.#attempts.splice(at, 1);
+    return true;
+  }
+
+  /** Tells the meter that the call ignores the answers to these attempts. */
+  #abandon(attempts: readonly Attempt[]): void {
+    const { meter } = this.#plan;
+    if (meter === undefined || attempts.length === 0) return;
+    const nowMs = this.#context.now();
+    for (const { member, startedMs } of attempts) meter.abandon(member.address.name, startedMs, nowMs);
+  }
+
+  #abort(error: unknown): void {
+    this.#isDone = true;
+    this.#abandon(this.#attempts);
+    this.#timer.cancel();
+    this.#reject(error);
+  }
+
+  #giveUp(reason: string): void {
+    this.#finish(this.#mayBeDone ? this.#fateUnknown(reason) : this.#unavailable(reason));
+  }
+
+  /** Whether the call is a write that an earlier attempt, or one in flight, may have applied. */
+  get #mayBeDone(): boolean {
+    return this.#isFateOpen || (isWrite(this.#plan) && this.#attempts.length > 0);
+  }
+
+  #fateUnknown(reason: string): Result | FinalRefusal {
+    return this.#plan.unknown?.(reason, this.#round.group.leaderTerm) ?? this.#unavailable(reason);
+  }
+
+  #unavailable(reason: string): FinalRefusal {
+    return { status: "unavailable", reason, term: this.#round.group.leaderTerm };
+  }
+
+  #finish(result: Result | FinalRefusal): void {
+    this.#isDone = true;
+    this.#timer.cancel();
+    if (this.#attempts.length > 0) {
+      this.#blameOvertaken();
+      this.#abandon(this.#attempts);
+    }
+    this.#resolve(result);
+  }
+
+  /**
+   * Counts the open attempts as silent, because another replica answered first. Their own answers would come too late
+   * to count.
+   */
+  #blameOvertaken(): void {
+    const nowMs = this.#context.now();
+    for (const { member, startedMs } of this.#attempts) member.breaker.onFailure(nowMs, "silent", startedMs);
+  }
+}

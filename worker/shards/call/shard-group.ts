@@ -1,0 +1,309 @@
+// What this isolate knows about one shard: its leader, the circuit breakers of its replicas, and when the edge last
+// reported a silent leader. All of this is a hint. A wrong hint costs an extra hop.
+
+import { type LogPosition, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
+import { LatencyQuantile } from "../../../routing/balancing/latency-quantile.ts";
+import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
+import { CircuitBreaker, type FailureKind } from "../../../routing/health/circuit-breaker.ts";
+import { ReplicaHealth } from "../../../routing/health/replica-health.ts";
+import { readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { majorityRoundTripMs, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { preferredLeader } from "../../../routing/topology/topology.ts";
+import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
+import type { ReplicaAddress, ReplicaPort } from "../ports.ts";
+import type { GroupMember } from "./group-member.ts";
+import { NearReplica } from "./near-replica.ts";
+
+/**
+ * How long the edge distrusts a leader that has not answered. It then ignores all hints that this replica still leads
+ * the same term. An election takes less time. If only this edge cannot reach the leader, it tries again afterwards.
+ */
+export const SUSPICION_MS = 1_000;
+/**
+ * The shortest time between two reports of a silent leader. The followers check a report among themselves, so one
+ * report in this time is enough.
+ */
+export const REPORT_EVERY_MS = 100;
+
+/**
+ * The share of reads that have an answer before the edge sends a hedge. The hedge budget allows for the slowest five
+ * percent.
+ */
+const HEDGE_QUANTILE = 0.95;
+/**
+ * How long a group's objects certainly stay in memory after a leader has answered this edge. Later, the group may be
+ * asleep, with its objects out of memory.
+ */
+export const AWAKE_MS = 5_000;
+/** The earliest time for a hedge. Before that, the first answer is usually on its way already. */
+export const HEDGE_AFTER_MS_MIN = 10;
+
+/** The time between pings to healthy replicas, while there are requests. For the cost, see docs/operate/cost.md. */
+export const PING_EVERY_MS = 10_000;
+/** Number of requests between pings to healthy replicas. So these pings add at most a fifth to the calls. */
+export const PING_REQUESTS_MIN = 15;
+/** The time between pings to replicas that may be down. */
+export const PING_DOUBTED_MS = 1_000;
+
+/** What a new group depends on besides the shard's placement: the cluster, the edge's region and patience, the time. */
+export interface Viewpoint {
+  readonly cluster: string;
+  /** The shortest silence, in milliseconds, that can count as evidence that a replica is down. */
+  readonly silenceMsMin: number;
+  /** The region of this isolate. Absent: every replica counts as near until its answers have been measured. */
+  readonly region?: Region | undefined;
+  readonly nowMs: number;
+}
+
+export interface FailedCall {
+  readonly kind: FailureKind;
+  readonly startedMs: number;
+}
+
+interface Suspicion {
+  readonly replica: number;
+  /** The edge ignores hints that this replica leads this term or an earlier one. */
+  readonly term: number;
+  readonly untilMs: number;
+}
+
+export class ShardGroup {
+  /** The read replica of this edge's region. Undefined: a listed replica is about as near. */
+  readonly near: NearReplica | undefined;
+  readonly view: ShardView;
+  readonly epoch: number;
+  readonly members: readonly GroupMember[];
+  /** From these times on, a request triggers pings: to doubted replicas (`pingDueMs`) or to all (`pingAllDueMs`). */
+  pingDueMs = Number.NEGATIVE_INFINITY;
+  pingAllDueMs = Number.NEGATIVE_INFINITY;
+  /** Number of requests since the last pings to all replicas. */
+  requestsSincePing = 0;
+  /** When a replica last served a request of this edge. */
+  servedMs = Number.NEGATIVE_INFINITY;
+  /** How long reads below `strong` take at this edge. */
+  readonly #readTimes: LatencyQuantile;
+  /**
+   * The replica that leads, as far as the edge knows. At first it is the preferred leader, as a guess. Undefined: no
+   * leader is known.
+   */
+  #leader: GroupMember | undefined;
+  /**
+   * The highest term of a leader that the edge has heard of; 0: the leader is a guess. Hints from earlier terms are
+   * ignored.
+   */
+  #leaderTerm = 0;
+  /** When the edge first heard that `#leader` leads this term. */
+  #ledSinceMs = Number.NEGATIVE_INFINITY;
+  #leaderHeardMs = Number.NEGATIVE_INFINITY;
+  #suspicion: Suspicion | undefined;
+  /** The highest log position that a leader has reported to this edge as committed. */
+  #acknowledged: LogPosition | undefined;
+  #lastReportMs = Number.NEGATIVE_INFINITY;
+
+  /**
+   * `previous`: the group of the same shard in an earlier epoch. The new group keeps what the edge knows about the
+   * replicas that remain.
+   */
+  constructor(view: ShardView, epoch: number, from: Viewpoint, previous?: ShardGroup) {
+    const { shard } = view;
+    const regions = view.replicas.map(({ region }) => region);
+    this.view = view;
+    this.epoch = epoch;
+    this.members = view.replicas.map((placed) => {
+      const address = addressOf(shard, placed);
+      const known = previous?.memberNamed(placed.name);
+      return known === undefined ? newMember(address, regions, from) : { ...known, address };
+    });
+    const nearRegion = from.region === undefined ? undefined : readRegionFor(from.region, view.replicas);
+    if (nearRegion !== undefined) {
+      const placed = readReplicaIn(nearRegion, { cluster: from.cluster, shard, epoch });
+      const isKnown = previous?.near?.member.address.name === placed.name;
+      this.near = isKnown ? previous.near : new NearReplica(newMember(addressOf(shard, placed), regions, from));
+    }
+    this.#readTimes = previous === undefined ? new LatencyQuantile() : previous.#readTimes;
+    const known = previous?.leader === undefined ? undefined : this.memberNamed(previous.leader.address.name);
+    // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
+    const missed = previous?.lastMissed && this.memberNamed(previous.lastMissed.address.name);
+    if (missed !== undefined && previous !== undefined) this.#suspicion = previous.#suspicion;
+    this.#leader = known ?? (missed === undefined ? this.member(preferredLeader(view)) : undefined);
+    if ((known ?? missed) !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
+    // The acknowledged position of `previous` is still valid if the shard has the same log. One remaining replica
+    // proves that.
+    if (previous?.members.some(({ address }) => this.memberNamed(address.name) !== undefined) === true) {
+      this.#acknowledged = previous.#acknowledged;
+    }
+  }
+
+  get leader(): GroupMember | undefined {
+    return this.#leader;
+  }
+
+  /** The replica that did not answer as leader. Undefined: a leader has answered since. */
+  get lastMissed(): GroupMember | undefined {
+    return this.#suspicion === undefined ? undefined : this.member(this.#suspicion.replica);
+  }
+
+  get leaderTerm(): number {
+    return this.#leaderTerm;
+  }
+
+  noteReadTime(latencyMs: number): void {
+    this.#readTimes.add(latencyMs);
+  }
+
+  /** A time in milliseconds that most reads stay below. Undefined: too few reads have been measured. */
+  get hedgeAfterMs(): number | undefined {
+    const measuredMs = this.#readTimes.at(HEDGE_QUANTILE);
+    return measuredMs === undefined ? undefined : Math.max(HEDGE_AFTER_MS_MIN, measuredMs);
+  }
+
+  /** Notes that the entry at this position is committed: the leader has acknowledged a write with it. */
+  noteAcknowledged({ term, index }: LogPosition): void {
+    const last = this.#acknowledged;
+    const isNews = last === undefined || term > last.term || (term === last.term && index > last.index);
+    if (isNews) this.#acknowledged = { term, index };
+  }
+
+  /**
+   * Whether the entry at this position is certainly committed: a leader has told this edge of a committed entry of the
+   * same term at this or a later position.
+   */
+  isAcknowledged({ term, index }: LogPosition): boolean {
+    const last = this.#acknowledged;
+    return last !== undefined && term === last.term && index <= last.index;
+  }
+
+  member(replica: number): GroupMember | undefined {
+    return this.members.find(({ address }) => address.replica === replica);
+  }
+
+  memberNamed(name: string): GroupMember | undefined {
+    return this.members.find(({ address }) => address.name === name);
+  }
+
+  /**
+   * Returns the replicas in `order` whose data is probably at most `boundMs` old, or undefined if only the leader
+   * qualifies. Returns all of `order` while no trusted leader is known.
+   */
+  freshEnough(order: readonly GroupMember[], boundMs: number, nowMs: number): readonly GroupMember[] | undefined {
+    const leader = this.#leader;
+    if (leader === undefined || !this.isTrusted(leader, nowMs)) return order;
+    const from = leader.address.region;
+    // The assumed lag of a follower is one round trip to the leader, from which it learns how fresh its data is.
+    const isFresh = (member: GroupMember) =>
+      member === leader || member.lag.isWithin(boundMs, regionRoundTripMs(from, member.address.region), nowMs);
+    const fresh = order.filter(isFresh);
+    return fresh.length === 1 ? undefined : fresh;
+  }
+
+  /** Whether the replica may be down. If so, pings find out. */
+  isDoubted({ breaker, health }: GroupMember, nowMs: number): boolean {
+    return breaker.state(nowMs) !== "closed" || health.state !== "alive";
+  }
+
+  /** Whether the edge expects the replica to answer. */
+  isTrusted({ address, breaker }: GroupMember, nowMs: number): boolean {
+    return breaker.state(nowMs) === "closed" && !this.#isSuspected(address.replica, nowMs);
+  }
+
+  /** Returns the number of trusted replicas. If it grows, requests that no replica could serve may succeed now. */
+  countTrusted(nowMs: number): number {
+    return this.members.filter((member) => this.isTrusted(member, nowMs)).length;
+  }
+
+  /** Whether the group's objects are certainly in memory. */
+  isAwake(nowMs: number): boolean {
+    return nowMs - this.#leaderHeardMs < AWAKE_MS;
+  }
+
+  /** Notes that a replica has answered as leader. A late answer of a deposed leader does not replace its successor. */
+  confirmLeader(member: GroupMember, term: number, nowMs: number): void {
+    if (term < this.#leaderTerm && this.#leader !== undefined) return;
+    this.#leaderHeardMs = nowMs;
+    if (this.#leader !== member || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
+    this.#leader = member;
+    this.#leaderTerm = term;
+    this.#suspicion = undefined;
+  }
+
+  /**
+   * Notes that `by` refused a request because it does not lead. `leader`: the replica that `by` follows in `term`.
+   * Undefined: it follows none.
+   */
+  learnFromRefusal(by: GroupMember, leader: number | undefined, term: number, nowMs: number): void {
+    if (this.#leader === by) this.#leader = undefined;
+    const hinted = leader === undefined || leader === by.address.replica ? undefined : this.member(leader);
+    if (hinted === undefined || term < this.#leaderTerm) return;
+    if (this.#isSuspected(hinted.address.replica, nowMs) && term <= (this.#suspicion?.term ?? 0)) return;
+    // The hinted replica has won an election since its breaker opened, so it is up.
+    if (term > this.#leaderTerm && this.#leaderTerm > 0) hinted.breaker.close();
+    // `#ledSinceMs` excuses silence during an election. A hint about a leader that the edge already knows must not
+    // extend that excuse.
+    if (this.#leader !== hinted || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
+    this.#leader = hinted;
+    this.#leaderTerm = term;
+  }
+
+  /**
+   * Notes that a replica did not answer. If the edge believes that this replica leads, the edge reports the silence to
+   * the other replicas, at a limited rate.
+   */
+  onNoAnswer(member: GroupMember, call: FailedCall, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
+    const { kind, startedMs } = call;
+    member.breaker.onFailure(nowMs, kind, startedMs);
+    member.missedMs = nowMs;
+    if (this.isDoubted(member, nowMs)) this.pingDueMs = Math.min(this.pingDueMs, nowMs + PING_DOUBTED_MS);
+    const { replica } = member.address;
+    if (this.#leader !== member && this.#suspicion?.replica !== replica) return;
+    // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
+    // election, which it has won.
+    if (kind === "silent" && this.#leader === member && startedMs < this.#ledSinceMs) return;
+    // If the edge only guessed who leads, it does not know the leader's term. So it ignores all hints that name this
+    // replica for a while.
+    const term = this.#leaderTerm === 0 ? Number.POSITIVE_INFINITY : this.#leaderTerm;
+    this.#suspicion = { replica, term, untilMs: nowMs + SUSPICION_MS };
+    if (this.#leader === member) this.#leader = undefined;
+    this.#report(replica, kind, nowMs, port);
+  }
+
+  #isSuspected(replica: number, nowMs: number): boolean {
+    return this.#suspicion?.replica === replica && nowMs < this.#suspicion.untilMs;
+  }
+
+  #report(leader: number, evidence: FailureKind, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
+    if (nowMs - this.#lastReportMs < REPORT_EVERY_MS) return;
+    this.#lastReportMs = nowMs;
+    for (const { address } of this.members) {
+      if (address.replica === leader) continue;
+      port.suspect(address, { v: PROTOCOL_VERSION, to: address.name, leader, evidence }).catch(ignore);
+    }
+  }
+}
+
+function addressOf(shard: number, { replica, generation, region, name }: ReplicaView): ReplicaAddress {
+  return { shard, replica, generation, region, name };
+}
+
+function newMember(address: ReplicaAddress, regions: readonly Region[], from: Viewpoint): GroupMember {
+  const { region } = address;
+  const roundTripMs = from.region === undefined ? 0 : regionRoundTripMs(from.region, region);
+  const majorityMs = from.region === undefined ? 0 : majorityRoundTripMs(region, regions);
+  return {
+    address,
+    breaker: new CircuitBreaker(),
+    roundTripMs,
+    spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
+    readTimer: new AnswerTimer(from.silenceMsMin, roundTripMs),
+    writeTimer: new AnswerTimer(from.silenceMsMin, roundTripMs + majorityMs),
+    lag: new FollowerLag(from.nowMs),
+    shedUntilMs: Number.NEGATIVE_INFINITY,
+    shedFrom: 0,
+    missedMs: Number.NEGATIVE_INFINITY,
+    health: new ReplicaHealth(),
+  };
+}
+
+/** A lost report is harmless, because the next failing request sends another. */
+function ignore(): void {}

@@ -1,0 +1,180 @@
+// What the shard client offers to the rest of the edge, and how each request can end. shard-client.ts and
+// create-operations.ts carry it out.
+
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { GetOperation, KeyMutation, PurgeScope, RowPosition } from "../../durable/wire/commands.ts";
+import type {
+  BatchItem,
+  BatchMutation,
+  FillOk,
+  Freshness,
+  LogPosition,
+  Provenance,
+  PurgeReply,
+  ReadOk,
+  ReadRequest,
+  Refusal,
+  ScanItem,
+  WriteReply,
+} from "../../durable/wire/protocol.ts";
+import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
+import type { BreakerView } from "../telemetry/edge-metrics.ts";
+
+/** Refusals that the call handles itself by asking another replica. */
+export type Redirect = Extract<Refusal, { status: "not_leader" | "wrong_owner" }>;
+/** The edge refused the request itself, without asking a replica. */
+export interface Forbidden {
+  readonly status: "forbidden";
+  readonly reason: string;
+}
+export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
+/**
+ * The result of a read. `copyAgeMs`: the age of the copy at the edge that has answered. Absent: a replica has answered.
+ */
+export type ReadResult = (ReadOk & { readonly copyAgeMs?: number | undefined }) | FinalRefusal;
+export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
+
+export type BatchOperation = GetOperation | BatchMutation;
+
+/** The options of an operation: how fresh the answer must be, how replicas are chosen, and how urgent it is. */
+export interface Wanted extends Omit<Freshness, "after"> {
+  /** For `session`: the log position that the answer must include, by shard. */
+  readonly after?: ReadonlyMap<number, LogPosition> | undefined;
+  /** The balance policy that the request names; absent: that of its namespace or of the deployment. */
+  readonly balance?: BalancePolicy | undefined;
+  /** How urgent the operation is. Absent: `DEFAULT_URGENCY`. */
+  readonly urgency?: number | undefined;
+  /** The `traceparent` header for the calls, if the request's trace is recorded. */
+  readonly trace?: string | undefined;
+  /** If set, `get` operations return everything about an entry except its value. */
+  readonly omitValues?: true | undefined;
+  /** The most bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
+  readonly replyBytesMax?: number | undefined;
+}
+
+export interface BatchAnswer {
+  /**
+   * The results, in the order of the operations. If a shard did not answer, each of its operations has the refusal as
+   * its result.
+   */
+  readonly items: readonly (BatchItem | FinalRefusal)[];
+  /** The replicas that answered, one for each shard. */
+  readonly from: readonly Provenance[];
+  /** The weakest consistency level of the shards' answers; undefined: no shard has answered. */
+  readonly level: ConsistencyLevel | undefined;
+  /** The latest of the shards' clocks; 0: no shard has answered. */
+  readonly clockMs: number;
+}
+
+export interface ScanPage {
+  readonly status: "ok";
+  readonly items: readonly ScanItem[];
+  /** Where the next page starts; absent: this is the last page. */
+  readonly next?: RowPosition | undefined;
+  readonly from: readonly Provenance[];
+  /** The weakest consistency level of the shards' answers. */
+  readonly level: ConsistencyLevel | undefined;
+}
+
+export interface ScanQuery extends Wanted {
+  readonly namespace: string;
+  readonly prefix: string;
+  /** The row to start from. Absent: the first row. */
+  readonly start?: RowPosition | undefined;
+  readonly limit: number;
+  readonly withValues: boolean;
+  /**
+   * Divides `limit` and this many bytes of values among the shards. No shard then reads rows that do not fit into the
+   * page, but a page may end early. Absent: each shard reads a whole page.
+   */
+  readonly sharedBytesMax?: number | undefined;
+}
+
+export interface ShardPurge {
+  readonly shard: number;
+  readonly result: Exclude<PurgeReply, { status: "not_leader" | "wrong_owner" }> | FinalRefusal;
+}
+
+/** The fields of a `FillRequest` that the edge chooses. */
+export interface FillWish {
+  readonly slot: number;
+  readonly key: string;
+  readonly leaseMs: number;
+  readonly waitMs: number;
+  readonly isEarly: boolean;
+  readonly holder: string;
+  /** Id of the token whose share of the shard's tables the lease uses. Absent: an administrator. */
+  readonly owner?: string | undefined;
+}
+
+export interface Operations {
+  batch(operations: readonly BatchOperation[], wanted: Wanted): Promise<BatchAnswer>;
+  fill(wish: FillWish): Promise<FillOk | FinalRefusal>;
+  scan(query: ScanQuery): Promise<ScanPage | FinalRefusal>;
+  /** Returns the number of entries. It is no snapshot, because each page of each shard is counted at its own time. */
+  count(query: Omit<ScanQuery, "start" | "limit" | "withValues">): Promise<number | FinalRefusal>;
+  /**
+   * Purges on every shard. `owner`: id of the token whose share of the shards' tables this uses. Absent: an
+   * administrator. `id`: calls with the same id and scopes are one purge, which each shard applies once. Default: a new
+   * id.
+   */
+  purge(scopes: readonly PurgeScope[], isSoft: boolean, owner?: string, id?: string): Promise<readonly ShardPurge[]>;
+  /**
+   * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a sleeping
+   * group.
+   */
+  leader(shard: number): Promise<Provenance | FinalRefusal>;
+  /**
+   * Returns one part of a large value. Undefined: the value was replaced in the meantime, and its parts are deleted.
+   */
+  part(slot: number, key: string, upload: string, part: number): Promise<Uint8Array | undefined | FinalRefusal>;
+}
+
+/** A read as a route describes it. The client adds the replica, the epoch and the shard's log position. */
+export interface ClientRead
+  extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> {
+  /** For `session`: the log position that the reply must include, by shard. */
+  readonly after?: ReadonlyMap<number, LogPosition> | undefined;
+  /** The balance policy that the request names; absent: that of its namespace or of the deployment. */
+  readonly balance?: BalancePolicy | undefined;
+  /** How urgent the read is. Absent: `DEFAULT_URGENCY`. */
+  readonly urgency?: number | undefined;
+  /** The `traceparent` header for the calls, if the request's trace is recorded. */
+  readonly trace?: string | undefined;
+  /**
+   * The number of reads of this key that a copy at the edge has answered since the last call. Absent: the edge keeps no
+   * copies.
+   */
+  readonly alsoFor?: number | undefined;
+}
+
+export type WriteOptions = Pick<ClientRead, "balance" | "urgency" | "trace">;
+
+export interface ShardClient extends Operations {
+  /** Returns the result itself, without a promise, if a copy at the edge answers. */
+  read(read: ClientRead): ReadResult | Promise<ReadResult>;
+  /**
+   * Carries out a write. The result `unknown` means that the write may have been applied. With an idempotency key, the
+   * write is repeated until the deadline before it ends that way.
+   */
+  write(mutation: KeyMutation, options?: WriteOptions): Promise<WriteResult>;
+  /** The circuit breakers of all replicas in shards that this client has called. */
+  breakers(): readonly BreakerView[];
+}
+
+/** A client without copies: every read asks a replica. */
+export interface AskingClient extends ShardClient {
+  read(read: ClientRead): Promise<ReadResult>;
+}
+
+/**
+ * How often an operation may start again with newer slot owners. While slots move, the owners change about once a
+ * second, by up to eight slots for each source shard, and the edge may learn of these moves one by one. An operation
+ * that meets more changes than this would not catch up before its deadline.
+ */
+export const VIEWS_MAX = 32;
+/**
+ * The most bytes of values in one reply of the edge, for all shards together. Many requests share the memory of an
+ * isolate.
+ */
+export const REPLY_VALUE_BYTES_MAX = 16 * 1024 * 1024;

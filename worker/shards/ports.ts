@@ -1,0 +1,72 @@
+// What the shard client needs from its environment: calls to replicas, and timers. A Worker uses Durable Object stubs
+// (replica-port.ts) and setTimeout. Tests use a script, and the simulator uses a simulated network and clock.
+
+import type {
+  BatchReply,
+  BatchRequest,
+  FillReply,
+  FillRequest,
+  PartReply,
+  PartRequest,
+  PurgeReply,
+  PurgeRequest,
+  ReadReply,
+  ReadRequest,
+  ReplicaStatus,
+  ScanReply,
+  ScanRequest,
+  StatusRequest,
+  SuspectRequest,
+  WriteReply,
+  WriteRequest,
+} from "../../durable/wire/protocol.ts";
+import type { Region } from "../../routing/regions/region.ts";
+
+/** Identifies one replica, and says in which region it is. */
+export interface ReplicaAddress {
+  readonly shard: number;
+  readonly replica: number;
+  readonly generation: number;
+  readonly region: Region;
+  /** Name of the Durable Object, from `replicaName()`. */
+  readonly name: string;
+}
+
+/**
+ * Calls to replicas. Expected outcomes are values. A promise rejects only if the transport or the object failed, and
+ * `classifyTransportError` reads its error. A call has no deadline of its own: the caller stops waiting.
+ */
+export interface ReplicaPort extends OperationPort {
+  read(address: ReplicaAddress, request: ReadRequest): Promise<ReadReply>;
+  write(address: ReplicaAddress, request: WriteRequest): Promise<WriteReply>;
+  suspect(address: ReplicaAddress, request: SuspectRequest): Promise<void>;
+  status(address: ReplicaAddress, request: StatusRequest): Promise<ReplicaStatus>;
+}
+
+/** Calls about several keys, or with several answers. */
+export interface OperationPort {
+  batch(address: ReplicaAddress, request: BatchRequest): Promise<BatchReply>;
+  fill(address: ReplicaAddress, request: FillRequest): Promise<FillReply>;
+  scan(address: ReplicaAddress, request: ScanRequest): Promise<ScanReply>;
+  purge(address: ReplicaAddress, request: PurgeRequest): Promise<PurgeReply>;
+  part(address: ReplicaAddress, request: PartRequest): Promise<PartReply>;
+}
+
+/** Calls that only operators make. */
+export interface AdminPort {
+  /**
+   * Asks the leader `address` to transfer its leadership to replica `to` of the same shard. Returns false if `address`
+   * does not lead, or if `to` is no voter.
+   */
+  transferLeadership(address: ReplicaAddress, to: number): Promise<boolean>;
+  /** Pauses the replica's background work for `forMs`. 0 resumes the work. */
+  pauseBackground(address: ReplicaAddress, forMs: number): Promise<void>;
+}
+
+export interface Timers {
+  /**
+   * Runs `callback` once, about `delayMs` later. The returned function cancels it. `isCalling`: the request has a call
+   * in flight until then. That call keeps the request alive, so the timer does not have to.
+   */
+  after(delayMs: number, callback: () => void, isCalling?: boolean): () => void;
+}

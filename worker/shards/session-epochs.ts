@@ -1,0 +1,125 @@
+// Makes sure that the edge knows the topology that a session has seen. A bookmark carries the newest topology epoch of
+// its session. It comes from a client, which may have forged it, so the epoch never goes to a replica. Instead, the
+// edge first asks the Directory for that topology, and then routes by it. If the Directory has no such epoch, the
+// bookmark is refused.
+//
+// Reads without a newer epoch in their bookmark never wait for this. The edge asks the Directory at a limited rate.
+
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import type { LogPosition, Refusal } from "../../durable/wire/protocol.ts";
+import { epochOf } from "../http/bookmark.ts";
+import type { AskingClient, Operations } from "./operations.ts";
+import type { Timers } from "./ports.ts";
+import type { TopologyHolder } from "./topology-holder.ts";
+
+/** The shortest time between two questions to the Directory about the epochs of bookmarks. */
+export const EPOCH_READ_INTERVAL_MS = 250;
+/** How long a read waits for the answer of the Directory. After that, the read goes to the leader. */
+export const EPOCH_READ_MS_MAX = 500;
+/**
+ * The first pause of a request that waits while another request asks the Directory. After each pause, it looks for the
+ * answer. Each further pause is twice as long.
+ */
+const LOOK_MS = 5;
+
+export interface SessionEpochDeps {
+  readonly topology: TopologyHolder;
+  readonly timers: Timers;
+  now(): number;
+  /** Asks the Directory for the newest topology; absent: there is no Directory to ask. */
+  readonly readTopology?: (() => Promise<unknown>) | undefined;
+  maybeInstall(document: unknown): boolean;
+}
+
+/**
+ * What the edge has found out about the epoch of a bookmark. `met`: this edge routes by the epoch or a later one.
+ * `impossible`: the cluster has no such epoch. `unsure`: the Directory does not answer.
+ */
+type Finding = "met" | "impossible" | "unsure";
+
+interface Session {
+  readonly level: ConsistencyLevel;
+  readonly after?: ReadonlyMap<number, LogPosition> | undefined;
+}
+
+class SessionEpochs {
+  readonly #deps: SessionEpochDeps;
+  #askedMs = Number.NEGATIVE_INFINITY;
+  /** The time at which the edge sent the latest question that the Directory has answered. */
+  #answeredMs = Number.NEGATIVE_INFINITY;
+  #isUnreachable = false;
+
+  constructor(deps: SessionEpochDeps) {
+    this.#deps = deps;
+  }
+
+  isMet({ level, after }: Session): boolean {
+    return level !== "session" || after === undefined || epochOf(after) <= this.#deps.topology.view.epoch;
+  }
+
+  async find(session: Session): Promise<Finding> {
+    const { now, timers } = this.#deps;
+    const arrivedMs = now();
+    for (let lookMs = LOOK_MS; ; lookMs *= 2) {
+      if (this.isMet(session)) return "met";
+      // The Directory was asked after the bookmark arrived, and its answer has an older epoch. So the bookmark's epoch
+      // does not exist.
+      if (this.#answeredMs > arrivedMs) return "impossible";
+      const waitMs = this.#askedMs + EPOCH_READ_INTERVAL_MS - now();
+      if (waitMs <= 0) return this.#ask(session);
+      if (this.#isUnreachable) return "unsure";
+      // Each request polls with a timer of its own. On the platform, a promise that another request resolves may never
+      // continue in this one.
+      await new Promise<void>((resolve) => timers.after(Math.min(lookMs, waitMs), resolve));
+    }
+  }
+
+  async #ask(session: Session): Promise<Finding> {
+    const { now, timers, readTopology, maybeInstall } = this.#deps;
+    if (readTopology === undefined) return "unsure";
+    const askedMs = now();
+    this.#askedMs = askedMs;
+    const document = await inTime(readTopology(), EPOCH_READ_MS_MAX, timers);
+    this.#isUnreachable = document === undefined;
+    if (document !== undefined) {
+      this.#answeredMs = Math.max(this.#answeredMs, askedMs);
+      maybeInstall(document);
+    }
+    if (this.isMet(session)) return "met";
+    return document === undefined ? "unsure" : "impossible";
+  }
+}
+
+const IMPOSSIBLE: Refusal & { readonly status: "invalid" } = {
+  status: "invalid",
+  code: "foreign_bookmark",
+  reason: "the bookmark has met a topology that this cluster never had",
+};
+
+/** Wraps `client` so that `session` reads wait until the edge knows the epoch of their bookmark. */
+export function withSessionEpochs(client: AskingClient, deps: SessionEpochDeps): AskingClient {
+  const epochs = new SessionEpochs(deps);
+  const ask = async <Wish extends Session, Reply>(
+    wish: Wish,
+    send: (wish: Wish) => Promise<Reply>,
+  ): Promise<Reply | typeof IMPOSSIBLE> => {
+    const finding = await epochs.find(wish);
+    if (finding === "impossible") return IMPOSSIBLE;
+    // If the epoch is unsure, the leader answers, because it has applied everything that the session can have seen.
+    return send(finding === "met" ? wish : { ...wish, level: "strong", after: undefined });
+  };
+  const batch: Operations["batch"] = async (operations, wanted) => {
+    const answer = await ask(wanted, (wish) => client.batch(operations, wish));
+    if (!("status" in answer)) return answer;
+    return { items: operations.map(() => answer), from: [], level: undefined, clockMs: 0 };
+  };
+  return {
+    ...client,
+    read: (read) => (epochs.isMet(read) ? client.read(read) : ask(read, client.read)),
+    batch: (operations, wanted) =>
+      epochs.isMet(wanted) ? client.batch(operations, wanted) : batch(operations, wanted),
+    scan: (query) => (epochs.isMet(query) ? client.scan(query) : ask(query, client.scan)),
+    count: (query) => (epochs.isMet(query) ? client.count(query) : ask(query, client.count)),
+  };
+}

@@ -1,0 +1,80 @@
+// The topology by which this isolate routes. It starts at epoch 0, computed from the deployment's variables, and only
+// moves forward. A replica that refuses a slot sends its newer topology, which is checked first. A shard's log can move
+// a slot before the topology records the move. The replica then names the new owner, which the edge remembers until a
+// topology records the move.
+
+import type { MovedSlot } from "../../durable/wire/protocol.ts";
+import { SLOT_COUNT } from "../../routing/slots.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import { parseTopology } from "../../routing/topology/topology-parser.ts";
+import { TopologyView } from "../../routing/topology/topology-view.ts";
+
+/** The new owner of a slot, according to the log of its former owner. */
+interface Handover {
+  readonly to: number;
+  readonly epoch: number;
+}
+
+export class TopologyHolder {
+  /** The newest topology that was published. */
+  #document: TopologyView;
+  /** Moves that `#document` does not record yet, by slot. */
+  #handovers: ReadonlyMap<number, Handover> = new Map();
+  #view: TopologyView;
+
+  constructor(initial: TopologyView) {
+    this.#document = initial;
+    this.#view = initial;
+  }
+
+  /** The newest slot owners that the edge knows. Returns a new object each time they change. */
+  get view(): TopologyView {
+    return this.#view;
+  }
+
+  /**
+   * Installs a topology received from a replica or the Directory. Returns false, and changes nothing, if the topology
+   * is not newer, belongs to another cluster or is malformed.
+   */
+  maybeInstall(document: unknown): boolean {
+    // Most documents are not newer. While slots move, every refusal brings one. Parsing them all would cost more than
+    // the refusals themselves.
+    if (epochIn(document) <= this.#document.epoch) return false;
+    const read = parseTopology(document);
+    if (!read.ok) return false;
+    if (read.topology.cluster !== this.#document.topology.cluster) return false;
+    this.#document = new TopologyView(read.topology);
+    this.#keep([...this.#handovers]);
+    return true;
+  }
+
+  /** Notes the new owner of a slot that a replica has named. Returns whether the edge did not know that yet. */
+  maybeMove({ slot, shard, epoch }: MovedSlot): boolean {
+    if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT || !Number.isInteger(epoch)) return false;
+    const handover: Handover = { to: shard, epoch };
+    if (epoch <= (this.#handovers.get(slot)?.epoch ?? 0) || !this.#isNews(slot, handover)) return false;
+    this.#keep([...this.#handovers, [slot, handover]]);
+    return true;
+  }
+
+  /** Returns false if the document already records this move or a later one, or does not have the new owner. */
+  #isNews(slot: number, { to, epoch }: Handover): boolean {
+    return epoch > this.#document.movedAt(slot) && this.#document.shard(to) !== undefined;
+  }
+
+  #keep(handovers: readonly (readonly [number, Handover])[]): void {
+    this.#handovers = new Map(handovers.filter(([slot, handover]) => this.#isNews(slot, handover)));
+    const { topology } = this.#document;
+    this.#view = this.#handovers.size === 0 ? this.#document : new TopologyView(this.#moved(topology));
+  }
+
+  #moved(topology: Topology): Topology {
+    return { ...topology, slots: topology.slots.map((owner, slot) => this.#handovers.get(slot)?.to ?? owner) };
+  }
+}
+
+/** Returns the epoch of an unchecked document, or 0 if it has none. */
+function epochIn(document: unknown): number {
+  const isObject = typeof document === "object" && document !== null;
+  return isObject && "epoch" in document && typeof document.epoch === "number" ? document.epoch : 0;
+}

@@ -1,0 +1,76 @@
+// POST /v1/batch: runs many operations, with one call for each shard that owns some of their keys. Each operation has a
+// result.
+
+import type { Problem } from "../../common/http/problem.ts";
+import type { BatchItem } from "../../durable/wire/protocol.ts";
+import { jsonListReply, problemReply, refusalReply } from "../router/replies.ts";
+import type { BatchOperation, FinalRefusal } from "../shards/operations.ts";
+import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
+import { endingFillsIn, endingRefusedFills } from "./kv/refused-fill.ts";
+import { manyHeaders, readMany } from "./many.ts";
+import { batchOperationOf } from "./schemas/mutations.ts";
+import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { resultOfItem, resultOfProblem } from "./schemas/results.ts";
+import { noQuerySchema } from "./schemas/schema-parts.ts";
+import { type ApiResult, batchSchema } from "./schemas/schemas.ts";
+
+export async function handleBatch(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
+  const many = readMany(deps, request.headers);
+  if (!many.ok) return problemReply(many.problem);
+  const query = readQuery(request.url, noQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  const body = await readJson(deps, request, batchSchema, JSON_BODY_BYTES_MAX);
+  const { namespace, wanted } = many.value;
+  if (!body.ok) {
+    await endingFillsIn(deps.client, namespace, body.given, waitUntil);
+    return problemReply(body.problem);
+  }
+  const read = await Promise.all(body.value.operations.map((operation) => batchOperationOf(namespace, operation)));
+  const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
+  const batch = deps.client.batch(operations, wanted);
+  waitUntil(batch);
+  const { items, from, level } = await batch;
+  const foreign = items.find(isForeign);
+  if (foreign !== undefined && from.length === 0) {
+    await endingFillsIn(deps.client, namespace, body.value, waitUntil);
+    return refusalReply(foreign);
+  }
+  extendAccessed(deps, operations, items, waitUntil);
+  let at = 0;
+  const list = read.map((one) => {
+    const item = one.ok ? items[at++] : one.problem;
+    if (item === undefined) throw new Error("halo: one item for each operation");
+    return item;
+  });
+  // Only writes have leases, and the results of reads are encoded later.
+  const statuses = list.map((item) => ({
+    status: "kind" in item && item.kind === "entry" ? 200 : resultOf(item).status,
+  }));
+  await endingRefusedFills(deps.client, namespace, body.value.operations, statuses, waitUntil);
+  const hasWritten = operations.some(({ kind }) => kind !== "get");
+  const headers = manyHeaders(deps, many.value, from, level, hasWritten);
+  return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);
+}
+
+function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
+  return "slug" in item ? resultOfProblem(item) : resultOfItem(item);
+}
+
+function isForeign(item: BatchItem | FinalRefusal): item is FinalRefusal {
+  return "code" in item && item.code === "foreign_bookmark";
+}
+
+/** Renews the sliding lifetimes of the values that were read. The reply does not wait for that. */
+function extendAccessed(
+  { client }: KvDeps,
+  operations: readonly BatchOperation[],
+  items: readonly (BatchItem | FinalRefusal)[],
+  waitUntil: WaitUntil,
+): void {
+  const accesses = operations.flatMap(({ slot, key }, at): BatchOperation[] => {
+    const item = items[at];
+    const isDue = item !== undefined && "kind" in item && item.kind === "entry" && item.entry?.isAccessDue === true;
+    return isDue ? [{ kind: "touch", slot, key, isAccess: true }] : [];
+  });
+  if (accesses.length > 0) waitUntil(client.batch(accesses, { level: "strong" }));
+}

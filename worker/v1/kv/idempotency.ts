@@ -1,0 +1,78 @@
+// Idempotency-Key makes a retry of a write safe. The store remembers the outcome under the key and this id, with a
+// fingerprint of the request. The same id with another fingerprint is a conflict.
+
+import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
+import type { KeyMutation } from "../../../durable/wire/commands.ts";
+import { encodeBatch, isReadOnly } from "../../../durable/wire/commands.ts";
+
+/** The longest id. Every write that has an id stores it. A UUID has 36 characters. */
+export const IDEMPOTENCY_KEY_CHARS_MAX = 255;
+
+/** 128 bits of a digest, in hexadecimal. */
+const REQUEST_ID_CHARS = 32;
+
+const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
+
+export function parseIdempotencyKey(header: string): Parsed<string> {
+  if (header.length <= IDEMPOTENCY_KEY_CHARS_MAX && IDEMPOTENCY_KEY.test(header)) return parsed(header);
+  return refused(
+    "malformed-idempotency-key",
+    `Idempotency-Key: expected 1 to ${IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters, unique to the request`,
+  );
+}
+
+/**
+ * Adds the request's Idempotency-Key, if it has one, to the mutation. `digest`: that of the value, if the value is in
+ * parts.
+ */
+export async function withIdempotency<T extends KeyMutation>(
+  mutation: T,
+  headers: Headers,
+  digest?: string | undefined,
+): Promise<Parsed<T>> {
+  const header = headers.get("Idempotency-Key");
+  if (header === null) return parsed(mutation);
+  const id = parseIdempotencyKey(header);
+  if (!id.ok) return id;
+  // A remembered outcome contains the values that were read. A token that may only read could fill the shard with them.
+  if (isReadOnly(mutation)) return parsed(mutation);
+  return parsed({ ...mutation, idempotency: { id: id.value, fingerprint: await fingerprintOf(mutation, digest) } });
+}
+
+/**
+ * The id of a request that makes many changes, such as a purge or an import. Retries with the same Idempotency-Key and
+ * `content` get the same id. Without that header, the id is new, and still makes the edge's own retries safe.
+ */
+export async function requestIdOf(headers: Headers, content: unknown): Promise<Parsed<string>> {
+  const header = headers.get("Idempotency-Key");
+  if (header === null) return parsed(crypto.randomUUID());
+  const key = parseIdempotencyKey(header);
+  if (!key.ok) return key;
+  const digest = await digestOf(new TextEncoder().encode(JSON.stringify([key.value, content])));
+  return parsed(digest.slice(0, REQUEST_ID_CHARS));
+}
+
+/**
+ * Hashes everything that decides what the write does, as SHA-256 in hexadecimal. `digest`: that of the value, if the
+ * value is in parts.
+ */
+export async function fingerprintOf(mutation: KeyMutation, digest?: string | undefined): Promise<string> {
+  // The encoding of the log is complete and deterministic, so equal writes have equal bytes. Only the id of an upload
+  // differs between retries, so the digest of the value replaces it.
+  const comparable =
+    mutation.kind === "put" && mutation.parts !== undefined
+      ? { ...mutation, parts: { ...mutation.parts, upload: digest ?? "" } }
+      : mutation;
+  return digestOf(encodeBatch({ stampMs: 0, mutations: [{ ...comparable, idempotency: undefined }] }));
+}
+
+/** Returns the SHA-256 of the bytes in hexadecimal. */
+export async function digestOf(bytes: Uint8Array): Promise<string> {
+  return toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>)));
+}
+
+function toHex(bytes: Uint8Array): string {
+  let text = "";
+  for (const byte of bytes) text += byte.toString(16).padStart(2, "0");
+  return text;
+}

@@ -1,0 +1,160 @@
+// Values that do not fit into one row are sent and stored in parts. The edge holds only a few parts at a time, and
+// stages each part in the shard as soon as it has arrived. The final put names all parts and makes the value visible.
+// The shard removes the parts of uploads that were never finished.
+
+import { type Parsed, type Problem, parsed, problem } from "../../../common/http/problem.ts";
+import type { ByteRange } from "../../../common/http/range.ts";
+import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { Parts } from "../../../durable/wire/commands.ts";
+import { GrowingBytes } from "../../http/growing-bytes.ts";
+import type { KeyTarget } from "../../http/key-target.ts";
+import type { RequestMemory } from "../../memory/request-memory.ts";
+import { receiveBody } from "../../memory/streams.ts";
+import { problemOfRefusal } from "../../router/replies.ts";
+import type { FinalRefusal, Operations, WriteResult } from "../../shards/operations.ts";
+import { type PatientWriter, writePatiently } from "../../shards/retrying-write.ts";
+import { digestOf } from "./idempotency.ts";
+import { problemOfOutcome } from "./outcomes.ts";
+
+/** The most parts in flight at once, for each upload. */
+const PARTS_IN_FLIGHT_MAX = 2;
+
+export interface ReceivedValue {
+  readonly value: Uint8Array;
+  readonly parts?: Parts | undefined;
+  /**
+   * Digest of a value in parts, for requests with an Idempotency-Key. It depends on the bytes only, not on the upload's
+   * id.
+   */
+  readonly digest?: string | undefined;
+}
+
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Receives the body of a PUT. A small value is returned in memory, a large one is staged in the shard. An incomplete
+ * body is refused.
+ */
+export async function receiveValue(
+  deps: PatientWriter & { readonly memory: RequestMemory },
+  target: KeyTarget,
+  request: Request,
+): Promise<Parsed<ReceivedValue>> {
+  const upload = new Upload(deps, target, request.headers.has("Idempotency-Key"));
+  const failure = await receiveBody(deps.memory, request, {
+    bytesMax: LARGE_VALUE_BYTES_MAX,
+    tooLarge: (found) => tooLargeProblem(`${found} bytes`),
+    memoryOf: (length) => Math.min(length, PARTS_IN_FLIGHT_MAX * PART_BYTES_MAX),
+    take: (chunk) => upload.add(chunk),
+  });
+  return failure === undefined ? upload.finish() : { ok: false, problem: failure };
+}
+
+/**
+ * A value that arrives in chunks. It stays in memory until it exceeds one part; then its parts are staged in the shard.
+ */
+export class Upload {
+  bytes = 0;
+  readonly #deps: PatientWriter;
+  readonly #target: KeyTarget;
+  readonly #id = crypto.randomUUID();
+  readonly #isDigested: boolean;
+  readonly #digests: Promise<ArrayBuffer>[] = [];
+  /** The last part, while it is still incomplete. */
+  readonly #part = new GrowingBytes(PART_BYTES_MAX);
+  #count = 0;
+  #inFlight: Promise<Problem | undefined>[] = [];
+
+  constructor(deps: PatientWriter, target: KeyTarget, isDigested: boolean) {
+    this.#deps = deps;
+    this.#target = target;
+    this.#isDigested = isDigested;
+  }
+
+  /** Resolves when the upload can take another chunk. A problem ends the upload. */
+  async add(chunk: Uint8Array): Promise<Problem | undefined> {
+    this.bytes += chunk.byteLength;
+    if (this.bytes > LARGE_VALUE_BYTES_MAX) return tooLargeProblem(`more than ${LARGE_VALUE_BYTES_MAX} bytes`);
+    for (let rest = this.#part.add(chunk); rest.byteLength > 0; rest = this.#part.add(rest)) {
+      const failure = await this.#send();
+      if (failure !== undefined) return failure;
+    }
+    return undefined;
+  }
+
+  async finish(): Promise<Parsed<ReceivedValue>> {
+    if (this.#count === 0) return parsed({ value: this.#part.take() });
+    const failures = [await this.#send(), ...(await Promise.all(this.#inFlight))];
+    const failure = failures.find((found) => found !== undefined);
+    if (failure !== undefined) return { ok: false, problem: failure };
+    const parts = { upload: this.#id, count: this.#count, bytes: this.bytes };
+    return parsed({ value: NOTHING, parts, digest: this.#isDigested ? await this.#digest() : undefined });
+  }
+
+  /**
+   * Hashes the digests of all parts. The size of a part is fixed, so the result does not depend on how the bytes
+   * arrive.
+   */
+  async #digest(): Promise<string> {
+    const digests = await Promise.all(this.#digests);
+    return digestOf(new Uint8Array(await new Blob(digests).arrayBuffer()));
+  }
+
+  async #send(): Promise<Problem | undefined> {
+    const value = this.#part.take();
+    if (this.#isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
+    const { slot, key } = this.#target;
+    const sent = writePatiently(this.#deps, { kind: "stage", slot, key, upload: this.#id, part: this.#count++, value });
+    // The upload reads no more of the body until a place is free. So the client stops sending.
+    this.#inFlight.push(sent.then(problemOfStage));
+    if (this.#inFlight.length < PARTS_IN_FLIGHT_MAX) return undefined;
+    return this.#inFlight.shift();
+  }
+}
+
+function problemOfStage(result: WriteResult): Problem | undefined {
+  if (result.status === "ok") return problemOfOutcome(result.outcome)?.problem;
+  // The value is unchanged, whether or not this part was stored, because no entry names the parts yet.
+  if (result.status === "unknown") return problem("unavailable", `${result.reason}; nothing was changed`);
+  return problemOfRefusal(result);
+}
+
+/**
+ * Streams the bytes from `first` to `last` of a value in parts. Returns undefined if the parts no longer exist. If the
+ * value is replaced during the read, the stream fails, so that the client does not take the first parts for the whole
+ * value.
+ */
+export async function streamParts(
+  client: Pick<Operations, "part">,
+  { slot, key }: KeyTarget,
+  { upload }: Parts,
+  { first, last }: ByteRange,
+): Promise<ReadableStream<Uint8Array> | undefined | FinalRefusal> {
+  const end = Math.floor(last / PART_BYTES_MAX);
+  let next = Math.floor(first / PART_BYTES_MAX);
+  // The first part is fetched before the reply begins. So a missing value or an unreachable shard still gets its own
+  // status. The others are fetched when the client has taken the last, so that a slow client holds only one.
+  const fetched = [await client.part(slot, key, upload, next)];
+  if (!(fetched[0] instanceof Uint8Array)) return fetched[0];
+  const source = {
+    // `expectedLength` is a field of workerd. It gives the reply a Content-Length, by which clients recognise an
+    // incomplete body.
+    expectedLength: last - first + 1,
+    async pull(controller: ReadableStreamDefaultController<Uint8Array>) {
+      const part = next++;
+      const bytes = fetched.pop() ?? (await client.part(slot, key, upload, part));
+      if (!(bytes instanceof Uint8Array)) {
+        controller.error(new Error("the value was replaced while it was being read"));
+        return;
+      }
+      const start = part * PART_BYTES_MAX;
+      controller.enqueue(bytes.subarray(Math.max(0, first - start), Math.min(bytes.byteLength, last - start + 1)));
+      if (part >= end) controller.close();
+    },
+  };
+  return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
+}
+
+function tooLargeProblem(found: string): Problem {
+  return problem("value-too-large", `the value has ${found}; expected at most ${LARGE_VALUE_BYTES_MAX} bytes`);
+}

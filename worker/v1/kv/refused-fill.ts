@@ -1,0 +1,86 @@
+// Releases the fill lease of a refused write before its caller hears of the refusal. Otherwise, other callers would
+// wait until the lease ends. A 503 keeps the lease: the caller repeats the write and still needs it.
+
+import { isCount } from "../../../durable/wire/commands.ts";
+import { BATCH_OPERATIONS_MAX } from "../../../durable/wire/protocol.ts";
+import { checkKey } from "../../http/key.ts";
+import { type KeyTarget, targetIn } from "../../http/key-target.ts";
+import type { ShardClient } from "../../shards/operations.ts";
+import type { ApiOperation } from "../schemas/operations.ts";
+import type { ApiResult } from "../schemas/schemas.ts";
+import { readTarget } from "./key-request.ts";
+import type { WaitUntil } from "./kv-context.ts";
+import { parseFillToken } from "./kv-fill.ts";
+
+type Writer = Pick<ShardClient, "write">;
+
+/** Returns the reply to a PUT. If the PUT was refused, releases its lease first. */
+export async function endingRefusedFill(
+  client: Writer,
+  request: Request,
+  waitUntil: WaitUntil,
+  reply: Response,
+): Promise<Response> {
+  if (!isRefused(reply.status)) return reply;
+  const token = parseFillToken(request.headers.get("Halo-Fill-Token"));
+  if (!token.ok || token.value === undefined) return reply;
+  // An unexpected query may be the reason for the refusal, so the target is read in spite of it.
+  const target = readTarget(request, undefined, "with a query");
+  if (target.ok) await release(client, waitUntil, target.value, token.value);
+  return reply;
+}
+
+/** Releases the leases of refused operations in a batch. `results`: one for each operation. */
+export function endingRefusedFills(
+  client: Writer,
+  namespace: string,
+  operations: readonly ApiOperation[],
+  results: readonly Pick<ApiResult, "status">[],
+  waitUntil: WaitUntil,
+): Promise<unknown> {
+  const refused = operations.filter((_, at) => isRefused(results[at]?.status ?? 0));
+  return Promise.all(
+    refused.flatMap(fillOf).map(({ key, token }) => release(client, waitUntil, targetIn(namespace, key), token)),
+  );
+}
+
+/**
+ * Releases the leases of a batch that is refused as a whole. `given`: the batch as parsed JSON, which has failed
+ * validation.
+ */
+export function endingFillsIn(
+  client: Writer,
+  namespace: string,
+  given: unknown,
+  waitUntil: WaitUntil,
+): Promise<unknown> {
+  const operations: unknown = isObject(given) ? given.operations : undefined;
+  const fills = Array.isArray(operations) ? operations.slice(0, BATCH_OPERATIONS_MAX).flatMap(fillOf) : [];
+  return Promise.all(fills.map(({ key, token }) => release(client, waitUntil, targetIn(namespace, key), token)));
+}
+
+/**
+ * Returns the operation's lease, or no lease if the key or the token is invalid. No shard can have granted such a
+ * lease.
+ */
+function fillOf(operation: unknown): readonly { readonly key: string; readonly token: number }[] {
+  if (!isObject(operation)) return [];
+  const { key, fillToken } = operation;
+  const isKey = typeof key === "string" && checkKey(key).ok;
+  return isKey && isCount(fillToken) && fillToken > 0 ? [{ key, token: fillToken }] : [];
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null;
+}
+
+async function release(client: Writer, waitUntil: WaitUntil, target: KeyTarget, token: number): Promise<void> {
+  // The result is ignored: the caller gets the refusal, and an unreleased lease ends by itself.
+  const released = client.write({ kind: "release_fill", ...target, token });
+  waitUntil(released);
+  await released;
+}
+
+function isRefused(status: number): boolean {
+  return (status >= 400 && status < 500) || status === 507;
+}

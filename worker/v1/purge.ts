@@ -1,0 +1,180 @@
+// POST /v1/purge: removes everything in the given scopes, on all shards. The reply is 200 only if every shard has
+// confirmed. Otherwise it lists those that have, and the client can safely repeat the purge.
+
+import { problem } from "../../common/http/problem.ts";
+import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
+import { tagsOf } from "../../common/http/tags.ts";
+import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
+import type { PurgeScope } from "../../durable/wire/commands.ts";
+import type { BatchMutation, Provenance } from "../../durable/wire/protocol.ts";
+import { type AccessDeps, FORBIDDEN } from "../audit/audit.ts";
+import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
+import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
+import { targetIn } from "../http/key-target.ts";
+import { parseNamespace } from "../http/namespace.ts";
+import {
+  jsonReply,
+  problemOfRefusal,
+  problemReply,
+  refusalReply,
+  TABLE_RETRY_AFTER_SECONDS,
+} from "../router/replies.ts";
+import type { Forbidden, ShardPurge } from "../shards/operations.ts";
+import { requestIdOf } from "./kv/idempotency.ts";
+import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
+import { problemOfOutcome } from "./kv/outcomes.ts";
+import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { resultOfItem } from "./schemas/results.ts";
+import { noQuerySchema } from "./schemas/schema-parts.ts";
+import { purgeSchema } from "./schemas/schemas.ts";
+
+interface ShardReport {
+  readonly shard: number;
+  /** `done`, or the slug of what went wrong. */
+  readonly status: string;
+  readonly detail?: string | undefined;
+}
+
+interface Purged {
+  readonly shards: readonly ShardReport[];
+  readonly failedKeys: readonly string[];
+}
+
+function isWhole({ shards, failedKeys }: Purged): boolean {
+  return failedKeys.length === 0 && shards.every(({ status }) => status === "done");
+}
+
+/** The most scopes of one purge that the audit log keeps. */
+const AUDITED_SCOPES_MAX = 10;
+
+export async function handlePurge(
+  deps: KvDeps & AccessDeps,
+  request: Request,
+  waitUntil: WaitUntil,
+): Promise<Response> {
+  const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
+  if (!namespace.ok) return problemReply(namespace.problem);
+  const query = readQuery(request.url, noQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  const body = await readJson(deps, request, purgeSchema, JSON_BODY_BYTES_MAX);
+  if (!body.ok) return problemReply(body.problem);
+  const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body.value;
+  const long = prefixes.find((prefix) => byteLength(prefix) > KEY_BYTES_MAX);
+  if (long !== undefined) {
+    return problemReply(problem("malformed-body", `prefixes: expected at most ${KEY_BYTES_MAX} bytes in each`));
+  }
+  const of = { namespace: namespace.value };
+  const scopes: PurgeScope[] = [
+    ...(tagsOf(tags) ?? []).map((tag) => ({ kind: "tag" as const, ...of, tag })),
+    ...prefixes.map((prefix) => ({ kind: "prefix" as const, ...of, prefix })),
+    ...(all === true ? [{ kind: "prefix" as const, ...of, prefix: "" }] : []),
+    ...(locksAndLimits === true ? [{ kind: "locks" as const, ...of }] : []),
+  ];
+  const refused = refusalOf(deps, namespace.value, keys, scopes);
+  const record = (outcome: string) => audited(deps, namespace.value, keys.length, scopes, soft === true, outcome);
+  if (refused !== undefined) {
+    await record(FORBIDDEN);
+    return refusalReply(refused);
+  }
+  const id = await requestIdOf(request.headers, [deps.principal.id, namespace.value, body.value]);
+  if (!id.ok) return problemReply(id.problem);
+  const purge = purgeAll(deps, id.value, namespace.value, keys, scopes, soft === true);
+  // The reply does not wait for the audit log, because purges are part of serving data.
+  const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
+  waitUntil(purge.then(recordOutcome, () => undefined));
+  const purged = await purge;
+  // Race: followers and copies at other edges answer the proxy until its bound has passed.
+  if (namespace.value === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
+    await new Promise<void>((resolve) => deps.timers.after(PROXY_PURGE_WAIT_MS, resolve));
+  const { shards, failedKeys } = purged;
+  if (isWhole(purged)) return jsonReply({ shards }, {});
+  const wanting = shards.filter(({ status }) => status !== "done");
+  if (failedKeys.length === 0 && wanting.every(({ status }) => status === "table-full")) {
+    const full = problem(
+      "table-full",
+      `${wanting[0]?.detail}; what is marked as done is done. Send the purge again later`,
+    );
+    return problemReply(full, { "Retry-After": String(TABLE_RETRY_AFTER_SECONDS) }, { shards });
+  }
+  const detail = "not every shard has confirmed; what is marked as done is done. Send the purge again";
+  const members = failedKeys.length === 0 ? { shards } : { shards, keys: failedKeys };
+  return problemReply(problem("purge-incomplete", detail), { "Retry-After": "1" }, members);
+}
+
+/** Checks all keys and scopes before any of them is purged, so that a purge is never refused half-way. */
+function refusalOf(
+  { principal }: AccessDeps,
+  namespace: string,
+  keys: readonly string[],
+  scopes: readonly PurgeScope[],
+): Forbidden | undefined {
+  for (const key of keys) {
+    const refusal = keyRefusal(principal, "purge", targetIn(namespace, key).key);
+    if (refusal !== undefined) return refusal;
+  }
+  return purgeRefusal(principal, scopes);
+}
+
+/**
+ * Writes the purge to the audit log. The record has the number of keys, not the keys, because they are user data and
+ * there may be a thousand.
+ */
+function audited(
+  { audit, principal }: AccessDeps,
+  namespace: string,
+  keys: number,
+  scopes: readonly PurgeScope[],
+  soft: boolean,
+  outcome: string,
+): Promise<void> {
+  const detail = { keys, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft };
+  // Freeing locks is an administrator's act. Its own action puts it into their log, where frequent purges cannot displace it.
+  const action = scopes.some(({ kind }) => kind === "locks") ? "purge.locks" : "purge";
+  return audit(principal, action, namespace, detail, outcome);
+}
+
+async function purgeAll(
+  { client }: KvDeps,
+  id: string,
+  namespace: string,
+  keys: readonly string[],
+  scopes: readonly PurgeScope[],
+  isSoft: boolean,
+): Promise<Purged> {
+  const operations = keys.map((key): BatchMutation => {
+    // Race: a delayed attempt may arrive after its retry was acknowledged, and the key was written again.
+    const target = { ...targetIn(namespace, key), idempotency: { id, fingerprint: "purge" } };
+    return isSoft ? { kind: "touch", ...target, softens: true } : { kind: "delete", ...target };
+  });
+  const [byKey, purged] = await Promise.all([
+    operations.length === 0 ? undefined : client.batch(operations, { level: "strong" }),
+    scopes.length === 0 ? [] : client.purge(scopes, isSoft, undefined, id),
+  ]);
+  const failedKeys = keys.filter((_, at) => {
+    const item = byKey?.items[at];
+    const problem = item === undefined ? undefined : resultOfItem(item).problem;
+    // A missing key needs no purge. If a caller was loading it, the purge has ended that caller's lease.
+    return problem !== undefined && problem !== "not-found";
+  });
+  const reports = purged.map(reportOf);
+  const known = new Set(reports.map(({ shard }) => shard));
+  const onlyKeys = (byKey?.from ?? []).filter(({ shard }) => !known.has(shard)).map(doneBy);
+  return { shards: [...reports, ...onlyKeys].sort((left, right) => left.shard - right.shard), failedKeys };
+}
+
+function doneBy({ shard }: Provenance): ShardReport {
+  return { shard, status: "done" };
+}
+
+function reportOf({ shard, result }: ShardPurge): ShardReport {
+  if (result.status === "unknown") return { shard, status: "unknown-outcome", detail: result.reason };
+  if (result.status !== "ok") {
+    const { slug, detail } = problemOfRefusal(result);
+    return { shard, status: slug, detail };
+  }
+  for (const outcome of result.outcomes) {
+    const found = problemOfOutcome(outcome);
+    if (found !== undefined) return { shard, status: found.problem.slug, detail: found.problem.detail };
+  }
+  return { shard, status: "done" };
+}

@@ -1,0 +1,88 @@
+// Converts operations and conditions of batches and transactions to mutations of the store.
+
+import { type Parsed, type Problem, parsed, problem, refused } from "../../../common/http/problem.ts";
+import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
+import { EXPECTED_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { Comparison, KeyMutation, TransactionOperation } from "../../../durable/wire/commands.ts";
+import { mutationProblem as problemIn } from "../../../durable/wire/commands.ts";
+import { targetIn } from "../../http/key-target.ts";
+import type { BatchOperation } from "../../shards/operations.ts";
+import { fingerprintOf } from "../kv/idempotency.ts";
+import { type ApiOperation, mutationOf } from "./operations.ts";
+import type { ApiConditions } from "./schema-parts.ts";
+import { bytesOfValue } from "./values.ts";
+
+/** Converts an operation of a batch, with its idempotency key if it has one. */
+export async function batchOperationOf(namespace: string, operation: ApiOperation): Promise<Parsed<BatchOperation>> {
+  const mutation = operationOf(namespace, operation);
+  if (!mutation.ok || mutation.value.kind === "get" || operation.op === "get") return mutation;
+  const { idempotencyKey } = operation;
+  if (idempotencyKey === undefined) return parsed(mutation.value);
+  const fingerprint = await fingerprintOf(mutation.value);
+  return parsed({ ...mutation.value, idempotency: { id: idempotencyKey, fingerprint } });
+}
+
+/** Converts an operation without its idempotency key. */
+export function operationOf(namespace: string, operation: ApiOperation): Parsed<TransactionOperation> {
+  const target = targetIn(namespace, operation.key);
+  if (operation.op === "get") return parsed({ kind: "get", ...target });
+  const conditions = conditionsOf(operation);
+  if (!conditions.ok) return conditions;
+  const mutation = trimmed(mutationOf(operation, { ...target, ...conditions.value }));
+  if ("value" in mutation && mutation.value.byteLength > VALUE_BYTES_MAX) {
+    return refused(
+      "value-too-large",
+      `the value has ${mutation.value.byteLength} bytes; expected at most ${VALUE_BYTES_MAX} here, more with PUT`,
+    );
+  }
+  const found = mutationProblem(mutation);
+  return found === undefined ? parsed(mutation) : { ok: false, problem: found };
+}
+
+export function comparisonOf(
+  namespace: string,
+  { key, ...conditions }: ApiConditions & { readonly key: string },
+): Parsed<Comparison> {
+  const read = conditionsOf(conditions);
+  if (!read.ok) return read;
+  // JSON drops `ifVersion: undefined`. Such a comparison would always hold.
+  if (Object.keys(read.value).length === 0)
+    return refused("malformed-condition", "expected a condition, such as ifVersion or ifAbsent: true");
+  return parsed({ ...targetIn(namespace, key), ...read.value });
+}
+
+function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {
+  const { ifVersion, ifNotVersion, ifExists, ifAbsent, ifValue, sourceVersion } = conditions;
+  const value = ifValue === undefined ? undefined : bytesOfValue(ifValue);
+  if (value !== undefined && value.byteLength > EXPECTED_VALUE_BYTES_MAX) {
+    return refused(
+      "malformed-condition",
+      `ifValue: ${value.byteLength} bytes; expected at most ${EXPECTED_VALUE_BYTES_MAX}`,
+    );
+  }
+  return parsed(
+    trimmed({
+      // An entry with the version `ifVersion` exists, so `ifExists` is redundant beside it.
+      ifMatch: matchOf(ifVersion) ?? (ifExists === true ? "any" : undefined),
+      // A missing entry has no version, so `ifNotVersion` is redundant beside `ifAbsent`.
+      ifNoneMatch: ifAbsent === true ? ("any" as const) : matchOf(ifNotVersion),
+      ifValue: value,
+      sourceVersion,
+    }),
+  );
+}
+
+function matchOf(versions: number | number[] | undefined): VersionMatch | undefined {
+  return typeof versions === "number" ? [versions] : versions;
+}
+
+/** Returns the same fields without those that are undefined. */
+export function trimmed<T extends object>(fields: T): T {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
+}
+
+/** Returns what is wrong with the mutation. Undefined: it is valid. */
+export function mutationProblem(mutation: KeyMutation): Problem | undefined {
+  const found = problemIn(mutation);
+  return found === undefined ? undefined : problem("malformed-body", found);
+}

@@ -1,0 +1,153 @@
+// The operations of batches and transactions. For each operation, OPERATIONS has the fields that a client sends, and a
+// function that converts them to a mutation of the store. To add an operation, add an entry.
+
+import * as z from "zod";
+import { tagsOf } from "../../../common/http/tags.ts";
+import type { Conditions } from "../../../common/keys/conditions.ts";
+import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import { METADATA_BYTES_MAX, TAGS_MAX } from "../../../common/keys/limits.ts";
+import type { OperationMutation } from "../../../durable/wire/commands.ts";
+import { NUMBER_CHARS_MAX } from "../../../durable/wire/commands.ts";
+import {
+  type ApiConditions,
+  conditions,
+  contentType,
+  count,
+  idempotencyKey,
+  keySchema,
+  lifetime,
+  named,
+  tag,
+} from "./schema-parts.ts";
+import { bytesOfValue, contentTypeOf, valueSchema } from "./values.ts";
+
+/** Slot, stored key and conditions of the mutation. */
+type Target = Conditions & { readonly slot: number; readonly key: string };
+type FieldsOf<Shape extends z.ZodRawShape> = z.infer<z.ZodObject<Shape>>;
+
+interface Operation<Fields extends z.ZodRawShape, BatchFields extends z.ZodRawShape> {
+  /** Fields of this operation. Every operation also has `op`, `key` and the conditions. */
+  readonly fields: Fields;
+  /** Fields that a batch accepts and a transaction refuses. */
+  readonly batchFields?: BatchFields;
+  /** Converts the checked fields to a mutation. Its undefined fields are removed later. */
+  mutationOf(given: FieldsOf<Fields> & Partial<FieldsOf<BatchFields>>, target: Target): OperationMutation;
+}
+
+/** Returns the entry unchanged. Through this call, the compiler infers the type of `given` from the fields. */
+function operation<Fields extends z.ZodRawShape, BatchFields extends z.ZodRawShape = Record<never, never>>(
+  entry: Operation<Fields, BatchFields>,
+): Operation<Fields, BatchFields> {
+  return entry;
+}
+
+const decimal = z.string().min(1).max(NUMBER_CHARS_MAX);
+
+export const counterFields = {
+  by: decimal.optional(),
+  float: z.boolean().optional(),
+  initial: decimal.optional(),
+  min: decimal.optional(),
+  max: decimal.optional(),
+  onBound: z.enum(["refuse", "clamp"]).optional(),
+};
+
+export const OPERATIONS = {
+  set: operation({
+    fields: {
+      value: valueSchema,
+      contentType: contentType.optional(),
+      tags: z.array(tag).max(TAGS_MAX).optional(),
+      metadata: z.string().max(METADATA_BYTES_MAX).optional(),
+      returnPrevious: z.boolean().optional(),
+      ...lifetime,
+    },
+    batchFields: { fillToken: count(1, Number.MAX_SAFE_INTEGER).optional() },
+    mutationOf: (given, target) => ({
+      kind: "put",
+      ...target,
+      ...lifetimeOf(given),
+      value: bytesOfValue(given.value),
+      contentType: given.contentType ?? contentTypeOf(given.value),
+      tags: given.tags === undefined ? undefined : tagsOf(given.tags),
+      metadata: given.metadata,
+      fillToken: given.fillToken,
+      returnPrevious: given.returnPrevious || undefined,
+    }),
+  }),
+  delete: operation({
+    fields: { returnPrevious: z.boolean().optional() },
+    mutationOf: ({ returnPrevious }, target) => ({
+      kind: "delete",
+      ...target,
+      returnPrevious: returnPrevious || undefined,
+    }),
+  }),
+  touch: operation({
+    fields: lifetime,
+    mutationOf: (given, target) => ({ kind: "touch", ...target, ...lifetimeOf(given) }),
+  }),
+  increment: operation({
+    fields: { ...counterFields, ...lifetime },
+    mutationOf: (given, target) => ({ kind: "increment", ...target, ...lifetimeOf(given), ...counterOf(given) }),
+  }),
+  append: operation({
+    fields: { value: valueSchema, contentType: contentType.optional(), ...lifetime },
+    mutationOf: (given, target) => ({
+      kind: "append",
+      ...target,
+      ...lifetimeOf(given),
+      value: bytesOfValue(given.value),
+      contentType: given.contentType ?? contentTypeOf(given.value),
+    }),
+  }),
+};
+
+function lifetimeOf({ ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs }: Lifetime): Lifetime {
+  return { ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs };
+}
+
+export function counterOf({ by = "1", float, initial, min, max, onBound }: FieldsOf<typeof counterFields>) {
+  return { by, isFloat: float || undefined, initial, min, max, clamps: onBound === "clamp" || undefined };
+}
+
+type OperationName = keyof typeof OPERATIONS;
+
+export interface GetOperation {
+  readonly op: "get";
+  readonly key: string;
+}
+
+/**
+ * An operation that changes its key. This type has the fields that all such operations share. OPERATIONS has the
+ * others.
+ */
+export type ChangeOperation = ApiConditions & {
+  readonly op: OperationName;
+  readonly key: string;
+  /** Identifies the change in a batch. A transaction has a single idempotency key, in its header. */
+  readonly idempotencyKey?: string | undefined;
+};
+export type ApiOperation = GetOperation | ChangeOperation;
+
+const get = z.strictObject({ op: z.literal("get"), key: keySchema });
+const changes = (Object.keys(OPERATIONS) as OperationName[]).map((op) => {
+  const { fields, batchFields } = OPERATIONS[op];
+  const inTransaction = z.strictObject({ op: z.literal(op), key: keySchema, ...fields, ...conditions });
+  const inBatch = inTransaction.extend({ idempotencyKey: idempotencyKey.optional(), ...batchFields });
+  return { inTransaction, inBatch };
+});
+
+export const operationSchema: z.ZodType<ApiOperation> = named(
+  "Operation",
+  z.discriminatedUnion("op", [get, ...changes.map(({ inBatch }) => inBatch)]),
+);
+export const transactionOperationSchema: z.ZodType<ApiOperation> = named(
+  "TransactionOperation",
+  z.discriminatedUnion("op", [get, ...changes.map(({ inTransaction }) => inTransaction)]),
+);
+
+export function mutationOf(operation: ChangeOperation, target: Target): OperationMutation {
+  // The schema that has checked the operation was built from this entry. So the operation has the entry's fields.
+  return OPERATIONS[operation.op].mutationOf(operation as never, target);
+}

@@ -1,0 +1,125 @@
+// POST /v1/transactions: compares entries, then applies one of two lists of operations. The whole transaction goes to the
+// shard of its first key, which involves the other shards (docs/understand/transactions.md).
+
+import { type Parsed, type Problem, parsed, problem, refused } from "../../common/http/problem.ts";
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_KEYS_MAX,
+  TRANSACTION_OPERATIONS_MAX,
+  TRANSACTION_VALUE_BYTES_MAX,
+} from "../../common/keys/limits.ts";
+import type { TransactionMutation, TransactionOperation } from "../../durable/wire/commands.ts";
+import { keysOf, mutationBytes, operationsOf, placeOf } from "../../durable/wire/commands.ts";
+import { parseNamespace } from "../http/namespace.ts";
+import { jsonListReply, problemReply } from "../router/replies.ts";
+import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
+import { problemOfOutcome } from "./kv/outcomes.ts";
+import { change } from "./kv/write-reply.ts";
+import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
+import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { resultOfOutcome } from "./schemas/results.ts";
+import { noQuerySchema } from "./schemas/schema-parts.ts";
+import { transactionSchema } from "./schemas/schemas.ts";
+
+export async function handleTransaction(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
+  const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
+  if (!namespace.ok) return problemReply(namespace.problem);
+  const query = readQuery(request.url, noQuerySchema);
+  if (!query.ok) return problemReply(query.problem);
+  // JSON may need six characters for each byte of a value.
+  const body = await readJson(deps, request, transactionSchema, JSON_BODY_BYTES_MAX);
+  if (!body.ok) return problemReply(body.problem);
+  const { compare = [], then: onSuccess = [], else: onFailure = [] } = body.value;
+  const mutation = transactionOf(
+    all("compare", compare, (one) => comparisonOf(namespace.value, one)),
+    all("then", onSuccess, (one) => operationOf(namespace.value, one)),
+    all("else", onFailure, (one) => operationOf(namespace.value, one)),
+  );
+  if (!mutation.ok) return problemReply(mutation.problem);
+  return change(deps, request, waitUntil, mutation.value, ({ outcome }, headers) => {
+    if (outcome.kind === "transaction") {
+      const { succeeded, results } = outcome;
+      return jsonListReply(
+        deps.memory,
+        { name: "results", list: [...results], jsonOf: resultOfOutcome },
+        { succeeded },
+        headers,
+      );
+    }
+    const found = outcome.kind === "transaction_failed" ? problemOfOutcome(outcome) : undefined;
+    if (outcome.kind !== "transaction_failed" || found === undefined) return undefined;
+    return problemReply(found.problem, headers, { at: outcome.at, result: resultOfOutcome(outcome.outcome) });
+  });
+}
+
+function transactionOf(
+  compare: Parsed<TransactionMutation["compare"]>,
+  onSuccess: Parsed<readonly TransactionOperation[]>,
+  onFailure: Parsed<readonly TransactionOperation[]>,
+): Parsed<TransactionMutation> {
+  if (!compare.ok) return compare;
+  if (!onSuccess.ok) return onSuccess;
+  if (!onFailure.ok) return onFailure;
+  const targets = [...compare.value, ...onSuccess.value, ...onFailure.value];
+  const [first] = targets;
+  if (first === undefined) return refused("malformed-body", "expected a comparison, or an operation in then or else");
+  const { slot, key } = first;
+  const mutation: TransactionMutation = {
+    kind: "transaction",
+    slot,
+    key,
+    compare: compare.value,
+    onSuccess: onSuccess.value,
+    onFailure: onFailure.value,
+  };
+  const found = keysProblem(mutation) ?? sizeProblem(mutation) ?? mutationProblem(mutation);
+  return found === undefined ? parsed(mutation) : { ok: false, problem: found };
+}
+
+function keysProblem(mutation: TransactionMutation): Problem | undefined {
+  const isGet = (target: object) => "kind" in target && target.kind === "get";
+  const twice = placeOf(
+    mutation,
+    (target, at, list) => !isGet(target) && list.findIndex((one) => one.key === target.key && !isGet(one)) < at,
+  );
+  if (twice !== undefined) {
+    return problem("duplicate-key", `${twice}: expected one comparison of a key, and one change of it in each branch`);
+  }
+  const surplus = keysOf(mutation)[TRANSACTION_KEYS_MAX];
+  if (surplus === undefined) return undefined;
+  const place = placeOf(mutation, ({ key }) => key === surplus);
+  return problem("too-many-operations", `${place}: expected at most ${TRANSACTION_KEYS_MAX} different keys`);
+}
+
+function sizeProblem(mutation: TransactionMutation): Problem | undefined {
+  const valueBytes = operationsOf(mutation).reduce((sum, one) => sum + ("value" in one ? one.value.byteLength : 0), 0);
+  if (valueBytes > TRANSACTION_VALUE_BYTES_MAX) {
+    return problem(
+      "body-too-large",
+      `the values have ${valueBytes} bytes; expected at most ${TRANSACTION_VALUE_BYTES_MAX}`,
+    );
+  }
+  const bytes = mutationBytes(mutation);
+  if (bytes <= TRANSACTION_BYTES_MAX) return undefined;
+  return problem(
+    "body-too-large",
+    `the transaction has about ${bytes} bytes; expected at most ${TRANSACTION_BYTES_MAX}`,
+  );
+}
+
+/** Reads each element of a list. At the first invalid element, returns its position and its problem. */
+function all<From, To>(name: string, list: readonly From[], read: (one: From) => Parsed<To>): Parsed<readonly To[]> {
+  const found: To[] = [];
+  for (const [at, one] of list.entries()) {
+    if (at >= TRANSACTION_OPERATIONS_MAX) {
+      return refused(
+        "too-many-operations",
+        `${name}[${at}]: expected at most ${TRANSACTION_OPERATIONS_MAX} in one list`,
+      );
+    }
+    const result = read(one);
+    if (!result.ok) return refused(result.problem.slug, `${name}[${at}]: ${result.problem.detail}`);
+    found.push(result.value);
+  }
+  return parsed(found);
+}
