@@ -16,11 +16,11 @@ export interface HaloRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Bytes | Blob | ByteStream | undefined;
   /** Where the request came from. Only for bindings: over HTTP, the platform tells the server. */
-  readonly cf?: Place | undefined;
+  readonly cf?: ClientLocation | undefined;
 }
 
 /** The fields of `request.cf` from which Halo finds the nearest region: degrees, as text. */
-export interface Place {
+export interface ClientLocation {
   readonly latitude?: string | undefined;
   readonly longitude?: string | undefined;
 }
@@ -79,9 +79,9 @@ export function httpTransport(url: string, token: string, fetcher: Fetch = (at, 
  */
 export function bindingTransport(
   binding: HaloBinding & { [SHORTCUT]?: HaloBinding },
-  place: Place | null | undefined,
+  place: ClientLocation | null | undefined,
 ): LazyTransport {
-  const { latitude, longitude }: Place = Object(place);
+  const { latitude, longitude }: ClientLocation = Object(place);
   const cf = { latitude, longitude };
   return async (request, signal) => {
     const { body } = request;

@@ -24,7 +24,7 @@ export const WAITING_MAX = 2_048;
 /** How long a refusal counts as contention. */
 const CONTENTION_MS = 1_500;
 /** The shortest time between two searches for expired leases. */
-const SWEEP_INTERVAL_MS = 100;
+const EXPIRY_INTERVAL_MS = 100;
 
 /** The caller for all cached responses: the visitors of the proxy have one share together. */
 export const RESPONSES_CALLER = "(responses)";
@@ -53,7 +53,7 @@ export class MemoryBudget {
   readonly #total: Usage = { bytes: 0, waiting: 0 };
   /** Of the callers that were recently refused, the one that held the fewest bytes. */
   #contention = { caller: "", callerBytes: 0, untilMs: Number.NEGATIVE_INFINITY };
-  #sweptMs = Number.NEGATIVE_INFINITY;
+  #expiredMs = Number.NEGATIVE_INFINITY;
 
   constructor(now: () => number) {
     this.#now = now;
@@ -67,7 +67,7 @@ export class MemoryBudget {
   /** Sets the bytes of the lease, if the caller's share allows it. Shrinking always succeeds. */
   tryResize(lease: Lease, bytes: number, hasPriority = false): boolean {
     const factor = hasPriority ? PRIORITY_SHARE_FACTOR : SHARE_FACTOR;
-    if (this.#fits(lease, bytes, factor) || (this.#sweep() && this.#fits(lease, bytes, factor))) {
+    if (this.#fits(lease, bytes, factor) || (this.#expireLeases() && this.#fits(lease, bytes, factor))) {
       this.resize(lease, bytes);
       return true;
     }
@@ -128,10 +128,10 @@ export class MemoryBudget {
   }
 
   /** Ends the expired leases. Returns whether there were any. */
-  #sweep(): boolean {
+  #expireLeases(): boolean {
     const [nowMs, count] = [this.#now(), this.#leases.size];
-    if (Math.abs(nowMs - this.#sweptMs) < SWEEP_INTERVAL_MS) return false;
-    this.#sweptMs = nowMs;
+    if (Math.abs(nowMs - this.#expiredMs) < EXPIRY_INTERVAL_MS) return false;
+    this.#expiredMs = nowMs;
     for (const [lease, { untilMs }] of this.#leases) {
       if (nowMs < untilMs) continue;
       this.resize(lease, 0);

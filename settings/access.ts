@@ -70,7 +70,7 @@ export const SCOPED_TOKENS_MAX = 64;
  * The most tokens with the same id. Two, because the old and the new token are both valid while one replaces the other.
  */
 export const ENTRIES_OF_ONE_ID_MAX = 2;
-export const RIGHTS_MAX = 32;
+export const PERMISSIONS_MAX = 32;
 export const PREFIX_CHARS_MAX = 256;
 export const RATE_PER_SECOND_MAX = 100_000;
 export const QUOTA_PER_DAY_MAX = 1_000_000_000;
@@ -91,7 +91,7 @@ export const namespacesSchema = once(() =>
         .refine((name) => name === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(name), "expected a namespace's name"),
     )
     .min(1, "expected at least one namespace, or leave it out for all")
-    .max(RIGHTS_MAX, `expected at most ${RIGHTS_MAX} namespaces`),
+    .max(PERMISSIONS_MAX, `expected at most ${PERMISSIONS_MAX} namespaces`),
 );
 export const prefixesSchema = once(() =>
   z
@@ -99,7 +99,7 @@ export const prefixesSchema = once(() =>
       z.string().min(1, "expected a prefix").max(PREFIX_CHARS_MAX, `expected at most ${PREFIX_CHARS_MAX} characters`),
     )
     .min(1, "expected at least one prefix, or leave it out for all")
-    .max(RIGHTS_MAX, `expected at most ${RIGHTS_MAX} prefixes`),
+    .max(PERMISSIONS_MAX, `expected at most ${PERMISSIONS_MAX} prefixes`),
 );
 
 const entrySchema = () =>

@@ -5,7 +5,7 @@ import { type Placement, regionsOfShard } from "../routing/regions/home.ts";
 import { REGIONS, type Region } from "../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../routing/regions/standby.ts";
 import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../routing/topology/cluster-config.ts";
-import { ERAS_MAX, type Era, FIRST_ERA } from "../routing/topology/incarnation.ts";
+import { FIRST_INCARNATION, INCARNATIONS_MAX, type Incarnation } from "../routing/topology/incarnation.ts";
 import { among, choice, decimal, type Kind, list, type Read, whole } from "./kinds.ts";
 
 export const replicaCount = among(REPLICA_COUNTS);
@@ -30,12 +30,12 @@ export const readReplicaRegions: Kind<ReadReplicaRegions> = {
 export const standbyRegion: Kind<StandbyRegion> = choice(["auto", "off", ...STANDBY_REGIONS]);
 
 /** The era, with the region of the copies from which it began, as in `2:enam`. The first era is `1`. */
-export const era: Kind<Era> = {
-  expected: `1, or what \`npx halo-cache recover\` writes, as in 2:enam (at most era ${ERAS_MAX})`,
-  read: (text): Read<Era> => {
-    if (text === "1") return { ok: true, value: FIRST_ERA };
+export const incarnation: Kind<Incarnation> = {
+  expected: `1, or what \`npx halo-cache recover\` writes, as in 2:enam (at most era ${INCARNATIONS_MAX})`,
+  read: (text): Read<Incarnation> => {
+    if (text === "1") return { ok: true, value: FIRST_INCARNATION };
     const [number = "", from = "", ...more] = text.split(":");
-    const [counted, placed] = [whole({ min: 2, max: ERAS_MAX }).read(number), standbyRegion.read(from)];
+    const [counted, placed] = [whole({ min: 2, max: INCARNATIONS_MAX }).read(number), standbyRegion.read(from)];
     if (!counted.ok || !placed.ok || placed.value === "auto" || placed.value === "off" || more.length > 0)
       return { ok: false };
     return { ok: true, value: { number: counted.value, from: placed.value } };
@@ -63,7 +63,7 @@ export const regionWeights: Kind<RegionWeights> = {
 
 export interface ShapeSettings {
   readonly HALO_CLUSTER: string;
-  readonly HALO_ERA: Era;
+  readonly HALO_INCARNATION: Incarnation;
   readonly HALO_SHARDS: number;
   readonly HALO_REPLICAS: number;
   readonly HALO_HOME: Region;
@@ -74,10 +74,10 @@ export interface ShapeSettings {
 
 export function clusterOf(settings: ShapeSettings): ClusterConfig {
   const { HALO_CLUSTER, HALO_SHARDS, HALO_REPLICAS: replicas, HALO_REGIONS, HALO_WEIGHTS } = settings;
-  const { HALO_HOME: home, HALO_PLACEMENT: placement, HALO_ERA: era } = settings;
+  const { HALO_HOME: home, HALO_PLACEMENT: placement, HALO_INCARNATION: incarnation } = settings;
   return {
     cluster: HALO_CLUSTER,
-    ...(era.number === 1 ? {} : { era: era.number }),
+    ...(incarnation.number === 1 ? {} : { incarnation: incarnation.number }),
     replicas,
     ...(HALO_REGIONS.length === 0
       ? { regions: regionsOfShard(home, placement, replicas), leadsFromFirst: true }

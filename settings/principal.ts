@@ -26,7 +26,7 @@ export interface Principal {
   allowsPrefix(namespace: string, prefix: string): boolean;
 }
 
-export interface Rights {
+export interface Permissions {
   readonly id: string;
   readonly kind: PrincipalKind;
   readonly scopes: readonly Scope[];
@@ -36,7 +36,7 @@ export interface Rights {
   readonly prefixes?: readonly string[] | undefined;
 }
 
-export function principalWith({ id, kind, scopes, namespaces, prefixes }: Rights): Principal {
+export function principalWith({ id, kind, scopes, namespaces, prefixes }: Permissions): Principal {
   const isInNamespaces = (namespace: string) => namespaces === undefined || namespaces.includes(namespace);
   const isWithin = (namespace: string, text: string) =>
     isInNamespaces(namespace) && (prefixes === undefined || prefixes.some((prefix) => text.startsWith(prefix)));

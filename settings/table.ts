@@ -11,7 +11,7 @@ import { PLACEMENTS } from "../routing/regions/home.ts";
 import { CLUSTER_NAME, SHARDS_MAX } from "../routing/topology/cluster-config.ts";
 import { corsOrigins, rootToken, scopedTokens, signingKey } from "./access.ts";
 import {
-  era,
+  incarnation,
   readReplicaRegions,
   region,
   regionList,
@@ -22,7 +22,7 @@ import {
 } from "./cluster.ts";
 import { choice, decimal, type Kind, matching, optional, whole } from "./kinds.ts";
 import { namespaceSettings } from "./namespaces.ts";
-import { COPY_MS_MAX } from "./near-cache-age.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "./near-cache-age.ts";
 import { addressRanges, hostList, originUrl, proxyRules } from "./proxy.ts";
 import { collectorUrl, headerPairs, secureUrl } from "./telemetry.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
@@ -157,8 +157,8 @@ export const SETTINGS = {
     reader: "both",
     help: "How far the standby may be behind; the leader sends it what is new a little more often.",
   },
-  HALO_ERA: {
-    kind: era,
+  HALO_INCARNATION: {
+    kind: incarnation,
     usual: "1",
     reader: "both",
     help: "Rises when a lost home is given up; only `npx halo-cache recover` changes it, and it must never fall.",
@@ -225,8 +225,8 @@ export const SETTINGS = {
     reader: "edge",
     help: "Load balancers in front of the proxy, whose X-Forwarded-* headers it believes; empty: none.",
   },
-  HALO_L1_MS: {
-    kind: whole({ unit: "milliseconds", min: 0, max: COPY_MS_MAX }),
+  HALO_NEAR_CACHE_MS: {
+    kind: whole({ unit: "milliseconds", min: 0, max: NEAR_CACHE_AGE_MS_MAX }),
     // With this age, each isolate reads a hot key from its replicas only twice a second.
     usual: "500",
     reader: "edge",

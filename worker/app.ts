@@ -52,13 +52,13 @@ export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
   /** Asks a replica for its slow log. */
   readonly readSlowLog?: EdgeDeps["readSlowLog"];
   /** Reads what a region has of the cluster. */
-  readonly readCopies?: EdgeDeps["readCopies"];
+  readonly readStandbys?: EdgeDeps["readStandbys"];
   /** Asks an object whether it is a read replica. */
   readonly findReadReplica?: EdgeDeps["findReadReplica"];
   /** Replaces default times, for tests and experiments. The deadline is a setting. */
   readonly options?: Partial<Omit<ShardClientOptions, "deadlineMs">>;
   /** Keeps copies of hot keys. Absent: this edge keeps no copies. */
-  readonly l1?: Pick<NearClientDeps, "shared" | "background"> | undefined;
+  readonly nearCache?: Pick<NearClientDeps, "shared" | "background"> | undefined;
   /** Where telemetry is sent. Absent: it is not sent, and can only be read from this isolate. */
   readonly telemetry?: Omit<EdgeTelemetryDeps, "config" | "cluster" | "now" | "random"> | undefined;
   /** Loads the routes for operators. Absent: this edge only has the routes for clients. */
@@ -76,7 +76,7 @@ export interface AppDeps extends Omit<ShardClientDeps, "options">, ProxyLoader {
 }
 
 export function createApp(deps: AppDeps): Hono {
-  const { config, l1 } = deps;
+  const { config, nearCache } = deps;
   const { settings } = config;
   const loaded: LoadedRoutes = { namedPaths: KEY_PATHS };
   const telemetry: EdgeTelemetry = new EdgeTelemetry(
@@ -94,9 +94,9 @@ export function createApp(deps: AppDeps): Hono {
   const options = { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS };
   const shards = createShardClient({ ...deps, counts, options });
   const client =
-    l1 === undefined || settings.HALO_L1_MS === 0
+    nearCache === undefined || settings.HALO_NEAR_CACHE_MS === 0
       ? shards
-      : createNearClient(shards, { ...deps, ...l1, counts, eventualMs: settings.HALO_L1_MS });
+      : createNearClient(shards, { ...deps, ...nearCache, counts, eventualMs: settings.HALO_NEAR_CACHE_MS });
   const auditLog = deps.auditLog ?? clusterAuditLog(deps, shards);
   const edge: Shared<EdgeDeps> = {
     ...deps,

@@ -1,7 +1,7 @@
 // The edge's configuration, made from the deployment's settings once per isolate.
 
 import type { TelemetryConfig } from "../common/telemetry/config.ts";
-import type { Founded } from "../durable/wire/edge-report.ts";
+import type { Bootstrapped } from "../durable/wire/edge-report.ts";
 import type { ClusterConfig } from "../routing/topology/cluster-config.ts";
 import type { SigningKey } from "../settings/access.ts";
 import { clusterOf } from "../settings/cluster.ts";
@@ -20,12 +20,12 @@ export interface EdgeConfig {
   readonly signingKeys: readonly SigningKey[];
 }
 
-/** `founded`: the regions with which the cluster was founded, if they are known not to be those of the settings. */
-export function edgeConfigOf(settings: Settings, founded?: Founded): EdgeConfig {
+/** `bootstrapped`: the regions with which the cluster was founded, if they are known not to be those of the settings. */
+export function edgeConfigOf(settings: Settings, bootstrapped?: Bootstrapped): EdgeConfig {
   const { HALO_TOKEN, HALO_TOKEN_PREVIOUS, HALO_TOKENS, HALO_SIGNING_KEY, HALO_SIGNING_KEY_PREVIOUS } = settings;
   return {
     settings,
-    cluster: foundedIn(founded, clusterOf(settings)),
+    cluster: bootstrappedIn(bootstrapped, clusterOf(settings)),
     telemetry: telemetryOf(settings),
     // The previous token is valid only while HALO_TOKEN is set. So deleting HALO_TOKEN makes both invalid.
     tokens: HALO_TOKEN === "" ? [] : [HALO_TOKEN, HALO_TOKEN_PREVIOUS].filter((token) => token !== ""),
@@ -37,7 +37,7 @@ export function edgeConfigOf(settings: Settings, founded?: Founded): EdgeConfig 
   };
 }
 
-function foundedIn(founded: Founded | undefined, config: ClusterConfig): ClusterConfig {
-  if (founded === undefined) return config;
-  return { ...config, regions: founded.regions, leadsFromFirst: founded.leadsFromFirst };
+function bootstrappedIn(bootstrapped: Bootstrapped | undefined, config: ClusterConfig): ClusterConfig {
+  if (bootstrapped === undefined) return config;
+  return { ...config, regions: bootstrapped.regions, leadsFromFirst: bootstrapped.leadsFromFirst };
 }

@@ -6,23 +6,23 @@ import type { Hono } from "hono";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
-import type { Founded } from "../durable/wire/edge-report.ts";
+import type { Bootstrapped } from "../durable/wire/edge-report.ts";
 import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
 import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.ts";
-import { readCopies } from "../durable/wire/stubs/standbys.ts";
-import { changeTopology, rouseSources } from "../durable/wire/stubs/topology-admin.ts";
+import { readStandbys } from "../durable/wire/stubs/standbys.ts";
+import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
 import { ReplicaLoads } from "../routing/balancing/replica-loads.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { regionNear } from "../routing/regions/region-distance.ts";
-import { foundingTopologyOf } from "../routing/topology/bootstrap-topology.ts";
+import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
 import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
 import { readSettings, type Variables } from "../settings/read.ts";
 import type { TopologyAdmin } from "./admin/routes/topology.ts";
 import { type AppDeps, createApp } from "./app.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
-import { dataCentreCopies } from "./near-cache/data-centre.ts";
+import { dataCentreCache } from "./near-cache/data-centre.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
 import { replyAfterBody } from "./router/unread-body.ts";
 import type { Timers } from "./shards/ports.ts";
@@ -41,7 +41,7 @@ type Env = HaloEnv & {
  * The shortest time between two wake-ups of the source shards of moves. Reading the topology wakes them, and programs
  * that watch the progress of moves read it more often.
  */
-const ROUSE_INTERVAL_MS = 1_000;
+const WAKE_INTERVAL_MS = 1_000;
 
 type Edge = Pick<Hono<{ Bindings: Env }>, "fetch">;
 
@@ -78,7 +78,7 @@ let edge: Edge | undefined;
 let region: Region | undefined;
 
 /** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
-let founded: Founded | undefined;
+let bootstrapped: Bootstrapped | undefined;
 
 /** Loads the routes for operators. Undefined until a request comes through a handler that has them. */
 let operatorRoutes: AppDeps["operatorRoutes"];
@@ -116,22 +116,22 @@ function createEdge(env: Env): Edge {
     return { fetch: (request) => replyAfterBody(timers, request, refuse(request)) };
   }
   const { settings } = read;
-  const config = edgeConfigOf(settings, founded);
+  const config = edgeConfigOf(settings, bootstrapped);
   const loads = new ReplicaLoads();
   const from = region ?? firstRegionOf(config);
   const balancers = new Balancers({ from, loads, weights: settings.HALO_REGION_WEIGHTS });
   const { regions, leadsFromFirst } = config.cluster;
-  const topology = new TopologyHolder(new TopologyView(foundingTopologyOf(config.cluster)));
+  const topology = new TopologyHolder(new TopologyView(bootstrapTopologyOf(config.cluster)));
   const reporter = new EdgeReporter({
     region,
-    founded: { regions, leadsFromFirst },
+    bootstrapped: { regions, leadsFromFirst },
     onMisplaced: (known) => {
-      if (known.founded === undefined) {
+      if (known.bootstrapped === undefined) {
         topology.maybeInstall(known.newer);
         return;
       }
       // The regions are part of most of the edge's state, so the next request creates a new edge.
-      founded = known.founded;
+      bootstrapped = known.bootstrapped;
       edge = undefined;
     },
   });
@@ -162,7 +162,7 @@ function createEdge(env: Env): Edge {
       waitUntil(read.catch(() => undefined));
       return read;
     },
-    l1: { shared: dataCentreCopies(config.cluster.cluster), background: (work) => waitUntil(work) },
+    nearCache: { shared: dataCentreCache(config.cluster.cluster), background: (work) => waitUntil(work) },
     health: {
       ping: (address) => port.ping(address),
       report: (report) => directory.reportHealth(report),
@@ -171,7 +171,7 @@ function createEdge(env: Env): Edge {
     },
     readHealth: () => directory.health(),
     readSlowLog: (address) => port.slowLog(address),
-    readCopies: (topology, region) => readCopies(env, topology, region),
+    readStandbys: (topology, region) => readStandbys(env, topology, region),
     findReadReplica: (address) => port.readReplica(address),
     telemetry: {
       isolate: isolateId(),
@@ -196,14 +196,14 @@ function createEdge(env: Env): Edge {
 }
 
 function createTopologyAdmin(env: Env, cluster: string, directory: DirectoryClient): TopologyAdmin {
-  let lastRousedMs = Number.NEGATIVE_INFINITY;
+  let lastWokenMs = Number.NEGATIVE_INFINITY;
   return {
     read: async () => {
       const topology = await directory.read();
       const isMoving = (topology.moves ?? topology.cancelled) !== undefined;
-      if (isMoving && Date.now() - lastRousedMs >= ROUSE_INTERVAL_MS) {
-        lastRousedMs = Date.now();
-        waitUntil(rouseSources(env, topology));
+      if (isMoving && Date.now() - lastWokenMs >= WAKE_INTERVAL_MS) {
+        lastWokenMs = Date.now();
+        waitUntil(wakeSources(env, topology));
       }
       return topology;
     },

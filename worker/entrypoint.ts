@@ -3,7 +3,7 @@
 //
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.
 
-import { byteStream, type HaloRequest, type HaloResponse, type Place } from "../client/transport.ts";
+import { byteStream, type ClientLocation, type HaloRequest, type HaloResponse } from "../client/transport.ts";
 import { fromInside } from "./auth/binding-callers.ts";
 import { ORIGIN, PlainReply, plainRequest } from "./router/plain-request.ts";
 
@@ -30,7 +30,7 @@ function platformRequest({ method, path, headers, body, cf }: HaloRequest): Requ
   if (!METHODS.has(method) || typeof path !== "string" || !isDataPath(path)) {
     throw new TypeError("HaloEntrypoint.request: expected { method, path, headers, body } with a path under /v1/");
   }
-  const init: RequestInit & { duplex?: "half"; cf?: Place } = { method, headers, cf: { ...cf } };
+  const init: RequestInit & { duplex?: "half"; cf?: ClientLocation } = { method, headers, cf: { ...cf } };
   if (body !== undefined) init.body = body;
   // In Node, a request with a stream needs this.
   if (body instanceof ReadableStream) init.duplex = "half";

@@ -65,8 +65,8 @@ export function createHandler(options: HandlerOptions = {}) {
     },
 
     async scheduled(_controller: ScheduledController, env: object, _context?: HandlerContext): Promise<void> {
-      const { runSweep } = await import("./health-check/run.ts");
-      await runSweep(env);
+      const { runHealthCheck } = await import("./health-check/run.ts");
+      await runHealthCheck(env);
     },
   };
 }

@@ -12,7 +12,7 @@ import { round, spread } from "../harness/statistics.ts";
 import type { Halo } from "../harness/system.ts";
 import { bar, type Finding, judge } from "../harness/targets.ts";
 
-const SATURATED = selectPaths(["strong_get", "eventual_get", "l1_hit", "put"]);
+const SATURATED = selectPaths(["strong_get", "eventual_get", "near_cache_hit", "put"]);
 /** Strong GETs a second. A group sleeps at the first two rates, and holds a lease at the last. */
 const RATES = [1, 8, 100];
 /** The warm-up is long enough for a group to fall asleep. */

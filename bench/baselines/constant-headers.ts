@@ -1,4 +1,4 @@
-// Baseline: a Worker that returns a constant with the headers of a value from L1, copied as cheaply as the runtime
+// Baseline: a Worker that returns a constant with the headers of a value from NearCache, copied as cheaply as the runtime
 // allows. It ignores the request. So it shows what the headers of request and reply cost by themselves.
 
 import { CONSTANT_TEXT } from "../data-set.ts";
@@ -10,8 +10,8 @@ const TEMPLATE = new Response(null, {
     "Content-Type": "text/plain;charset=UTF-8",
     ETag: '"12345"',
     "Halo-Consistency": "eventual",
-    "Halo-Served-By": "shard=0, replica=1, role=follower, term=1, index=12345, l1=250",
-    "Server-Timing": "l1;dur=0",
+    "Halo-Served-By": "shard=0, replica=1, role=follower, term=1, index=12345, nearCache=250",
+    "Server-Timing": "nearCache;dur=0",
     Vary: "Authorization, Halo-Namespace",
     "X-Content-Type-Options": "nosniff",
   },

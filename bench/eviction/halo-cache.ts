@@ -4,7 +4,7 @@
 import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
 import { compareKeys } from "../../common/keys/keyspace.ts";
 import type { CheckpointReader, Entry, EntryHead, RowPosition } from "../../durable/store/entry.ts";
-import { Sweep } from "../../durable/store/eviction/eviction-scan.ts";
+import { EvictionScan } from "../../durable/store/eviction/eviction-scan.ts";
 import { EvictionPolicy } from "../../durable/store/eviction/policy.ts";
 import { accountedBytes } from "../../durable/store/sizes.ts";
 import { EMPTY_STORE_STATE, Store } from "../../durable/store/store.ts";
@@ -30,11 +30,11 @@ export function haloCache(keys: number, capacity: number): Cache {
   const store = new Store(table, EMPTY_STORE_STATE, { cacheBytesMax: 0 });
   const policy = new EvictionPolicy(1);
   const bytesMax = capacity * accountedBytes({ key: names[0], value: VALUE, contentType: "" } as Entry);
-  let sweep = new Sweep(store, table);
+  let evictionScan = new EvictionScan(store, table);
   let stampMs = 0;
   const evict = () => {
-    const rows = sweep.next(Math.max(16, Math.ceil(capacity * SLICE_SHARE)));
-    if (rows === undefined) sweep = new Sweep(store, table);
+    const rows = evictionScan.next(Math.max(16, Math.ceil(capacity * SLICE_SHARE)));
+    if (rows === undefined) evictionScan = new EvictionScan(store, table);
     const victims = policy.victims(rows ?? [], store.state, store.usage.bytes - bytesMax * EVICTION_STOP_SHARE);
     store.apply({ stampMs, mutations: [{ kind: "reclaim", rows: victims, evicts: true }] });
   };
@@ -92,7 +92,7 @@ class MemoryTable implements CheckpointReader {
 
   readonly records = () => [];
   readonly heads = () => [];
-  readonly marks = () => [];
+  readonly shardMetadata = () => [];
 
   /** Returns the place of the key's row. The empty key has place -1, which is before all rows. */
   #placeOf(key: string): number {

@@ -23,7 +23,7 @@ export interface BenchPath {
   readonly byConstruction: { readonly calls: number; readonly rows: number } | undefined;
 }
 
-const L1_HEADERS = { Authorization: `Bearer ${newToken()}`, "Halo-Consistency": "eventual" };
+const NEAR_CACHE_HEADERS = { Authorization: `Bearer ${newToken()}`, "Halo-Consistency": "eventual" };
 const NONE = { calls: 0, rows: 0 };
 
 const reads = ({ data }: System) => data.workload();
@@ -51,9 +51,9 @@ export const PATHS: readonly BenchPath[] = [
   get("constant", "Worker, constant", "constant", () => constantGets(), undefined, NONE),
   get(
     "constant_headers",
-    "Worker, constant, headers as of an L1 hit",
+    "Worker, constant, headers as of an NearCache hit",
     "constant-headers",
-    () => constantGets(L1_HEADERS),
+    () => constantGets(NEAR_CACHE_HEADERS),
     "constant",
     NONE,
   ),
@@ -61,7 +61,7 @@ export const PATHS: readonly BenchPath[] = [
   get("bare_read", "Worker → object, Map read", "map-read", reads, "constant", NONE),
   get("strong_get", "Halo 1 × 3, strong GET", "halo-1x3", reads, "bare_read"),
   get("eventual_get", "Halo 1 × 3, eventual GET", "halo-1x3", eventualReads, "bare_read"),
-  get("l1_hit", "Halo 1 × 3, eventual GET of a hot key", "halo-1x3", hotReads, "constant"),
+  get("near_cache_hit", "Halo 1 × 3, eventual GET of a hot key", "halo-1x3", hotReads, "constant"),
   get("strong_get_4_shards", "Halo 4 × 3, strong GET", "halo-4x3", reads, "bare_read"),
   get("bare_binding", "Worker → entrypoint → object, Map read", "binding", reads, "constant", NONE),
   get("binding_get", "Halo 1 × 3, strong GET through the binding", "halo-binding", reads, "bare_binding", NONE),

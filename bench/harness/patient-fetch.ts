@@ -4,7 +4,7 @@
 const ATTEMPTS_MAX = 10;
 
 /** Repeats a request that was refused with 503 `overloaded`, after the pause that the reply asks for. */
-export async function patientFetch(url: string, init: RequestInit): Promise<Response> {
+export async function retryingFetch(url: string, init: RequestInit): Promise<Response> {
   for (let attempt = 1; ; attempt++) {
     const response = await fetch(url, init);
     if (response.status !== 503 || attempt === ATTEMPTS_MAX) return response;

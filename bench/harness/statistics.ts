@@ -63,8 +63,8 @@ export function padded(rows: readonly (readonly string[])[], side?: "right"): st
   }
   return rows.map((row) =>
     row.map((cell, column) => {
-      const room = " ".repeat((widths[column] ?? 0) - [...cell].length);
-      return side === "right" && column > 0 ? room + cell : cell + room;
+      const capacity = " ".repeat((widths[column] ?? 0) - [...cell].length);
+      return side === "right" && column > 0 ? capacity + cell : cell + capacity;
     }),
   );
 }

@@ -9,7 +9,7 @@ import { newToken } from "../../tools/local/token.ts";
 import { VALUE_BYTES } from "../data-set.ts";
 import { amount, command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
-import { patientFetch } from "../harness/patient-fetch.ts";
+import { retryingFetch } from "../harness/patient-fetch.ts";
 import { onStage } from "../harness/stage.ts";
 import type { Halo } from "../harness/system.ts";
 import { ZIPF_GET } from "../mixes/catalogue.ts";
@@ -56,7 +56,7 @@ export const million = command("million", OPTIONS, async ({ keys, shards, firstR
  */
 async function readOne({ url, target }: Halo, mix: Mix, key: number): Promise<void> {
   const headers = { ...target.headers, "Halo-Consistency": "eventual" };
-  const response = await patientFetch(`${url}${pathOf(mix.nameOf(key))}`, { headers });
+  const response = await retryingFetch(`${url}${pathOf(mix.nameOf(key))}`, { headers });
   const text = await response.text();
   const complaint = response.ok ? mix.complaintAbout(key, text) : `${response.status} ${text}`;
   if (complaint !== undefined) throw new Error(`${mix.nameOf(key)}: ${complaint}`);

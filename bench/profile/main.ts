@@ -17,7 +17,7 @@ import type { System } from "../harness/system.ts";
 import { type CpuProfile, selfTimes, withSources } from "./cpu-profile.ts";
 import { Inspector } from "./inspector.ts";
 
-const PATHS_DEFAULT = "strong_get,put,bare_read,l1_hit";
+const PATHS_DEFAULT = "strong_get,put,bare_read,near_cache_hit";
 const CONNECTIONS = 32;
 /** The time between two samples. It is short, because a GET takes only a few hundred microseconds. */
 const SAMPLING_INTERVAL_US = 200;

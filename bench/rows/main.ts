@@ -6,7 +6,7 @@ import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { pause, until } from "../../tools/local/until.ts";
 import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
-import { patientFetch } from "../harness/patient-fetch.ts";
+import { retryingFetch } from "../harness/patient-fetch.ts";
 import { report, TABLE_FILE } from "../harness/report.ts";
 import { onStage } from "../harness/stage.ts";
 import { align, sum } from "../harness/statistics.ts";
@@ -102,7 +102,7 @@ class Run {
   readonly #send: Send = async (method, path, expected, { headers, body, json }: Sent = {}) => {
     const { url, target } = this.#halo;
     const send = () =>
-      patientFetch(`${url}${path}`, {
+      retryingFetch(`${url}${path}`, {
         method,
         headers: { ...target.headers, ...headers },
         body: (json === undefined ? body : JSON.stringify(json)) ?? null,

@@ -26,7 +26,7 @@ export function cpuMs(): number {
   return (user + system) / 1_000;
 }
 
-export class LoneReplica {
+export class SingleReplica {
   readonly clock = new ManualClock();
   /** Milliseconds of each turn, and of each turn that has merged or deleted. */
   readonly turns: number[] = [];
@@ -51,7 +51,7 @@ export class LoneReplica {
     const [placed] = ownership.placed(0);
     if (placed === undefined) throw new Error("a shard has a replica");
     this.#header.to = placed.name;
-    const storage = new SqlReplicaStorage(this.#disk.open(), ownership.foundingMembership(0));
+    const storage = new SqlReplicaStorage(this.#disk.open(), ownership.bootstrapMembership(0));
     const tidy = storage.tidy.bind(storage);
     storage.tidy = () => this.#timed(tidy, this.mergeTurns);
     const alone = () => Promise.reject(new Error("the replica has no peers"));

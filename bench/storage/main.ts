@@ -8,7 +8,7 @@ import { report, TABLE_FILE } from "../harness/report.ts";
 import { median, percentile } from "../harness/statistics.ts";
 import { REPLICAS } from "../harness/system.ts";
 import { bar, type Findings, found, judge } from "../harness/targets.ts";
-import { BATCH, cpuMs, LoneReplica } from "./lone-replica.ts";
+import { BATCH, cpuMs, SingleReplica } from "./lone-replica.ts";
 
 const FEW_KEYS = 10_000;
 const STARTS = 9;
@@ -17,7 +17,7 @@ const STRIDE = 611_953;
 
 const BARS = [
   bar("batch", `batch of ${BATCH} sets, with all merges of a load`, { most: 3.5 }, "rows"),
-  bar("lone_put", "PUT, alone, with the checkpoints of a sleeping group", { most: 2.2 }, "rows"),
+  bar("single_put", "PUT, alone, with the checkpoints of a sleeping group", { most: 2.2 }, "rows"),
   bar("expiry", "an entry that expires", { most: 0 }, "rows"),
   bar("eviction", "an entry that is evicted", { most: 0.1 }, "rows"),
   bar("merge_turn", "a turn of a merge, p99", { most: 5 }, "ms"),
@@ -29,92 +29,92 @@ const BARS = [
 const OPTIONS = { keys: whole(1_000_000, "keys that are loaded"), json: JSON_FILE, table: TABLE_FILE };
 
 export const storage = command("storage", OPTIONS, async ({ keys, json, table }) => {
-  const findings = { ...(await loneWrites()), ...(await eviction()), ...(await load(keys)) };
+  const findings = { ...(await singleWrites()), ...(await eviction()), ...(await load(keys)) };
   writeJson(json, findings);
   return report("storage", judge(BARS, findings), table);
 });
 
 /** The rows of a shard whose replicas do what this one has done. Followers get log entries in turn. */
-function shardRows({ work, replica }: LoneReplica, logRows = replica.status().lastIndex): number {
+function shardRows({ work, replica }: SingleReplica, logRows = replica.status().lastIndex): number {
   return REPLICAS * work.rows - logRows;
 }
 
 async function load(keys: number): Promise<Findings> {
-  const lone = new LoneReplica();
-  await lone.load(0, FEW_KEYS);
-  const fewUs = await getUs(lone, FEW_KEYS);
-  await lone.load(FEW_KEYS, keys);
-  const manyUs = await getUs(lone, keys);
-  await lone.rest();
-  const { turns, mergeTurns } = lone;
+  const single = new SingleReplica();
+  await single.load(0, FEW_KEYS);
+  const fewUs = await getUs(single, FEW_KEYS);
+  await single.load(FEW_KEYS, keys);
+  const manyUs = await getUs(single, keys);
+  await single.rest();
+  const { turns, mergeTurns } = single;
   const shown = (values: readonly number[], share: number) => `${percentile(values, share).toFixed(1)} ms`;
   const loaded = {
-    batch: found(shardRows(lone) / (keys / BATCH), `${keys.toLocaleString("en")} keys`),
+    batch: found(shardRows(single) / (keys / BATCH), `${keys.toLocaleString("en")} keys`),
     merge_turn: found(
       percentile(mergeTurns, 0.99),
       `median ${shown(mergeTurns, 0.5)}, longest ${shown(mergeTurns, 1)}`,
     ),
     stall: found(percentile(turns, 1), `p99.9 ${shown(turns, 0.999)}; garbage collections included`),
-    start: found(await startMs(lone), `later GETs of any key ${manyUs} µs, with 10,000 keys ${fewUs} µs`),
+    start: found(await startMs(single), `later GETs of any key ${manyUs} µs, with 10,000 keys ${fewUs} µs`),
   };
   const { entriesAtRest = 0 } = DEFAULT_CHECKPOINT_LIMITS;
   // Leaves room for the entry of a new leader.
   const writes = entriesAtRest - 3;
-  const fullMs = await startMs(lone, async () => {
-    lone.replica.storeAll();
+  const fullMs = await startMs(single, async () => {
+    single.replica.storeAll();
     for (let at = 0; at < writes; at++) {
-      await lone.put([(at * STRIDE) % keys]);
-      await lone.clock.pass(1_000);
+      await single.put([(at * STRIDE) % keys]);
+      await single.clock.pass(1_000);
     }
   });
   return { ...loaded, start_full_log: found(fullMs, `${writes} writes to apply`) };
 }
 
-async function getUs(lone: LoneReplica, keys: number): Promise<number> {
+async function getUs(single: SingleReplica, keys: number): Promise<number> {
   const beginMs = cpuMs();
   for (let at = 0; at < FEW_KEYS; at++) {
-    if (!(await lone.has((at * STRIDE) % keys))) throw new Error("a value is missing");
+    if (!(await single.has((at * STRIDE) % keys))) throw new Error("a value is missing");
   }
   return Math.round((1_000 * (cpuMs() - beginMs)) / FEW_KEYS);
 }
 
-async function startMs(lone: LoneReplica, prepare?: () => Promise<void>): Promise<number> {
+async function startMs(single: SingleReplica, prepare?: () => Promise<void>): Promise<number> {
   const times: number[] = [];
   for (let at = 0; at < STARTS; at++) {
     await prepare?.();
-    await lone.rest();
+    await single.rest();
     const beginMs = cpuMs();
-    lone.start();
-    if (!(await lone.has(at))) throw new Error("a value is missing");
+    single.start();
+    if (!(await single.has(at))) throw new Error("a value is missing");
     times.push(cpuMs() - beginMs);
   }
   return median(times);
 }
 
 /** A write in ten seconds, with a read between two of them. Expiry costs what values with a lifetime add to that. */
-async function loneWrites(writes = 3_000): Promise<Findings> {
+async function singleWrites(writes = 3_000): Promise<Findings> {
   const run = async (ttlMs?: number) => {
-    const lone = new LoneReplica();
+    const single = new SingleReplica();
     for (let at = 0; at < writes; at++) {
-      await lone.put([at], ttlMs);
-      await lone.clock.pass(5_000);
-      await lone.has(at);
-      await lone.clock.pass(5_000);
+      await single.put([at], ttlMs);
+      await single.clock.pass(5_000);
+      await single.has(at);
+      await single.clock.pass(5_000);
     }
-    return { rows: shardRows(lone, writes), gone: writes - lone.replica.status().keys };
+    return { rows: shardRows(single, writes), gone: writes - single.replica.status().keys };
   };
   const [lasting, expiring] = [await run(), await run(60_000)];
   const expiry = (expiring.rows - lasting.rows) / expiring.gone;
   return {
-    lone_put: found(lasting.rows / writes),
+    single_put: found(lasting.rows / writes),
     expiry: found(Math.max(0, expiry), `${expiry.toFixed(4)}, of ${expiring.gone} entries`),
   };
 }
 
 /** Eviction costs what a small budget adds to the same writes. */
 async function eviction(keys = 60_000): Promise<Findings> {
-  const [roomy, tight] = [new LoneReplica(), new LoneReplica(4 * 1024 * 1024)];
-  for (const lone of [roomy, tight]) await lone.load(0, keys, 90);
+  const [roomy, tight] = [new SingleReplica(), new SingleReplica(4 * 1024 * 1024)];
+  for (const single of [roomy, tight]) await single.load(0, keys, 90);
   const evicted = keys - tight.replica.status().keys;
   const added = shardRows(tight, keys / BATCH) - shardRows(roomy, keys / BATCH);
   return { eviction: found(added / evicted, `of ${evicted} entries`) };

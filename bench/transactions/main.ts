@@ -9,7 +9,7 @@ import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts }
 /** As in a new cluster. */
 const SHARDS = 4;
 /** A pause after which nothing of a request shares a log entry with the next one. */
-const LONE_PAUSE_MS = 1_000;
+const SINGLE_PAUSE_MS = 1_000;
 const HOT = `${HOT_CLIENTS} clients on ${HOT_KEYS} keys`;
 
 const BARS = [
@@ -31,14 +31,14 @@ const OPTIONS = {
 
 export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json }) => {
   const busy = await withoutConflicts(requests, 0);
-  const lone = await withoutConflicts(requests, LONE_PAUSE_MS);
+  const single = await withoutConflicts(requests, SINGLE_PAUSE_MS);
   const hot = {
     one_shard: await onHotKeys(1, optimistic, seconds),
     four_shards: await onHotKeys(SHARDS, optimistic, seconds),
     increments_one_shard: await onHotKeys(1, blind, seconds),
     increments_four_shards: await onHotKeys(SHARDS, blind, seconds),
   };
-  const worse = (ratio: (costs: typeof busy) => number) => round(Math.max(ratio(busy), ratio(lone)));
+  const worse = (ratio: (costs: typeof busy) => number) => round(Math.max(ratio(busy), ratio(single)));
   const ratios = {
     latency_vs_put: worse(({ transaction, put }) => transaction.p50_ms / put.p50_ms),
     rows_vs_two_puts: worse(({ transaction, put }) => transaction.rows / (2 * put.rows)),
@@ -52,12 +52,12 @@ export const transactions = command("transactions", OPTIONS, async ({ requests, 
   };
   const findings = Object.entries(ratios).map(([id, ratio]) => [id, { value: spread([ratio]) }]);
   const verdicts = judge(BARS, Object.fromEntries(findings));
-  const tables = [tableOf("one after the other", busy), tableOf("one a second", lone), tableOf(HOT, hot)];
+  const tables = [tableOf("one after the other", busy), tableOf("one a second", single), tableOf(HOT, hot)];
   console.log([...tables, align(verdicts.map(verdictLine))].join("\n\n"));
   writeJson(json, {
     ...ratios,
     busy,
-    lone,
+    single,
     hot,
     bars: Object.fromEntries(verdicts.map(({ id, state }) => [id, state])),
   });

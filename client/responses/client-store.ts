@@ -5,7 +5,7 @@ import { infoOf } from "../entry.ts";
 import { HaloFillRefusedError, HaloPreconditionFailedError, numberOf } from "../errors.ts";
 import { type Headers, writeHeaders } from "../headers.ts";
 import { decodeRecord } from "./record.ts";
-import { LEASE_MS, type Look, type Store } from "./store.ts";
+import { LEASE_MS, type Lookup, type Store } from "./store.ts";
 
 const KEYS = "/v1/kv/";
 const HOWEVER_STALE = { "Cache-Control": "max-stale" };
@@ -56,7 +56,7 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
   };
 }
 
-function lookOf(reply: BytesReply): Look {
+function lookOf(reply: BytesReply): Lookup {
   const { status, headers, body } = reply;
   const token = numberOf(headers["halo-fill-token"]);
   if (status !== 200) return { value: undefined, token };

@@ -14,7 +14,7 @@ import { discard, fieldsOf, headOf, storedReply } from "./reply.ts";
 import { namesIn } from "./rules/fields.ts";
 import type { OriginRequest, Selector } from "./rules/forwarding.ts";
 import { cacheUrl } from "./rules/query.ts";
-import { ttlSeconds, wishesOf } from "./rules/reuse.ts";
+import { directivesOf, ttlSeconds } from "./rules/reuse.ts";
 import { judge } from "./rules/storing.ts";
 
 /** The lifetime of a response that `cache.put` gets without one, unless the client has a default. */
@@ -41,7 +41,7 @@ export async function cachedFetch(
   const policy = { ...init, waitUntil, keyHeaders };
   const selector = selectorOf(request, policy);
   const { method, redirect, signal } = request;
-  const wishes = new Map(wishesOf(selector.fields));
+  const wishes = new Map(directivesOf(selector.fields));
   // Only the runtime's `fetch` checks a digest.
   const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
   if (mode !== undefined) wishes.set(mode, "");

@@ -47,7 +47,8 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     if (response !== undefined && isHit(exchange, entry)) {
       const reply = await storedReply(exchange.store, exchange, response, `hit; ttl=${ttlSeconds(response)}`);
       if (reply === undefined) await entry.remove();
-      else if (entry.hasRight) void inBackground(exchange, new Load(exchange, entry, "refresh").run().then(discard));
+      else if (entry.hasFillLease)
+        void inBackground(exchange, new Load(exchange, entry, "refresh").run().then(discard));
       return reply;
     }
   } catch (error) {
@@ -61,7 +62,7 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     return await bypass(exchange, isFutile ? "head" : "redirected");
   }
   const pass = entry.place.value?.record.pass;
-  if (pass !== undefined && !(entry.hasRight && UNFORESEEN.includes(pass)))
+  if (pass !== undefined && !(entry.hasFillLease && UNFORESEEN.includes(pass)))
     return await passMarker(exchange, entry, pass);
   const loaded = new Load(exchange, entry, "answer").run();
   // Other callers wait for this load, so it must go on if this caller disconnects.
@@ -73,7 +74,7 @@ function isHit(exchange: Exchange, entry: Entry): boolean {
   const { waitUntil, fetchesOnce } = exchange.policy;
   if (entry.response === undefined || isUnwantedRedirect(exchange, entry)) return false;
   // This caller must refresh the response, and cannot do that after its reply.
-  if (entry.hasRight && (waitUntil === undefined || fetchesOnce === true)) return false;
+  if (entry.hasFillLease && (waitUntil === undefined || fetchesOnce === true)) return false;
   return mayReuse(entry.response, exchange.wishes, entry.staleSeconds);
 }
 
@@ -94,7 +95,7 @@ async function passMarker(exchange: Exchange, entry: Entry, reason: string): Pro
   const verdict = verdictOn(exchange, response, headOf(response), requestMs);
   const isRefuted = typeof verdict !== "string" && !(reason === NEVER_FRESH && isNeverFresh(verdict));
   if (isRefuted && !UNFORESEEN.includes(reason)) await inBackground(exchange, entry.remove());
-  else if (entry.hasRight) await inBackground(exchange, entry.markPass(reason));
+  else if (entry.hasFillLease) await inBackground(exchange, entry.markPass(reason));
   return relayed(response, `fwd=bypass; detail=${reason}`);
 }
 

@@ -27,7 +27,7 @@ import {
 import { checksumsOf, differsParameter } from "./rules/miss-cause.ts";
 import { ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
-import { LEASE_MS, type Look, type Retention, type Store } from "./store.ts";
+import { LEASE_MS, type Lookup, type Retention, type Store } from "./store.ts";
 
 /** How long callers do not wait for each other after a response that they could not share. */
 export const PASS_SECONDS = 120;
@@ -50,7 +50,7 @@ const LASTING_REASONS = ["authorization", "no-lifetime", "no-store", "private", 
 /** Why a caller is not given a shared variant of a URL whose responses are validated at each use. */
 export const NEVER_FRESH = "never-fresh";
 
-interface Place extends Look {
+interface KeyedLookup extends Lookup {
   readonly urlKey: string;
   readonly key: string;
   readonly index: VariantIndex | undefined;
@@ -82,13 +82,13 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
   const key = variantKey(urlKey, index, await variantOf(selector, shared, index));
   const other = new Entry(store, selector, { ...(await look(key)), urlKey, key, index, request: shared });
   // The shared variant replaces the exact one, whose body every later hit would otherwise read with the index.
-  if (other.hasRight && token === undefined && index.isFirstExact === true && other.missCause === "")
+  if (other.hasFillLease && token === undefined && index.isFirstExact === true && other.missCause === "")
     await first.vacate().catch(() => undefined);
   return other;
 }
 
 /** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
-async function fillOrWait(store: Store, key: string): Promise<Look> {
+async function fillOrWait(store: Store, key: string): Promise<Lookup> {
   for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LEASE_MS - waitedMs)) {
     const look = await store.fill(key, waitMs);
     const isWaiting = look.token === undefined && (look.value === undefined || look.value.stale === "accepted");
@@ -102,11 +102,11 @@ async function fillOrWait(store: Store, key: string): Promise<Look> {
 export class Entry {
   readonly #store: Store;
   readonly #selector: Selector;
-  readonly place: Place;
+  readonly place: KeyedLookup;
   /** The stored response, with its current age. */
   readonly response: StoredResponse | undefined;
 
-  constructor(store: Store, selector: Selector, place: Place) {
+  constructor(store: Store, selector: Selector, place: KeyedLookup) {
     this.#store = store;
     this.#selector = selector;
     this.place = place;
@@ -121,7 +121,7 @@ export class Entry {
     this.response = { ...stored, ageSeconds, lifetimeSeconds };
   }
 
-  get hasRight(): boolean {
+  get hasFillLease(): boolean {
     return this.place.token !== undefined;
   }
 
@@ -137,7 +137,7 @@ export class Entry {
   get suitsFewerCodings(): boolean {
     const { codings = "" } = this.#selector;
     const { firstCodings = "", vary = [] } = this.place.index ?? {};
-    if (codings === firstCodings || this.hasRight || vary.includes("accept-encoding")) return false;
+    if (codings === firstCodings || this.hasFillLease || vary.includes("accept-encoding")) return false;
     const isPlain = this.response?.fields.has("content-encoding") === false;
     return isPlain && namesIn(codings).every((coding) => firstCodings.includes(coding));
   }
@@ -165,7 +165,7 @@ export class Entry {
   async save(response: StoredResponse, isStrict: boolean): Promise<void> {
     const { urlKey, key, index } = this.place;
     if (this.fits(response, isStrict)) return await this.#write(key, response, this.isFirst ? index : undefined);
-    if (this.hasRight && !this.isFirst) {
+    if (this.hasFillLease && !this.isFirst) {
       // The right is not for the key of the index, so only the next caller can store a response there.
       await this.#store.delete(urlKey);
       return await this.markPass("vary");
@@ -198,11 +198,11 @@ export class Entry {
   /** Notes that the origin has failed. Waiting and later callers then get the stale response at once. */
   async grantGrace(stale: StoredResponse, graceSeconds: number): Promise<void> {
     const { key, index } = this.place;
-    if (this.hasRight) await this.#write(key, { ...stale, graceSeconds }, this.isFirst ? index : undefined);
+    if (this.hasFillLease) await this.#write(key, { ...stale, graceSeconds }, this.isFirst ? index : undefined);
   }
 
-  /** Sends waiting and later callers to the origin. `isRightLost`: a failed write has ended the right. */
-  async markPass(reason: string, isRightLost = false): Promise<void> {
+  /** Sends waiting and later callers to the origin. `isFillLeaseLost`: a failed write has ended the right. */
+  async markPass(reason: string, isFillLeaseLost = false): Promise<void> {
     const { key, token } = this.place;
     if (token === undefined) return;
     const marker = encodeRecord({ pass: reason });
@@ -212,7 +212,7 @@ export class Entry {
         key,
         marker,
         { ttlSeconds: PASS_SECONDS, staleWhileRevalidateSeconds },
-        isRightLost ? {} : { token },
+        isFillLeaseLost ? {} : { token },
       )
     )
       await this.#retire(this.response?.body);

@@ -121,7 +121,7 @@ export class Load {
       await inBackground(exchange, entry.saveIndex(verdict));
       return this.#relay(response, head, "partial");
     }
-    if (entry.hasRight) {
+    if (entry.hasFillLease) {
       if (await this.#isAdmitted(Number(head.fields.get("content-length") ?? 0)))
         return await this.#keep(response, verdict);
       await inBackground(exchange, entry.release());
@@ -240,8 +240,8 @@ export class Load {
     const shown = { ...stored, fields, bornMs: Date.now(), ageSeconds: isRefused ? 0 : verdict.ageSeconds };
     const reply = await this.#replyWith(shown, response, isRefused ? `${this.#note}; detail=${verdict}` : this.#note);
     if (reply === undefined) return undefined;
-    if (isRefused) await inBackground(exchange, entry.hasRight ? entry.markPass(verdict) : this.#remove());
-    else if (entry.hasRight) {
+    if (isRefused) await inBackground(exchange, entry.hasFillLease ? entry.markPass(verdict) : this.#remove());
+    else if (entry.hasFillLease) {
       // The body stays, so it keeps its tags, even if this caller names others.
       const tags = [...new Set([...stored.tags, ...verdict.tags])];
       await inBackground(exchange, this.#save({ ...stored, ...verdict, tags, graceSeconds: undefined }));

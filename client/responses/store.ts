@@ -17,7 +17,7 @@ export interface StoredValue {
   readonly stale: string | undefined;
 }
 
-export interface Look {
+export interface Lookup {
   readonly value: StoredValue | undefined;
   /** The right to load the next value. Undefined: this caller does not have it. */
   readonly token?: number | undefined;
@@ -49,9 +49,9 @@ export interface BodyMemory {
 /** Every method rejects if the cluster fails or refuses. */
 export interface Store {
   /** Reads a value, however stale. */
-  read(key: string): Promise<Look>;
+  read(key: string): Promise<Lookup>;
   /** Reads a fresh value, or gets the right to load it, or waits up to `waitMs` for the caller that has this right. */
-  fill(key: string, waitMs: number): Promise<Look>;
+  fill(key: string, waitMs: number): Promise<Lookup>;
   /** Reads a range of a value that never changes. Undefined: the value is gone. */
   open(key: string, range: ByteRange): Promise<Bytes | ByteStream | undefined>;
   /** Returns false if the guard does not hold, for instance after a purge. A right ends in any case. */

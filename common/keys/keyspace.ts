@@ -8,8 +8,8 @@
 //
 // Halo's own keys have ordinary entries, so checkpoints, snapshots and moves of slots need no code for them.
 
-const NAMESPACE_MARK = "\u0001";
-const SYSTEM_MARK = "\u0002";
+const NAMESPACE_SEPARATOR = "\u0001";
+const SYSTEM_PREFIX = "\u0002";
 
 export const DEFAULT_NAMESPACE = "";
 /** The namespace in which the proxy stores responses. */
@@ -29,13 +29,13 @@ export const KEY_OVERHEAD_BYTES_MAX = 3 + "limit".length + NAMESPACE_CHARS_MAX;
 
 export function storedKey(namespace: string, key: string): string {
   if (namespace === DEFAULT_NAMESPACE && !startsWithMark(key)) return key;
-  return `${NAMESPACE_MARK}${namespace}${NAMESPACE_MARK}${key}`;
+  return `${NAMESPACE_SEPARATOR}${namespace}${NAMESPACE_SEPARATOR}${key}`;
 }
 
 /** Splits a stored key into namespace and user's key. Not for Halo's own keys. */
 export function userKey(stored: string): { readonly namespace: string; readonly key: string } {
   if (stored.charCodeAt(0) !== 1) return { namespace: DEFAULT_NAMESPACE, key: stored };
-  const end = stored.indexOf(NAMESPACE_MARK, 1);
+  const end = stored.indexOf(NAMESPACE_SEPARATOR, 1);
   return { namespace: stored.slice(1, end), key: stored.slice(end + 1) };
 }
 
@@ -50,12 +50,12 @@ export interface KeyName {
 /** Reverses `storedKey` and `systemKey`. Undefined: neither of them returns such a key. */
 export function parseKey(stored: string): KeyName | undefined {
   const first = stored.charAt(0);
-  if (first !== NAMESPACE_MARK && first !== SYSTEM_MARK)
+  if (first !== NAMESPACE_SEPARATOR && first !== SYSTEM_PREFIX)
     return { kind: "value", namespace: DEFAULT_NAMESPACE, key: stored };
-  const kindEnd = first === SYSTEM_MARK ? stored.indexOf(NAMESPACE_MARK, 1) : 0;
-  const kind = first === SYSTEM_MARK ? stored.slice(1, kindEnd) : "value";
-  if (kindEnd < 0 || (first === SYSTEM_MARK && !NAMED_KINDS.has(kind))) return undefined;
-  const end = stored.indexOf(NAMESPACE_MARK, kindEnd + 1);
+  const kindEnd = first === SYSTEM_PREFIX ? stored.indexOf(NAMESPACE_SEPARATOR, 1) : 0;
+  const kind = first === SYSTEM_PREFIX ? stored.slice(1, kindEnd) : "value";
+  if (kindEnd < 0 || (first === SYSTEM_PREFIX && !NAMED_KINDS.has(kind))) return undefined;
+  const end = stored.indexOf(NAMESPACE_SEPARATOR, kindEnd + 1);
   if (end < 0) return undefined;
   const namespace = stored.slice(kindEnd + 1, end);
   const key = stored.slice(end + 1);
@@ -71,14 +71,14 @@ function parseNamed(kind: KeyName["kind"], namespace: string, key: string): KeyN
 /** The namespace of a stored key. Not for Halo's own keys. */
 export function namespaceOf(stored: string): string {
   if (stored.charCodeAt(0) !== 1) return DEFAULT_NAMESPACE;
-  return stored.slice(1, stored.indexOf(NAMESPACE_MARK, 1));
+  return stored.slice(1, stored.indexOf(NAMESPACE_SEPARATOR, 1));
 }
 
 export function isSystemKey(stored: string): boolean {
   return stored.charCodeAt(0) === 2;
 }
 
-const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_MARK}${kind}${NAMESPACE_MARK}`);
+const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}`);
 
 /** Whether the key is that of a lock or a rate limit. Their rows are never evicted: a new one is refused instead. */
 export function isPinnedKey(stored: string): boolean {
@@ -98,7 +98,7 @@ export function chargedNamespaceOf(stored: string): string | undefined {
 
 /** The stored key of a lock, a rate limit, or other data of Halo's own. Never equal to a user's stored key. */
 export function systemKey(kind: Exclude<SystemKind, "part">, namespace: string, name: string): string {
-  return `${SYSTEM_MARK}${kind}${NAMESPACE_MARK}${namespace}${NAMESPACE_MARK}${name}`;
+  return `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}${namespace}${NAMESPACE_SEPARATOR}${name}`;
 }
 
 /**
@@ -116,8 +116,8 @@ export function limitKey({
   readonly windowMs: number;
   readonly algorithm: string;
 }): string {
-  if (key.startsWith(`${SYSTEM_MARK}quota${NAMESPACE_MARK}`)) return key;
-  return `${key}${NAMESPACE_MARK}${limit} ${windowMs} ${algorithm}`;
+  if (key.startsWith(`${SYSTEM_PREFIX}quota${NAMESPACE_SEPARATOR}`)) return key;
+  return `${key}${NAMESPACE_SEPARATOR}${limit} ${windowMs} ${algorithm}`;
 }
 
 /**
@@ -125,7 +125,7 @@ export function limitKey({
  * key apart.
  */
 export function partKey(key: string, upload: string, part: number): string {
-  return `${SYSTEM_MARK}part${NAMESPACE_MARK}${upload}${NAMESPACE_MARK}${part}${NAMESPACE_MARK}${key}`;
+  return `${SYSTEM_PREFIX}part${NAMESPACE_SEPARATOR}${upload}${NAMESPACE_SEPARATOR}${part}${NAMESPACE_SEPARATOR}${key}`;
 }
 
 export interface PartName {
@@ -136,10 +136,10 @@ export interface PartName {
 
 /** Splits the stored key of a part. Undefined: `stored` is not the key of a part. */
 export function parsePartKey(stored: string): PartName | undefined {
-  const start = `${SYSTEM_MARK}part${NAMESPACE_MARK}`;
+  const start = `${SYSTEM_PREFIX}part${NAMESPACE_SEPARATOR}`;
   if (!stored.startsWith(start)) return undefined;
-  const uploadEnd = stored.indexOf(NAMESPACE_MARK, start.length);
-  const partEnd = stored.indexOf(NAMESPACE_MARK, uploadEnd + 1);
+  const uploadEnd = stored.indexOf(NAMESPACE_SEPARATOR, start.length);
+  const partEnd = stored.indexOf(NAMESPACE_SEPARATOR, uploadEnd + 1);
   return {
     upload: stored.slice(start.length, uploadEnd),
     part: Number(stored.slice(uploadEnd + 1, partEnd)),
@@ -161,12 +161,12 @@ export const ALL_NAMESPACES = "*";
  * keys.
  */
 export function rangesOf(namespace: string, prefix: string): readonly KeyRange[] {
-  if (namespace === ALL_NAMESPACES) return [{ from: "", to: SYSTEM_MARK }, { from: "\u0003" }];
+  if (namespace === ALL_NAMESPACES) return [{ from: "", to: SYSTEM_PREFIX }, { from: "\u0003" }];
   if (namespace !== DEFAULT_NAMESPACE || startsWithMark(prefix)) return [prefixRange(storedKey(namespace, prefix))];
   if (prefix !== "") return [prefixRange(prefix)];
   // The default namespace has the whole key space without keys that start with a mark, and its own escaped keys.
-  const escaped = `${NAMESPACE_MARK}${NAMESPACE_MARK}`;
-  return [{ from: "", to: NAMESPACE_MARK }, prefixRange(escaped), { from: "\u0003" }];
+  const escaped = `${NAMESPACE_SEPARATOR}${NAMESPACE_SEPARATOR}`;
+  return [{ from: "", to: NAMESPACE_SEPARATOR }, prefixRange(escaped), { from: "\u0003" }];
 }
 
 /** All keys that start with `prefix`, which must not be empty. */

@@ -93,7 +93,7 @@ export const INTENT_BYTES_MAX = TRANSACTION_BYTES_MAX;
 export const INTENTS_MAX = 1_024;
 export const INTENTS_BYTES_MAX = 4 * 1024 * 1024;
 /** Age of an intent at which its coordinator counts as silent. */
-export const INTENT_PATIENCE_MS = 1_000;
+export const INTENT_TIMEOUT_MS = 1_000;
 /** Number of commit records at which a shard begins no more transactions. They fit into one log entry of a move. */
 export const COMMIT_RECORDS_MAX = 2_048;
 

@@ -11,13 +11,13 @@ import { DurableObject } from "cloudflare:workers";
 import { createDurable } from "itty-durable";
 import { createTimers } from "../../common/time/timers.ts";
 import {
-  type Foundation,
-  foundationOf,
-  foundedConfig,
-  parseFoundation,
+  type BootstrapConfig,
+  bootstrapConfigOf,
+  bootstrappedConfig,
+  parseBootstrapConfig,
 } from "../../routing/topology/bootstrap-config.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
-import type { Era } from "../../routing/topology/incarnation.ts";
+import type { Incarnation } from "../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
 import { withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
@@ -27,16 +27,16 @@ import { parseMoves, parseTopology, type TopologyResult } from "../../routing/to
 import { clusterOf } from "../../settings/cluster.ts";
 import { objectSettings, type Variables } from "../../settings/read.ts";
 import type { MovesReply } from "../shard/ports.ts";
-import { type HealthView, healthReportSchema, type SweepRecord } from "../wire/health-protocol.ts";
+import { type HealthCheckRecord, type HealthView, healthReportSchema } from "../wire/health-protocol.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
-import { readCopies } from "../wire/stubs/standbys.ts";
+import { readStandbys } from "../wire/stubs/standbys.ts";
 import type { PublishReply } from "../wire/topology-replies.ts";
 import { HealthBoard } from "./health-board.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
-const SWEEP_KEY = "sweep";
+const HEALTH_CHECK_KEY = "healthCheck";
 const PAUSED_KEY = "paused_until";
-const FOUNDATION_KEY = "foundation";
+const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 /** Present once a Directory of a new era has the last topology of the lost home. */
 const BEGUN_KEY = "begun";
 
@@ -126,19 +126,19 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   readonly #document: DirectoryDocument;
   readonly #timers = createTimers();
   readonly #health = new HealthBoard();
-  readonly #foundation: Foundation;
+  readonly #bootstrapConfig: BootstrapConfig;
   readonly #config: ClusterConfig;
-  readonly #era: Era;
+  readonly #incarnation: Incarnation;
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
     const settings = objectSettings(env);
     const config = clusterOf(settings);
-    this.#era = settings.HALO_ERA;
-    this.#foundation = foundationOf(config);
+    this.#incarnation = settings.HALO_INCARNATION;
+    this.#bootstrapConfig = bootstrapConfigOf(config);
     // The variables with which the cluster was founded. They count even if they have been edited since.
-    const founded = ctx.storage.kv.get<Foundation>(FOUNDATION_KEY);
-    this.#config = foundedConfig(config, founded);
+    const bootstrapped = ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
+    this.#config = bootstrappedConfig(config, bootstrapped);
     const state: IttyState = { storage: ctx.storage, seed: buildTopology(this.#config) };
     this.#document = new DirectoryDocument(state);
   }
@@ -150,13 +150,13 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   /**
    * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
    */
-  async bootstrap(foundation: unknown): Promise<Foundation> {
+  async bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig> {
     const { kv } = this.ctx.storage;
-    const known = kv.get<Foundation>(FOUNDATION_KEY);
+    const known = kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
     if (known !== undefined) return known;
-    const founded = parseFoundation(foundation) ?? this.#foundation;
-    kv.put(FOUNDATION_KEY, founded);
-    return founded;
+    const bootstrapped = parseBootstrapConfig(bootstrapConfig) ?? this.#bootstrapConfig;
+    kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped);
+    return bootstrapped;
   }
 
   async publish(document: unknown, expectedEpoch: number): Promise<PublishReply> {
@@ -171,12 +171,12 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   async health(): Promise<HealthView> {
-    const sweep = this.ctx.storage.kv.get<SweepRecord>(SWEEP_KEY);
+    const healthCheck = this.ctx.storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
     const nowMs = this.#timers.now();
     const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
     return {
       ...this.#health.view(nowMs),
-      ...(sweep === undefined ? {} : { sweep }),
+      ...(healthCheck === undefined ? {} : { healthCheck }),
       ...(pausedUntilMs > nowMs ? { pausedUntilMs } : {}),
     };
   }
@@ -195,9 +195,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * Stores the result of a sweep. It must outlast this object's memory, because the next sweep continues from it,
    * perhaps an hour later.
    */
-  async noteSweep(record: SweepRecord): Promise<void> {
+  async noteHealthCheck(record: HealthCheckRecord): Promise<void> {
     const { kv } = this.ctx.storage;
-    kv.put(SWEEP_KEY, newestSweep(kv.get<SweepRecord>(SWEEP_KEY), record));
+    kv.put(HEALTH_CHECK_KEY, newestHealthCheck(kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY), record));
   }
 
   async completeMoves(moves: readonly SlotMove[]): Promise<MovesReply> {
@@ -222,11 +222,11 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * slot owners stays, because both have the same epoch.
    */
   async #begin(): Promise<void> {
-    const { number, from } = this.#era;
+    const { number, from } = this.#incarnation;
     const { kv } = this.ctx.storage;
     if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
-    const first = buildTopology({ ...this.#config, era: number - 1 });
-    const { topology, copies } = await readCopies(this.env, first, from);
+    const first = buildTopology({ ...this.#config, incarnation: number - 1 });
+    const { topology, copies } = await readStandbys(this.env, first, from);
     await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), copies)]);
     kv.put(BEGUN_KEY, true);
   }
@@ -251,7 +251,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
  * Race: sweeps may overlap. A sweep that began first may finish last, and may not know of a replacement by the other
  * sweep. That replacement must stay recorded, because the pause before the next one starts with it.
  */
-function newestSweep(known: SweepRecord | undefined, told: SweepRecord): SweepRecord {
+function newestHealthCheck(known: HealthCheckRecord | undefined, told: HealthCheckRecord): HealthCheckRecord {
   if (known === undefined) return told;
   const newest = known.atMs > told.atMs ? known : told;
   const replaced = (known.replaced?.atMs ?? 0) > (told.replaced?.atMs ?? 0) ? known.replaced : told.replaced;

@@ -1,7 +1,7 @@
 // The cluster's health as the edges report it, kept in the Directory's memory. Losing it is harmless: no decision that
 // could lose data depends on it, and edges repeat their reports. Platform-free.
 
-import type { DoubtedReplica, HealthReport } from "../wire/health-protocol.ts";
+import type { HealthReport, SuspectedReplica } from "../wire/health-protocol.ts";
 
 /** How long a report counts. Edges that doubt a replica repeat their reports sooner. */
 export const REPORT_VALID_MS = 60_000;
@@ -24,16 +24,16 @@ export class HealthBoard {
     if (this.#reports.size > REPORTERS_MAX && oldest !== undefined) this.#reports.delete(oldest);
   }
 
-  view(nowMs: number): { readonly doubted: readonly DoubtedReplica[]; readonly reporters: number } {
-    const doubted = new Map<string, DoubtedReplica>();
+  view(nowMs: number): { readonly suspected: readonly SuspectedReplica[]; readonly reporters: number } {
+    const suspected = new Map<string, SuspectedReplica>();
     for (const [reporter, { report, atMs }] of this.#reports) {
       if (nowMs - atMs > REPORT_VALID_MS) {
         this.#reports.delete(reporter);
         continue;
       }
       for (const { name, state, forMs } of report.replicas) {
-        const known = doubted.get(name);
-        doubted.set(name, {
+        const known = suspected.get(name);
+        suspected.set(name, {
           name,
           state: known?.state === "dead" ? "dead" : state,
           suspect: (known?.suspect ?? 0) + (state === "suspect" ? 1 : 0),
@@ -43,6 +43,6 @@ export class HealthBoard {
         });
       }
     }
-    return { doubted: [...doubted.values()], reporters: this.#reports.size };
+    return { suspected: [...suspected.values()], reporters: this.#reports.size };
   }
 }

@@ -3,33 +3,37 @@
 
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
-import { type Foundation, foundationOf, foundationProblem } from "../../routing/topology/bootstrap-config.ts";
+import {
+  type BootstrapConfig,
+  bootstrapConfigOf,
+  bootstrapConfigProblem,
+} from "../../routing/topology/bootstrap-config.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Refusal } from "../wire/protocol.ts";
 
 /** How long edges wait while a new object asks the Directory. After that, the object serves them unchecked. */
-const FOUNDATION_WAIT_MS = 1_000;
+const BOOTSTRAP_WAIT_MS = 1_000;
 
-export interface FoundationPorts {
+export interface BootstrapPorts {
   /** Reads the foundation from the object's storage. Undefined in a new object. */
-  readonly kept: () => Foundation | undefined;
-  readonly keep: (founded: Foundation) => void;
+  readonly kept: () => BootstrapConfig | undefined;
+  readonly keep: (bootstrapped: BootstrapConfig) => void;
   /** Sends the variables to the Directory. Returns the first variables that the Directory was ever sent. */
-  readonly bootstrap: (variables: Foundation) => Promise<Foundation>;
+  readonly bootstrap: (variables: BootstrapConfig) => Promise<BootstrapConfig>;
   readonly timers: Pick<ReplicaTimers, "after">;
   /** Whether each region is a Worker with objects of its own. */
   readonly areRegionsApart: boolean;
 }
 
-export class FoundationGuard {
-  readonly #variables: Foundation;
-  readonly #ports: FoundationPorts;
+export class BootstrapGuard {
+  readonly #variables: BootstrapConfig;
+  readonly #ports: BootstrapPorts;
   #refusal: Refusal | undefined;
   /** The wait for the Directory's answer. Undefined: no edge needs to wait. */
   #asking: Promise<void> | undefined;
 
-  constructor(config: ClusterConfig, ports: FoundationPorts) {
-    this.#variables = foundationOf(config);
+  constructor(config: ClusterConfig, ports: BootstrapPorts) {
+    this.#variables = bootstrapConfigOf(config);
     this.#ports = ports;
     this.#compare(ports.kept());
   }
@@ -51,24 +55,26 @@ export class FoundationGuard {
    * Stores the variables with which the cluster was founded. In a new object, the variables may have been edited
    * already, so it asks the Directory, which remembers the first ones. Race: with edited variables, this object would
    * be part of a wrong shard, and writes that it acknowledged before the answer would be lost. So edges wait for the
-   * answer, for at most FOUNDATION_WAIT_MS. Other replicas do not wait. If the Directory does not answer at all, the
+   * answer, for at most BOOTSTRAP_WAIT_MS. Other replicas do not wait. If the Directory does not answer at all, the
    * object asks again when it next starts.
    */
   record(): void {
     const { kept, keep, bootstrap, timers } = this.#ports;
     if (kept() !== undefined) return;
-    const told = bootstrap(this.#variables).then((founded) => {
-      keep(founded);
-      this.#compare(founded);
+    const told = bootstrap(this.#variables).then((bootstrapped) => {
+      keep(bootstrapped);
+      this.#compare(bootstrapped);
     });
-    this.#asking = inTime(told, FOUNDATION_WAIT_MS, timers).then(() => {
+    this.#asking = inTime(told, BOOTSTRAP_WAIT_MS, timers).then(() => {
       this.#asking = undefined;
     });
   }
 
-  #compare(founded: Foundation | undefined): void {
+  #compare(bootstrapped: BootstrapConfig | undefined): void {
     const reason =
-      founded === undefined ? undefined : foundationProblem(founded, this.#variables, this.#ports.areRegionsApart);
+      bootstrapped === undefined
+        ? undefined
+        : bootstrapConfigProblem(bootstrapped, this.#variables, this.#ports.areRegionsApart);
     if (reason === undefined) return;
     console.error(JSON.stringify({ event: "misfounded", reason }));
     this.#refusal = { status: "invalid", reason, code: "misfounded" };

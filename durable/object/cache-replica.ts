@@ -5,9 +5,9 @@ import { DurableObject } from "cloudflare:workers";
 import { isolateSeenFrom } from "../../common/isolate.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
 import { createTimers } from "../../common/time/timers.ts";
-import { isOfEra, isReadReplica } from "../../routing/regions/read-replicas.ts";
-import { type Foundation, foundedConfig, isSamePlacement } from "../../routing/topology/bootstrap-config.ts";
-import { foundingTopologyOf, startingTopology } from "../../routing/topology/bootstrap-topology.ts";
+import { isOfIncarnation, isReadReplica } from "../../routing/regions/read-replicas.ts";
+import { type BootstrapConfig, bootstrappedConfig, isSamePlacement } from "../../routing/topology/bootstrap-config.ts";
+import { bootstrapTopologyOf, startingTopology } from "../../routing/topology/bootstrap-topology.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
 import { isRetired } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
@@ -36,18 +36,18 @@ import {
   type StatusRequest,
   type SuspectRequest,
 } from "../wire/protocol.ts";
-import type { CopyStatus } from "../wire/status.ts";
+import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { haveFormerLeft } from "../wire/stubs/former-replicas.ts";
 import { areRegionsApart } from "../wire/stubs/namespaces.ts";
 import type { HandOverReply, ReplicaRpc, RetireReply } from "../wire/stubs/replica-rpc.ts";
 import { statusOn } from "../wire/stubs/topology-admin.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
-import { FoundationGuard } from "./bootstrap-guard.ts";
-import { Disuse } from "./idle-expiry.ts";
+import { BootstrapGuard } from "./bootstrap-guard.ts";
+import { IdleExpiry } from "./idle-expiry.ts";
 import { ObservedColo } from "./observed-colo.ts";
 import { type OpenReplica, openReplica } from "./open-replica.ts";
-import { CopyHolder } from "./recovery.ts";
+import { StandbyHolder } from "./recovery.ts";
 import { type RoutedReplica, refusingReplica } from "./refusing-replica.ts";
 import { Retirement } from "./retirement.ts";
 import { StandbyAlarm, type StandbyReminder } from "./standby-alarm.ts";
@@ -57,8 +57,8 @@ import { TopologyWatch } from "./topology-watch.ts";
 const TOPOLOGY_KEY = "topology";
 /** Key in the object's key-value storage: when the pause of background work ends. */
 const PAUSED_KEY = "paused_until";
-/** Key in the object's key-value storage: the variables with which the cluster was founded (`Foundation`). */
-const FOUNDATION_KEY = "foundation";
+/** Key in the object's key-value storage: the variables with which the cluster was founded (`BootstrapConfig`). */
+const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 
 export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc {
   #open: OpenReplica | undefined;
@@ -66,10 +66,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   #isEnding = false;
   readonly #settings: ObjectSettings;
   readonly #retirement: Retirement;
-  readonly #disuse: Disuse;
+  readonly #idleExpiry: IdleExpiry;
   readonly #standbyAlarm: StandbyAlarm;
-  readonly #copies: CopyHolder;
-  readonly #foundation: FoundationGuard;
+  readonly #copies: StandbyHolder;
+  readonly #bootstrapConfig: BootstrapGuard;
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
   readonly #colo: ObservedColo;
@@ -82,27 +82,27 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const config = clusterOf(this.#settings);
     this.#colo = new ObservedColo(this.#settings.HALO_COLO_URL, (url, init) => fetch(url, init), this.#timers);
     this.#retirement = new Retirement(ctx.storage);
-    this.#disuse = new Disuse(ctx.storage);
+    this.#idleExpiry = new IdleExpiry(ctx.storage);
     this.#standbyAlarm = new StandbyAlarm(ctx.storage);
     const { kv } = ctx.storage;
     const directory = createDirectoryClient(env, config.cluster);
-    this.#foundation = new FoundationGuard(config, {
-      kept: () => kv.get<Foundation>(FOUNDATION_KEY),
-      keep: (founded) => kv.put(FOUNDATION_KEY, founded),
+    this.#bootstrapConfig = new BootstrapGuard(config, {
+      kept: () => kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY),
+      keep: (bootstrapped) => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped),
       bootstrap: directory.bootstrap,
       timers: this.#timers,
       areRegionsApart: areRegionsApart(env),
     });
     // Uses the variables with which the cluster was founded, even if they have been edited since, because the other
     // replicas do so too.
-    const foundation = foundingTopologyOf(foundedConfig(config, kv.get<Foundation>(FOUNDATION_KEY)));
-    this.#ownership = new Ownership(startingTopology(kv.get<Topology>(TOPOLOGY_KEY), foundation));
-    this.#copies = new CopyHolder({
+    const bootstrap = bootstrapTopologyOf(bootstrappedConfig(config, kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY)));
+    this.#ownership = new Ownership(startingTopology(kv.get<Topology>(TOPOLOGY_KEY), bootstrap));
+    this.#copies = new StandbyHolder({
       env,
       storage: ctx.storage,
       settings: this.#settings,
       ownership: this.#ownership,
-      founding: foundation,
+      bootstrap,
       readTopology: directory.read,
     });
     this.#topology = new TopologyWatch({
@@ -138,13 +138,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   /** Adds up where requests come from. Corrects an edge whose variables name other regions than the first ones did. */
-  #heard({ calls, founded }: EdgeReport, epoch: number): ReportReply {
+  #heard({ calls, bootstrapped }: EdgeReport, epoch: number): ReportReply {
     this.#traffic.add(calls);
-    const kept = this.ctx.storage.kv.get<Foundation>(FOUNDATION_KEY);
+    const kept = this.ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
     const { view } = this.#ownership;
-    if (epoch > 0 || kept === undefined || isSamePlacement(kept, founded)) return {};
+    if (epoch > 0 || kept === undefined || isSamePlacement(kept, bootstrapped)) return {};
     if (view.epoch > 0) return { newer: view.topology };
-    return { founded: { regions: kept.regions, leadsFromFirst: kept.leadsFromFirst } };
+    return { bootstrapped: { regions: kept.regions, leadsFromFirst: kept.leadsFromFirst } };
   }
 
   #timed(reply: ReadReply, startedMs: number): ReadReply {
@@ -164,7 +164,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const open = this.#open;
     // A running replica still has the deleted data in memory, so the object restarts.
     this.#isEnding = open !== undefined;
-    await this.#disuse.end();
+    await this.#idleExpiry.end();
     console.log(JSON.stringify({ event: "read_replica_ended", replica: open?.name }));
     if (open !== undefined) this.#end("this read replica had no reads for a day");
   }
@@ -180,7 +180,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   /** Whether a read replica without readers may delete its data: not if it is the standby, or belongs to a lost home. */
   async #mayEnd(name: string): Promise<boolean> {
     const identity = parseReplicaName(name);
-    if (identity === undefined || !isOfEra(identity, this.#ownership.view.topology)) return false;
+    if (identity === undefined || !isOfIncarnation(identity, this.#ownership.view.topology)) return false;
     // No leader tells a former standby that its home has moved, or that its shard was removed.
     if (this.#isStandby(name)) await this.#topology.refresh();
     return !this.#isStandby(name);
@@ -213,7 +213,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   async readReplica(name: string): Promise<ReadReplicaReport | null> {
-    const readMs = await this.#disuse.lastReadMs(this.#isStandby(name));
+    const readMs = await this.#idleExpiry.lastReadMs(this.#isStandby(name));
     if (readMs === undefined) return null;
     const status = this.#open === undefined ? undefined : await this.status({ v: PROTOCOL_VERSION, to: name });
     return { readMs, status };
@@ -235,7 +235,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   async receive(name: string, message: Message, epoch: number, trace?: string): Promise<readonly Message[]> {
     const replica = await this.#replica(name);
-    if (message.kind === "keep") this.ctx.waitUntil(this.#disuse.noteUse(this.#timers.now()));
+    if (message.kind === "keep") this.ctx.waitUntil(this.#idleExpiry.noteUse(this.#timers.now()));
     this.#topology.heardFromPeer(epoch, () => this.#open?.transport.tellEpoch(message.from));
     return replica.receive(message, trace);
   }
@@ -288,7 +288,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return "wiped";
   }
 
-  async copyStatus(name: string): Promise<CopyStatus> {
+  async storedStandby(name: string): Promise<StoredStandby> {
     // The stored topology, because that of the variables may be of a later era.
     const topology = this.ctx.storage.kv.get<Topology>(TOPOLOGY_KEY) ?? null;
     return { ...this.#copies.status(name, this.#open), topology };
@@ -325,19 +325,21 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     this.#timers.noteArrival();
     if (this.#open?.isReadReplica === true) this.#noteRead();
     const routed = this.#placed(name, epoch);
-    return routed instanceof Promise ? routed.then((replica) => this.#founded(replica)) : this.#founded(routed);
+    return routed instanceof Promise
+      ? routed.then((replica) => this.#bootstrapped(replica))
+      : this.#bootstrapped(routed);
   }
 
   #noteRead(): void {
-    this.ctx.waitUntil(this.#disuse.noteRead(this.#timers.now()));
+    this.ctx.waitUntil(this.#idleExpiry.noteRead(this.#timers.now()));
   }
 
-  #founded(routed: RoutedReplica): RoutedReplica | Promise<RoutedReplica> {
-    return this.#foundation.asking?.then(() => this.#refusingWhereMisfounded() ?? routed) ?? routed;
+  #bootstrapped(routed: RoutedReplica): RoutedReplica | Promise<RoutedReplica> {
+    return this.#bootstrapConfig.asking?.then(() => this.#refusingWhereMisfounded() ?? routed) ?? routed;
   }
 
   #refusingWhereMisfounded(): RoutedReplica | undefined {
-    const { refusal } = this.#foundation;
+    const { refusal } = this.#bootstrapConfig;
     return refusal === undefined ? undefined : refusingReplica(refusal);
   }
 
@@ -396,7 +398,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (identity === undefined) throw new Error(`${name} is not the name of a replica`);
     const placement = this.#placementOf(name);
     if (placement === undefined) throw new Error(`${name} is not part of the topology`);
-    this.#foundation.record();
+    this.#bootstrapConfig.record();
     if (isReadReplica(identity.replica)) this.#noteRead();
     const host = {
       env: this.env,

@@ -9,7 +9,7 @@ const POSTPONE_EVERY_MS = 3_600_000;
 
 export type AlarmStorage = Pick<DurableObjectStorage, "getAlarm" | "setAlarm" | "deleteAlarm" | "deleteAll">;
 
-export class Disuse {
+export class IdleExpiry {
   readonly #storage: AlarmStorage;
   /** When the alarm fires. Undefined: not known yet. */
   #atMs: number | undefined;

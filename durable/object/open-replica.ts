@@ -63,8 +63,8 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       timers,
       ownership,
       restart,
-      topologyDoubted: () => topology.doubt(),
-      rouse(shard) {
+      topologySuspected: () => topology.doubt(),
+      wakeUp(shard) {
         const tell = tellOn(env, timers);
         for (const placed of ownership.placed(shard)) void tell(placed, ownership.epoch);
       },
@@ -97,7 +97,7 @@ function peerOf({ env, ownership }: ReplicaHost, shard: number, member: string):
 
 function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
   try {
-    const opened = new SqlReplicaStorage(storage, ownership.foundingMembership(shard), restart);
+    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart);
     if (opened.recovered !== undefined) {
       console.error(JSON.stringify({ event: "replica_recovers", replica: name, ...opened.recovered }));
     }

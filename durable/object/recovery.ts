@@ -7,10 +7,10 @@ import { generationIn, slotsOfShard, type Topology } from "../../routing/topolog
 import type { ObjectSettings } from "../../settings/read.ts";
 import type { Ownership } from "../shard/ownership.ts";
 import type { SnapshotCursor } from "../shard/ports.ts";
-import { type CopyPart, completeCopy, copyPart, takeOver } from "../shard/read-replicas/takeover.ts";
+import { completeCopy, type StandbyPart, standbyPart, takeOver } from "../shard/read-replicas/takeover.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
-import type { CopyStatus } from "../wire/status.ts";
+import type { StoredStandby } from "../wire/status.ts";
 import type { HaloEnv } from "../wire/stubs/namespaces.ts";
 import { copyIn } from "../wire/stubs/standbys.ts";
 import type { OpenReplica } from "./open-replica.ts";
@@ -24,15 +24,15 @@ const PART_TRIES_MAX = 5;
 interface HolderParts {
   readonly env: HaloEnv;
   readonly storage: DurableObjectStorage;
-  readonly settings: Pick<ObjectSettings, "HALO_ERA">;
+  readonly settings: Pick<ObjectSettings, "HALO_INCARNATION">;
   readonly ownership: Ownership;
   /** The topology that follows from the variables. */
-  readonly founding: Topology;
+  readonly bootstrap: Topology;
   /** Reads the Directory's topology. Rejects if the Directory does not answer. */
   readonly readTopology: () => Promise<Topology>;
 }
 
-export class CopyHolder {
+export class StandbyHolder {
   readonly #parts: HolderParts;
   /** The copy that this object hands over. It never changes again. */
   #handedOver: SqlReplicaStorage | undefined;
@@ -43,25 +43,25 @@ export class CopyHolder {
   }
 
   /** `open`: the running replica. Undefined: none runs. */
-  status(name: string, open: OpenReplica | undefined): Omit<CopyStatus, "topology"> {
+  status(name: string, open: OpenReplica | undefined): Omit<StoredStandby, "topology"> {
     if (open?.isReadReplica === true) open.replica.storeAll();
     const copy = open?.storage ?? completeCopy(this.#stored(name));
     const { checkpointIndex: index, checkpointState } = copy;
-    const firstSlots = slotsOfShard(this.#parts.founding, parseReplicaName(name)?.shard ?? 0);
-    const claims = index === 0 ? [] : slotClaims(copy.marks(), firstSlots);
+    const firstSlots = slotsOfShard(this.#parts.bootstrap, parseReplicaName(name)?.shard ?? 0);
+    const claims = index === 0 ? [] : slotClaims(copy.shardMetadata(), firstSlots);
     return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys, claims };
   }
 
   /** Must not be called while a replica runs here. */
-  part(name: string, after: SnapshotCursor | undefined): CopyPart {
+  part(name: string, after: SnapshotCursor | undefined): StandbyPart {
     this.#handedOver ??= completeCopy(this.#stored(name));
-    return copyPart(this.#handedOver, after);
+    return standbyPart(this.#handedOver, after);
   }
 
   /** Pending while this object takes over a copy, which it does before its replica first runs. Undefined: it need not. */
   takingOver(name: string): Promise<void> | undefined {
     const { settings, storage } = this.#parts;
-    const { number } = settings.HALO_ERA;
+    const { number } = settings.HALO_INCARNATION;
     if (number === 1 || this.#takingOver !== undefined) return this.#takingOver;
     const identity = parseReplicaName(name);
     const isFirst = identity?.replica === 0 && identity.generation === generationIn(firstEpochOf(number));
@@ -74,7 +74,7 @@ export class CopyHolder {
 
   async #takeOver(name: string): Promise<void> {
     const { env, readTopology, settings, storage } = this.#parts;
-    const { number, from } = settings.HALO_ERA;
+    const { number, from } = settings.HALO_INCARNATION;
     const identity = parseReplicaName(name);
     if (identity === undefined || from === undefined) throw new Error(`${name} has no copy to take over`);
     const { cluster, shard } = identity;
@@ -91,11 +91,11 @@ export class CopyHolder {
       }
     });
     storage.kv.put(TAKEN_OVER_KEY, true);
-    console.log(JSON.stringify({ event: "copy_taken_over", replica: name, from }));
+    console.log(JSON.stringify({ event: "standby_taken_over", replica: name, from }));
   }
 
   #stored(name: string): SqlReplicaStorage {
     const { ownership, storage } = this.#parts;
-    return new SqlReplicaStorage(storage, ownership.foundingMembership(parseReplicaName(name)?.shard ?? 0));
+    return new SqlReplicaStorage(storage, ownership.bootstrapMembership(parseReplicaName(name)?.shard ?? 0));
   }
 }

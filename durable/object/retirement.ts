@@ -8,18 +8,18 @@ const RETIRED_KEY = "retired";
  * a wiped object would look new. An edge that starts with epoch 0, or a replica that was cut off, may still call the
  * object. The object would then bootstrap its group again, vote, and serve its slots as empty.
  */
-interface RetiredMark {
+interface RetirementRecord {
   /** Whether all other data is deleted. */
   readonly isWiped: boolean;
 }
 
 export class Retirement {
   readonly #storage: DurableObjectStorage;
-  #mark: RetiredMark | undefined;
+  #mark: RetirementRecord | undefined;
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
-    this.#mark = storage.kv.get<RetiredMark>(RETIRED_KEY);
+    this.#mark = storage.kv.get<RetirementRecord>(RETIRED_KEY);
   }
 
   get isRetired(): boolean {
@@ -50,7 +50,7 @@ export class Retirement {
     await this.#storage.sync();
   }
 
-  #put(mark: RetiredMark): void {
+  #put(mark: RetirementRecord): void {
     this.#mark = mark;
     this.#storage.kv.put(RETIRED_KEY, mark);
   }

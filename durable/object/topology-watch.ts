@@ -13,7 +13,7 @@ import type { Ownership } from "../shard/ownership.ts";
  * Minimum time between two calls of `doubt` that ask the Directory. A replica without a leader doubts its topology with
  * each request.
  */
-export const DOUBT_INTERVAL_MS = 10_000;
+export const SUSPECT_INTERVAL_MS = 10_000;
 
 /** How long to wait for the Directory. The wait is short, because a request may depend on the answer. */
 export const READ_DEADLINE_MS = 2_000;
@@ -34,7 +34,7 @@ export interface TopologyWatchOptions {
 export class TopologyWatch {
   readonly #options: TopologyWatchOptions;
   #refreshing: Promise<void> | undefined;
-  #lastDoubtMs = Number.NEGATIVE_INFINITY;
+  #lastSuspicionMs = Number.NEGATIVE_INFINITY;
   #lastToldMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: TopologyWatchOptions) {
@@ -73,13 +73,13 @@ export class TopologyWatch {
   }
 
   /**
-   * Asks the Directory for a newer topology, at most every DOUBT_INTERVAL_MS. Called when there are signs that this
+   * Asks the Directory for a newer topology, at most every SUSPECT_INTERVAL_MS. Called when there are signs that this
    * replica's topology is outdated.
    */
   doubt(): void {
     const nowMs = this.#options.timers.now();
-    if (nowMs - this.#lastDoubtMs < DOUBT_INTERVAL_MS) return;
-    this.#lastDoubtMs = nowMs;
+    if (nowMs - this.#lastSuspicionMs < SUSPECT_INTERVAL_MS) return;
+    this.#lastSuspicionMs = nowMs;
     this.refresh();
   }
 

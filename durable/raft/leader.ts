@@ -13,7 +13,7 @@ import { becomeFollower } from "./transitions.ts";
  * How many times longer an idle group stays awake if a member is unreachable. After that, the group sleeps without this
  * member.
  */
-const QUIESCE_PATIENCE = 3;
+const QUIESCE_TIMEOUT = 3;
 
 export function leaderStateOf(replica: ReplicaState): LeaderState {
   if (replica.leaderState === undefined) throw new Error("halo: not the leader");
@@ -182,8 +182,8 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
   // During a snapshot transfer the leader sends appends without entries, which renew its lease.
   const prevIndex = progress.state === "snapshot" ? 0 : progress.next - 1;
   const prevTerm = log.term(prevIndex);
-  const hasRoom = progress.canSend(config.appendsInFlightMax);
-  const entries = hasRoom ? log.slice(progress.next, log.lastIndex, config.appendBytesMax) : [];
+  const hasCapacity = progress.canSend(config.appendsInFlightMax);
+  const entries = hasCapacity ? log.slice(progress.next, log.lastIndex, config.appendBytesMax) : [];
   if (prevTerm === undefined || entries === undefined) {
     progress.becomeSnapshot();
     replica.outbox.needSnapshot(progress.id);
@@ -239,7 +239,7 @@ function maybeQuiesce(replica: ReplicaState, leader: LeaderState): boolean {
   const allThere = [...leader.progress.values()].every(
     (progress) => progress.match === log.lastIndex && progress.state === "replicate",
   );
-  if (!allThere && idleMs < config.quiesceAfterMs * QUIESCE_PATIENCE) return false;
+  if (!allThere && idleMs < config.quiesceAfterMs * QUIESCE_TIMEOUT) return false;
   // First marks the leader as asleep, which ends its lease. Only then are the members told.
   replica.asleep = true;
   replica.quiesced = true;

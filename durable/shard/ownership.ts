@@ -114,11 +114,11 @@ export class Ownership {
    * the change was published after a majority had started (topology-changes.ts), and this majority adds it. The number
    * of a removed shard is never used again, so there is no second group with that number.
    */
-  foundingMembership(shard: number): Membership {
+  bootstrapMembership(shard: number): Membership {
     const { members, since } = this.listed(shard);
     const createdIn = this.#view.shard(shard)?.createdIn ?? 0;
-    const isFounding = since === createdIn && members.every((member) => placedIn(member) === createdIn);
-    return { voters: isFounding ? members : [], learners: [] };
+    const isBootstrap = since === createdIn && members.every((member) => placedIn(member) === createdIn);
+    return { voters: isBootstrap ? members : [], learners: [] };
   }
 }
 

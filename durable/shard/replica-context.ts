@@ -13,7 +13,7 @@ import { CLOCK_DRIFT_MAX, type ReplicaTiming } from "../../settings/timing.ts";
 import type { ReplicationLimits } from "../raft/config.ts";
 import { isMembershipOf } from "../raft/membership/membership-plan.ts";
 import type { Replica } from "../raft/replica.ts";
-import type { LogPlace } from "../store/command.ts";
+import type { ShardPosition } from "../store/command.ts";
 import type { Entry } from "../store/entry.ts";
 import { EvictionPolicy } from "../store/eviction/policy.ts";
 import type { SlotTable } from "../store/slots/slots.ts";
@@ -32,7 +32,7 @@ import { BackgroundPause } from "./background-pause.ts";
 import type { Driver } from "./driver.ts";
 import { Leadership } from "./leadership/leadership.ts";
 import type { CheckpointLimits } from "./maintenance/checkpoint-limits.ts";
-import type { CopyLimits } from "./migration/copy-limits.ts";
+import type { MigrationLimits } from "./migration/copy-limits.ts";
 import { type Ownership, placedIn, replicaOf } from "./ownership.ts";
 import {
   LEADER_WAIT_MS,
@@ -43,7 +43,7 @@ import {
   type StandbyDebt,
 } from "./ports.ts";
 import { HeldReplies } from "./read-replicas/held-replies.ts";
-import { FillRights } from "./reads/fill-leases.ts";
+import { FillLeases } from "./reads/fill-leases.ts";
 import { HotKeys } from "./reads/hot-keys.ts";
 import { ActivityMeter } from "./telemetry/activity.ts";
 import { ReplicaTelemetry } from "./telemetry/replica-telemetry.ts";
@@ -66,7 +66,7 @@ export interface ShardReplicaOptions {
   /** Whether writes may wait a few milliseconds for others, so that they share a row of the log. Default: true. */
   readonly gathersWrites?: boolean | undefined;
   /** Limits for copying slots to another shard. */
-  readonly copy?: CopyLimits | undefined;
+  readonly copy?: MigrationLimits | undefined;
   readonly store?: StoreOptions | undefined;
   readonly storage?: StorageOptions | undefined;
   /** The deployment's settings. An absent number sets no limit. */
@@ -93,13 +93,13 @@ export interface ShardReplicaPorts {
    * Asks the Directory for the topology. Called if the known topology may be outdated, or this replica may have been
    * removed.
    */
-  readonly topologyDoubted?: (() => void) | undefined;
+  readonly topologySuspected?: (() => void) | undefined;
   /**
-   * Wakes the shard that gives a slot to this one. Called at most every ROUSE_EVERY_MS. Race: the leader of that shard
+   * Wakes the shard that gives a slot to this one. Called at most every WAKE_EVERY_MS. Race: the leader of that shard
    * may have decided to give the slot away, and died before it told this shard. Clients already ask for the slot here,
    * so nothing else wakes the other shard.
    */
-  readonly rouse?: ((shard: number) => void) | undefined;
+  readonly wakeUp?: ((shard: number) => void) | undefined;
   /**
    * Tells a peer the epoch of this replica's topology, so that a peer with an older one fetches and applies the newer
    * one.
@@ -127,7 +127,7 @@ export interface ShardReplicaPorts {
  * Minimum time between two calls that wake the source of a slot. Clients may often ask for a slot that is still on its
  * way here.
  */
-export const ROUSE_EVERY_MS = 1_000;
+export const WAKE_EVERY_MS = 1_000;
 
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -148,7 +148,7 @@ export class ReplicaContext {
   /** Popularity of keys. Followers keep it too, because they may lead next. */
   readonly eviction: EvictionPolicy;
   readonly hotKeys: HotKeys;
-  readonly fills: FillRights;
+  readonly fills: FillLeases;
   readonly hits = new HitCounter();
   readonly held: HeldReplies;
   readonly locks: LockQueue = new LockQueue(this);
@@ -157,11 +157,15 @@ export class ReplicaContext {
   readonly telemetry: ReplicaTelemetry;
   /** Measures the billed time of this object. */
   readonly activity: ActivityMeter;
-  #rousedMs = Number.NEGATIVE_INFINITY;
+  #wokenMs = Number.NEGATIVE_INFINITY;
   /**
    * The last result of `#allRecordedIn`, which is `epoch`. It was computed from `past` and the topology of `seenEpoch`.
    */
-  #recorded: { past: readonly LogPlace[]; seenEpoch: number; epoch: number } = { past: [], seenEpoch: 0, epoch: 0 };
+  #recorded: { past: readonly ShardPosition[]; seenEpoch: number; epoch: number } = {
+    past: [],
+    seenEpoch: 0,
+    epoch: 0,
+  };
   /** The replica's data. A snapshot replaces this object when it is installed. */
   store: Store;
   readonly counters = {
@@ -200,7 +204,7 @@ export class ReplicaContext {
     moves_broken_off: 0,
   };
   /** Whether a write or a purge has found no room since the last whole pass of housekeeping. */
-  isRoomAwaited = false;
+  isCapacityAwaited = false;
 
   constructor(
     options: ShardReplicaOptions,
@@ -225,7 +229,7 @@ export class ReplicaContext {
     this.eviction = new EvictionPolicy(seed);
     this.background = new BackgroundPause(options.pausedUntilMs);
     this.telemetry = new ReplicaTelemetry(ports.timers.now(), options.settings?.HALO_SLOW_MS);
-    this.fills = new FillRights(this);
+    this.fills = new FillLeases(this);
     this.hotKeys = new HotKeys(options.settings?.HALO_HOT_KEY_PER_SECOND ?? Number.POSITIVE_INFINITY, seed);
   }
 
@@ -255,7 +259,7 @@ export class ReplicaContext {
   provenance(epoch: number): Provenance {
     const { shard, replica } = this.options;
     const from = { shard, replica, role: this.role, term: this.core.term, index: this.core.appliedIndex };
-    const { slots } = this.store.marks;
+    const { slots } = this.store.shardMetadata;
     return slots.past.length === 0 || epoch >= this.#allRecordedIn(slots) ? from : { ...from, past: slots.past };
   }
 
@@ -340,31 +344,31 @@ export class ReplicaContext {
   ownerRefusal(slot: number): Refusal | undefined {
     const { core, options, ports, store } = this;
     const { ownership } = ports;
-    const { slots } = store.marks;
+    const { slots } = store.shardMetadata;
     const isListed = ownership.lists(options.shard, slot);
     const movedAt = ownership.view.movedAt(slot);
-    const isOwned = slots.isFounded ? slots.owns(slot) : isListed;
+    const isOwned = slots.isBootstrapped ? slots.owns(slot) : isListed;
     if (isOwned && slots.ownedSince(slot) >= movedAt) return undefined;
     const moved = this.movedSlot(slot);
     // The topology records a move some time after the logs have made it.
     if (moved !== undefined && moved.epoch > movedAt) return ownership.wrongOwner(moved);
     if (!isListed && !slots.isArriving(slot)) return ownership.wrongOwner();
     if (core.role !== "leader") return this.notLeader();
-    this.#rouseSourceOf(slot);
+    this.#wakeSourceOf(slot);
     return this.unavailable("the slot is on its way to this shard");
   }
 
-  #rouseSourceOf(slot: number): void {
+  #wakeSourceOf(slot: number): void {
     const nowMs = this.ports.timers.now();
-    const source = this.store.marks.slots.record(slot)?.peer;
-    if (source === undefined || nowMs < this.#rousedMs + ROUSE_EVERY_MS) return;
-    this.#rousedMs = nowMs;
-    this.ports.rouse?.(source);
+    const source = this.store.shardMetadata.slots.record(slot)?.peer;
+    if (source === undefined || nowMs < this.#wokenMs + WAKE_EVERY_MS) return;
+    this.#wokenMs = nowMs;
+    this.ports.wakeUp?.(source);
   }
 
   /** Where the slot has moved, by this shard's log. */
   movedSlot(slot: number): MovedSlot | undefined {
-    const record = this.store.marks.slots.record(slot);
+    const record = this.store.shardMetadata.slots.record(slot);
     if (record?.state !== "moved") return undefined;
     return { slot, shard: record.peer, epoch: record.move };
   }
@@ -410,8 +414,8 @@ export class ReplicaContext {
   }
 
   /** Called between turns when the leader refuses a request for want of room. Gives housekeeping a turn to make some. */
-  askForRoom(): void {
-    this.isRoomAwaited = true;
+  askForCapacity(): void {
+    this.isCapacityAwaited = true;
     if (!this.core.asleep) return;
     this.driver.turn((nowMs) => {
       this.core.lastActivityMs = nowMs;

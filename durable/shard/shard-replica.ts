@@ -418,7 +418,7 @@ export class ShardReplica {
         counters.elections++;
         this.#writes.leadershipWon();
         // The new leader has to bring the members to what the topology lists, so it needs the newest topology.
-        ports.topologyDoubted?.();
+        ports.topologySuspected?.();
       } else {
         this.#writes.leadershipLost();
         this.#writes.watch.wakeAll();
@@ -446,7 +446,7 @@ export class ShardReplica {
     this.#standby.turnEnded();
     if (core.isDisowned) {
       core.isDisowned = false;
-      ports.topologyDoubted?.();
+      ports.topologySuspected?.();
     }
   }
 

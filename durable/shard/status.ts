@@ -9,7 +9,7 @@ import { type ReplicaContext, replicaOf } from "./replica-context.ts";
 export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, members: MembershipKeeper): ReplicaStatus {
   const { core, counters, driver, hits, hotKeys, options, ports, role, store, telemetry } = context;
   const { storage } = ports;
-  const { slots } = store.marks;
+  const { slots } = store.shardMetadata;
   const nowMs = ports.timers.now();
   const { name, shard, replica, generation, region } = options;
   return {
@@ -29,10 +29,10 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     leaseRemainingMs: core.leaderState?.leaseRemainingMs(core) ?? 0,
     quiesced: core.asleep,
     epoch: ports.ownership.epoch,
-    ...(slots.isFounded ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
+    ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
     keys: store.usage.keys,
     bytes: store.usage.bytes,
-    transactions: store.marks.transactions.counts,
+    transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,
     rowsOwed: checkpoints.rowsOwed,

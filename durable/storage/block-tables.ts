@@ -3,7 +3,7 @@
 
 import { DamagedStorageError } from "../shard/damage.ts";
 import { blockChecksum } from "./lsm/block.ts";
-import type { Place } from "./lsm/row.ts";
+import type { BlockAddress } from "./lsm/row.ts";
 import type { BlockStorage } from "./lsm/segment.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import { blob, numberedTables } from "./schema.ts";
@@ -31,7 +31,7 @@ export class BlockTables implements BlockStorage {
     this.#sql.run(`INSERT INTO segment_${table} VALUES (?, ?)`, page, blob(bytes));
   }
 
-  read({ id, page, start, length, checksum }: Place): Uint8Array {
+  read({ id, page, start, length, checksum }: BlockAddress): Uint8Array {
     const table = Math.max(0, id);
     // A missing table would be an error of SQLite, and a restart would not help.
     if (!this.#tables.has(table)) throw new DamagedStorageError(`the checkpoint has lost its segment ${table}`);

@@ -17,14 +17,14 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
-  Mark,
+  MetadataRecord,
   RecordName,
   RowPosition,
   StoredRow,
   StoreState,
 } from "../store/entry.ts";
 import { OutcomeQueues } from "../store/idempotency/outcome-queues.ts";
-import { entryBytes, idempotencyRecordBytes, markBytes } from "../store/sizes.ts";
+import { entryBytes, idempotencyRecordBytes, metadataRecordBytes } from "../store/sizes.ts";
 import { RangeHashes } from "../store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../store/store.ts";
 import { BlockTables } from "./block-tables.ts";
@@ -33,7 +33,7 @@ import {
   entryFromRow,
   headFromRow,
   MARKS,
-  markFromRow,
+  metadataFromRow,
   RECORDS,
   recordFromRow,
   recordKey,
@@ -124,7 +124,7 @@ export class Checkpoint implements CheckpointReader {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
       bytesMax: () => entries * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
     });
-    this.isDamaged = stored === undefined || intactOrUndefined(() => this.marks()) === undefined;
+    this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
   }
 
   get saved(): Saved {
@@ -170,8 +170,8 @@ export class Checkpoint implements CheckpointReader {
     return this.#heads(from, START_OF_RECORDS, limit);
   }
 
-  marks(): readonly Mark[] {
-    return Array.from(this.#tree.scan(START_OF_ALL, START_OF_ENTRIES), markFromRow);
+  shardMetadata(): readonly MetadataRecord[] {
+    return Array.from(this.#tree.scan(START_OF_ALL, START_OF_ENTRIES), metadataFromRow);
   }
 
   #heads(from: Uint8Array, end: Uint8Array, limit: number): readonly EntryHead[] {
@@ -227,7 +227,7 @@ export class Checkpoint implements CheckpointReader {
    * follows. No key: this was the last chunk.
    */
   exportChunk(from: Uint8Array = START_OF_ALL): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
-    const [entries, idempotency, marks]: [Entry[], IdempotencyRecord[], Mark[]] = [[], [], []];
+    const [entries, idempotency, shardMetadata]: [Entry[], IdempotencyRecord[], MetadataRecord[]] = [[], [], []];
     let bytes = 0;
     let next: Uint8Array | undefined;
     for (const row of this.#tree.scan(from)) {
@@ -239,7 +239,7 @@ export class Checkpoint implements CheckpointReader {
       }
       switch (tableOf(row)) {
         case MARKS:
-          bytes += markBytes(pushed(marks, markFromRow(row)));
+          bytes += metadataRecordBytes(pushed(shardMetadata, metadataFromRow(row)));
           break;
         case ENTRIES:
           bytes += entryBytes(pushed(entries, entryFromRow(row)));
@@ -250,7 +250,7 @@ export class Checkpoint implements CheckpointReader {
         }
       }
     }
-    return { bytes: encodeSnapshotChunk({ state: this.#saved.state, entries, idempotency, marks }), next };
+    return { bytes: encodeSnapshotChunk({ state: this.#saved.state, entries, idempotency, shardMetadata }), next };
   }
 
   /** Begins to receive a snapshot, and gives up an earlier one that was never finished. */
@@ -261,13 +261,13 @@ export class Checkpoint implements CheckpointReader {
 
   importChunk(bytes: Uint8Array): void {
     const { writer, ranges } = this.#importing();
-    const { state, entries, idempotency, marks } = decodeSnapshotChunk(bytes);
+    const { state, entries, idempotency, shardMetadata } = decodeSnapshotChunk(bytes);
     const rows = {
       upserts: entries,
       idempotencyUpserts: idempotency,
-      markUpserts: marks,
+      metadataUpserts: shardMetadata,
       removals: [],
-      markRemovals: [],
+      metadataRemovals: [],
     };
     for (const row of toTreeRows(rows, this.#limits.bodyBytes)) writer.add(row);
     for (const entry of entries) ranges.added(entry);

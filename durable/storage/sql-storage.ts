@@ -19,7 +19,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
-  Mark,
+  MetadataRecord,
   RecordName,
   RowPosition,
   StoredRow,
@@ -185,8 +185,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return this.#checked(() => this.#checkpoint.headsAfter(after, limit));
   }
 
-  marks(): readonly Mark[] {
-    return this.#checked(() => this.#checkpoint.marks());
+  shardMetadata(): readonly MetadataRecord[] {
+    return this.#checked(() => this.#checkpoint.shardMetadata());
   }
 
   stageRows(rows: CheckpointRows): void {

@@ -2,7 +2,7 @@
 
 import type { KeyRange } from "../../common/keys/keyspace.ts";
 import type { Outcome, Parts, SlotState } from "./mutation.ts";
-import type { TransactionMark } from "./transactions/marks.ts";
+import type { TransactionRecord } from "./transactions/marks.ts";
 
 /** Optional attributes of an entry. An entry without any has no `extras` at all. */
 export interface EntryExtras {
@@ -128,8 +128,8 @@ export interface StoreState {
 export type PurgeKind = "tag" | "prefix" | "namespace";
 
 /** State that the shard keeps completely in memory, because every read may need it: see marks.ts. */
-export type Mark =
-  | TransactionMark
+export type MetadataRecord =
+  | TransactionRecord
   | {
       readonly kind: PurgeKind;
       /** A tag or prefix in the form of `storedKey`, or the name of the namespace. */
@@ -143,7 +143,7 @@ export type Mark =
       readonly owner?: string | undefined;
     }
   /** The slots that the shard owned before its first move, as a bitmap. */
-  | { readonly kind: "founding"; readonly name: string; readonly slots: Uint8Array }
+  | { readonly kind: "bootstrap"; readonly name: string; readonly slots: Uint8Array }
   /** A position in the log of another shard from which a slot came here: see slots.ts. */
   | {
       readonly kind: "past";
@@ -209,7 +209,7 @@ export interface CheckpointReader {
   heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[];
   /** At most `limit` rows of any slot after `after`, in order. */
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[];
-  marks(): readonly Mark[];
+  shardMetadata(): readonly MetadataRecord[];
 }
 
 /**
@@ -217,8 +217,8 @@ export interface CheckpointReader {
  * entries stay until a mutation removes them, so that the rows match the counters.
  */
 export interface CheckpointRows {
-  readonly markUpserts: readonly Mark[];
-  readonly markRemovals: readonly Pick<Mark, "kind" | "name">[];
+  readonly metadataUpserts: readonly MetadataRecord[];
+  readonly metadataRemovals: readonly Pick<MetadataRecord, "kind" | "name">[];
   readonly upserts: readonly Entry[];
   readonly removals: readonly RowPosition[];
   readonly idempotencyUpserts: readonly IdempotencyRecord[];

@@ -14,7 +14,7 @@ import {
   systemKey,
   userKey,
 } from "../../common/keys/keyspace.ts";
-import type { CheckpointDelta, Entry, Mark, PurgeKind, RowPosition, StoreState } from "./entry.ts";
+import type { CheckpointDelta, Entry, MetadataRecord, PurgeKind, RowPosition, StoreState } from "./entry.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
@@ -26,11 +26,11 @@ import { isOfTransactions, TransactionTable } from "./transactions/table.ts";
  * Maximum number of purges remembered at once. PURGE_NAMES_CHARS_MAX limits the characters in their names. Together
  * that is a few MB of memory. A sweep over all rows lets the shard forget older purges.
  */
-export const PURGE_MARKS_MAX = 16_384;
+export const RANGE_TOMBSTONES_MAX = 16_384;
 export const PURGE_NAMES_CHARS_MAX = 1_000_000;
 
-/** The marks that `Marks` keeps itself. The slot table keeps the others. */
-type PurgeMark = Extract<Mark, { hardRevision: number }>;
+/** The marks that `ShardMetadata` keeps itself. The slot table keeps the others. */
+type RangeTombstone = Extract<MetadataRecord, { hardRevision: number }>;
 
 /** Revisions of the newest purges that concern a row. 0: none. */
 interface Purges {
@@ -39,10 +39,10 @@ interface Purges {
   softMs: number;
 }
 
-export class Marks {
+export class ShardMetadata {
   readonly slots: SlotTable;
   readonly transactions: TransactionTable;
-  readonly #purges: Readonly<Record<PurgeKind, Map<string, PurgeMark>>> = {
+  readonly #purges: Readonly<Record<PurgeKind, Map<string, RangeTombstone>>> = {
     tag: new Map(),
     prefix: new Map(),
     namespace: new Map(),
@@ -51,20 +51,20 @@ export class Marks {
    * By length: number of purged prefixes that have this length. A read looks up one prefix of its key for each length.
    */
   readonly #prefixLengths = new Map<number, number>();
-  readonly #purgeShares = new Shares(PURGE_MARKS_MAX, PURGE_NAMES_CHARS_MAX);
+  readonly #purgeShares = new Shares(RANGE_TOMBSTONES_MAX, PURGE_NAMES_CHARS_MAX);
   /** Marks changed since the last checkpoint, by kind and name. A mark that is missing in `#purges` was deleted. */
-  readonly #dirty = new Map<string, Pick<PurgeMark, "kind" | "name">>();
+  readonly #dirty = new Map<string, Pick<RangeTombstone, "kind" | "name">>();
   readonly changes: LastChanges;
   /** Revision of the newest purge that was forgotten. 0: none was. */
   #forgottenPurge: number;
 
   /** `state`: as it was saved with the marks. Absent: no purge was forgotten, and no key has changed. */
-  constructor(marks: readonly Mark[], state?: Pick<StoreState, "changes" | "forgottenPurge">) {
+  constructor(shardMetadata: readonly MetadataRecord[], state?: Pick<StoreState, "changes" | "forgottenPurge">) {
     this.changes = new LastChanges(state?.changes);
     this.#forgottenPurge = state?.forgottenPurge ?? 0;
-    this.slots = new SlotTable(marks);
-    this.transactions = new TransactionTable(marks);
-    for (const mark of marks) if (!isOfSlots(mark) && !isOfTransactions(mark)) this.#set(mark);
+    this.slots = new SlotTable(shardMetadata);
+    this.transactions = new TransactionTable(shardMetadata);
+    for (const record of shardMetadata) if (!isOfSlots(record) && !isOfTransactions(record)) this.#set(record);
     this.#dirty.clear();
   }
 
@@ -92,7 +92,7 @@ export class Marks {
   // --- purges ---
 
   /** Whether there is room for all `scopes`. A repeated purge needs room only if another caller made it before. */
-  hasRoomForPurges(scopes: readonly PurgeScope[], owner: string | undefined): boolean {
+  hasCapacityForPurges(scopes: readonly PurgeScope[], owner: string | undefined): boolean {
     let [items, chars] = [0, 0];
     for (const scope of scopes) {
       const { kind, name } = purgeName(scope);
@@ -101,12 +101,12 @@ export class Marks {
       items += 1;
       chars += charsOf({ name, owner });
     }
-    return items === 0 || this.#purgeShares.hasRoom(owner, chars, items);
+    return items === 0 || this.#purgeShares.hasCapacity(owner, chars, items);
   }
 
   /** Records a purge. Returns false, and changes nothing, if there is no room. `owner`: see `Shares`. */
   purge(scope: PurgeScope, isSoft: boolean, revision: number, nowMs: number, owner?: string | undefined): boolean {
-    if (!this.hasRoomForPurges([scope], owner)) return false;
+    if (!this.hasCapacityForPurges([scope], owner)) return false;
     const { kind, name } = purgeName(scope);
     const before = this.#purges[kind].get(name) ?? { kind, name, hardRevision: 0, softRevision: 0, softMs: 0 };
     const after = isSoft ? { softRevision: revision, softMs: nowMs } : { hardRevision: revision };
@@ -145,12 +145,12 @@ export class Marks {
    */
   forgetPurges(revision: number): void {
     const upTo = Math.min(revision, this.slots.importsSince);
-    for (const marks of Object.values(this.#purges)) {
-      for (const mark of marks.values()) {
-        const newest = Math.max(mark.hardRevision, mark.softRevision);
+    for (const shardMetadata of Object.values(this.#purges)) {
+      for (const record of shardMetadata.values()) {
+        const newest = Math.max(record.hardRevision, record.softRevision);
         if (newest > upTo) continue;
         this.#forgottenPurge = Math.max(this.#forgottenPurge, newest);
-        this.#delete(mark);
+        this.#delete(record);
       }
     }
   }
@@ -190,64 +190,70 @@ export class Marks {
 
   #newestPurge(): number {
     let newest = this.#forgottenPurge;
-    for (const marks of Object.values(this.#purges)) {
-      for (const mark of marks.values()) newest = Math.max(newest, mark.hardRevision, mark.softRevision);
+    for (const shardMetadata of Object.values(this.#purges)) {
+      for (const record of shardMetadata.values()) newest = Math.max(newest, record.hardRevision, record.softRevision);
     }
     return newest;
   }
 
   // --- checkpoints ---
 
-  all(): readonly Mark[] {
-    const purges = Object.values(this.#purges).flatMap((marks) => [...marks.values()]);
+  all(): readonly MetadataRecord[] {
+    const purges = Object.values(this.#purges).flatMap((shardMetadata) => [...shardMetadata.values()]);
     return [...purges, ...this.slots.all(), ...this.transactions.all()];
   }
 
-  delta(): { readonly upserts: readonly Mark[]; readonly removals: readonly Pick<Mark, "kind" | "name">[] } {
+  delta(): {
+    readonly upserts: readonly MetadataRecord[];
+    readonly removals: readonly Pick<MetadataRecord, "kind" | "name">[];
+  } {
     const open = this.transactions.delta();
-    const upserts: Mark[] = [...this.slots.delta(), ...open.upserts];
-    const removals: Pick<Mark, "kind" | "name">[] = [...open.removals];
+    const upserts: MetadataRecord[] = [...this.slots.delta(), ...open.upserts];
+    const removals: Pick<MetadataRecord, "kind" | "name">[] = [...open.removals];
     for (const { kind, name } of this.#dirty.values()) {
-      const mark = this.#find({ kind, name });
-      if (mark === undefined) removals.push({ kind, name });
-      else upserts.push(mark);
+      const record = this.#find({ kind, name });
+      if (record === undefined) removals.push({ kind, name });
+      else upserts.push(record);
     }
     return { upserts, removals };
   }
 
   /** Called when the marks of `delta()` are in the table. Marks that have changed since then stay dirty. */
-  markClean({ markUpserts, markRemovals }: Pick<CheckpointDelta, "markUpserts" | "markRemovals">): void {
-    const written = new Set(markUpserts);
-    const removed = new Set(markRemovals.map(({ kind, name }) => `${kind} ${name}`));
+  markClean({
+    metadataUpserts,
+    metadataRemovals,
+  }: Pick<CheckpointDelta, "metadataUpserts" | "metadataRemovals">): void {
+    const written = new Set(metadataUpserts);
+    const removed = new Set(metadataRemovals.map(({ kind, name }) => `${kind} ${name}`));
     for (const [id, name] of this.#dirty) {
-      const mark = this.#find(name);
-      if (mark === undefined ? removed.has(id) : written.has(mark)) this.#dirty.delete(id);
+      const record = this.#find(name);
+      if (record === undefined ? removed.has(id) : written.has(record)) this.#dirty.delete(id);
     }
     this.slots.markClean(written);
-    this.transactions.markWritten(markUpserts, markRemovals);
+    this.transactions.markWritten(metadataUpserts, metadataRemovals);
   }
 
-  #set(mark: PurgeMark): void {
-    const { kind, name } = mark;
+  #set(record: RangeTombstone): void {
+    const { kind, name } = record;
     this.#dirty.set(`${kind} ${name}`, { kind, name });
-    const before = this.#find(mark);
+    const before = this.#find(record);
     if (before !== undefined) this.#uncount(before);
-    this.#purgeShares.take(mark.owner, charsOf(mark));
+    this.#purgeShares.take(record.owner, charsOf(record));
     if (kind === "prefix") this.#countPrefix(name, 1);
-    this.#purges[kind].set(name, mark);
+    this.#purges[kind].set(name, record);
   }
 
   /** Deletes a mark, which must be in `#purges`. */
-  #delete(mark: PurgeMark): void {
-    const { kind, name } = mark;
+  #delete(record: RangeTombstone): void {
+    const { kind, name } = record;
     this.#dirty.set(`${kind} ${name}`, { kind, name });
-    this.#uncount(mark);
+    this.#uncount(record);
     this.#purges[kind].delete(name);
   }
 
-  #uncount(mark: PurgeMark): void {
-    this.#purgeShares.giveBack(mark.owner, charsOf(mark));
-    if (mark.kind === "prefix") this.#countPrefix(mark.name, -1);
+  #uncount(record: RangeTombstone): void {
+    this.#purgeShares.giveBack(record.owner, charsOf(record));
+    if (record.kind === "prefix") this.#countPrefix(record.name, -1);
   }
 
   #countPrefix({ length }: string, sign: 1 | -1): void {
@@ -256,7 +262,7 @@ export class Marks {
     else this.#prefixLengths.delete(length);
   }
 
-  #find({ kind, name }: Pick<PurgeMark, "kind" | "name">): PurgeMark | undefined {
+  #find({ kind, name }: Pick<RangeTombstone, "kind" | "name">): RangeTombstone | undefined {
     return this.#purges[kind].get(name);
   }
 }
@@ -268,16 +274,16 @@ export function mayConcern(scope: PurgeScope, stored: string): boolean {
   return namespace === scope.namespace && (scope.kind === "tag" || key.startsWith(scope.prefix));
 }
 
-function merge(into: Purges, mark: PurgeMark | undefined): void {
-  if (mark === undefined) return;
-  into.hardRevision = Math.max(into.hardRevision, mark.hardRevision);
-  if (mark.softRevision <= into.softRevision) return;
-  into.softRevision = mark.softRevision;
-  into.softMs = mark.softMs;
+function merge(into: Purges, record: RangeTombstone | undefined): void {
+  if (record === undefined) return;
+  into.hardRevision = Math.max(into.hardRevision, record.hardRevision);
+  if (record.softRevision <= into.softRevision) return;
+  into.softRevision = record.softRevision;
+  into.softMs = record.softMs;
 }
 
 /** Number of characters that count towards PURGE_NAMES_CHARS_MAX. */
-function charsOf({ name, owner = "" }: Pick<PurgeMark, "name" | "owner">): number {
+function charsOf({ name, owner = "" }: Pick<RangeTombstone, "name" | "owner">): number {
   return name.length + owner.length;
 }
 

@@ -52,7 +52,7 @@ export type PurgeScope =
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";
 
 /** A place in the log of another shard. */
-export interface LogPlace {
+export interface ShardPosition {
   readonly shard: number;
   readonly index: number;
 }
@@ -127,11 +127,11 @@ export type Outcome =
       readonly kind: "transaction";
       readonly succeeded: boolean;
       readonly results: readonly Outcome[];
-      readonly places?: readonly LogPlace[] | undefined;
+      readonly places?: readonly ShardPosition[] | undefined;
     }
   /** The purge deleted the scope's entries with a version below `revision`. A soft purge made them stale. */
   | { readonly kind: "purged"; readonly revision: number }
-  | { readonly kind: "slots_founded" }
+  | { readonly kind: "slots_bootstrapped" }
   /**
    * State of the slot after a step of its move. If `isDone` is false, the step was refused and changed nothing. If
    * `state` is absent, the shard knows nothing of the slot.

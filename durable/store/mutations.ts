@@ -138,7 +138,7 @@ export function mutationProblem(mutation: Mutation): string | undefined {
   if (typeof kind !== "string") return unknownKindProblem(kind);
   const command = commandOf(kind);
   if (command !== undefined) return keyedProblem(command, mutation as KeyMutation);
-  if (kind === "found_slots" || kind === "move" || kind === "import")
+  if (kind === "bootstrap_slots" || kind === "move" || kind === "import")
     return "kind: expected one that is not the shards' own";
   const own = ownOf(kind);
   return own === undefined ? unknownKindProblem(kind) : own.fields.problemOf("", mutation);
@@ -165,7 +165,7 @@ function variableBytes(mutation: Mutation): number {
       for (const record of records) bytes += idempotencyRecordBytes(record);
       return bytes;
     }
-    case "found_slots":
+    case "bootstrap_slots":
       return mutation.slots.byteLength;
     case "move":
       return mutation.step === "own" ? RECORDS.bytesOf(mutation.records ?? []) : 0;

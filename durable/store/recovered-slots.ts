@@ -4,13 +4,16 @@
 import { SLOT_COUNT, slotOf } from "../../routing/slots.ts";
 import type { SlotClaim } from "../../routing/topology/recovery.ts";
 import { blankSlot } from "./commands/moves.ts";
-import type { Mark } from "./entry.ts";
-import { isOfSlots, type SlotMark, SlotTable, slotBitmap } from "./slots/slots.ts";
+import type { MetadataRecord } from "./entry.ts";
+import { isOfSlots, type SlotRecord, SlotTable, slotBitmap } from "./slots/slots.ts";
 
 /** `firstSlots`: the slots that the cluster's first topology gave the shard. They count until it takes part in a move. */
-export function slotClaims(marks: readonly Mark[], firstSlots: readonly number[]): readonly SlotClaim[] {
-  const table = new SlotTable(marks);
-  table.recordFounding(slotBitmap(firstSlots));
+export function slotClaims(
+  shardMetadata: readonly MetadataRecord[],
+  firstSlots: readonly number[],
+): readonly SlotClaim[] {
+  const table = new SlotTable(shardMetadata);
+  table.recordBootstrap(slotBitmap(firstSlots));
   return allSlots().flatMap((slot): SlotClaim[] => {
     if (table.owns(slot)) return [{ slot, state: "owned", move: table.ownedSince(slot), attempt: 0 }];
     const record = table.record(slot);
@@ -32,10 +35,13 @@ export interface Adoption {
  * The marks of a shard that owns exactly `slots`, and takes part in no move. Housekeeping deletes the rows of all other
  * slots. Their open transactions end here, because no request for these slots reaches this shard any more.
  */
-export function withAdoptedSlots(marks: readonly Mark[], { slots, epoch, revision }: Adoption): readonly Mark[] {
-  const table = new SlotTable(marks);
+export function withAdoptedSlots(
+  shardMetadata: readonly MetadataRecord[],
+  { slots, epoch, revision }: Adoption,
+): readonly MetadataRecord[] {
+  const table = new SlotTable(shardMetadata);
   const owned = new Set(slots);
-  const records = allSlots().map((slot): SlotMark => {
+  const records = allSlots().map((slot): SlotRecord => {
     const { state, base = 0, revision: arrivedAt = 0 } = table.record(slot) ?? {};
     if (!owned.has(slot)) return { ...blankSlot(slot), state: "dropped", move: epoch };
     // The rows of an unfinished or abandoned copy may be of any age, so they are ignored.
@@ -43,11 +49,11 @@ export function withAdoptedSlots(marks: readonly Mark[], { slots, epoch, revisio
     const rows = { base: isPartial ? revision : base, revision: state === "sealed" ? revision : arrivedAt };
     return { ...blankSlot(slot), state: "owned", since: epoch, move: epoch, ...rows };
   });
-  const kept = marks.filter((mark) => {
-    if (mark.kind === "intent") return mark.keys.every((key) => owned.has(slotOf(key)));
-    return mark.kind === "record" ? owned.has(mark.slot) : !isOfSlots(mark);
+  const kept = shardMetadata.filter((metadataRecord) => {
+    if (metadataRecord.kind === "intent") return metadataRecord.keys.every((key) => owned.has(slotOf(key)));
+    return metadataRecord.kind === "record" ? owned.has(metadataRecord.slot) : !isOfSlots(metadataRecord);
   });
-  return [{ kind: "founding", name: "", slots: slotBitmap(slots) }, ...records, ...kept];
+  return [{ kind: "bootstrap", name: "", slots: slotBitmap(slots) }, ...records, ...kept];
 }
 
 function allSlots(): readonly number[] {

@@ -31,7 +31,7 @@ export class Shares {
   }
 
   /** Whether the caller may add items to the table. `owner`: id of the caller; undefined: an administrator. */
-  hasRoom(owner: string | undefined, chars = 0, items = 1): boolean {
+  hasCapacity(owner: string | undefined, chars = 0, items = 1): boolean {
     const { items: allItems, chars: allChars } = this.#all;
     const [itemsLeft, charsLeft] = [this.#itemsMax - allItems - items, this.#charsMax - allChars - chars];
     if (owner === undefined) return itemsLeft >= 0 && charsLeft >= 0;
@@ -54,7 +54,7 @@ export class Shares {
   get isHalfFull(): boolean {
     const { items, chars } = this.#all;
     if (items > this.#itemsMax / 2 || chars > this.#charsMax / 2) return true;
-    for (const [owner, held] of this.#holdings) if (!this.hasRoom(owner, held.chars, held.items)) return true;
+    for (const [owner, held] of this.#holdings) if (!this.hasCapacity(owner, held.chars, held.items)) return true;
     return false;
   }
 

@@ -4,7 +4,7 @@
 
 import { isPinnedKey } from "../../common/keys/keyspace.ts";
 import { utf8Length } from "./codec/fields.ts";
-import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, Mark } from "./entry.ts";
+import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "./entry.ts";
 import type { Outcome, ReturnedValue } from "./mutation.ts";
 
 /**
@@ -110,15 +110,15 @@ function returnedBytes(returned: ReturnedValue | undefined): number {
 }
 
 /** Size of an intent. Like `accountedBytes`, it affects outcomes. */
-export function intentBytes({ keys, onSuccess, onFailure }: Extract<Mark, { kind: "intent" }>): number {
+export function intentBytes({ keys, onSuccess, onFailure }: Extract<MetadataRecord, { kind: "intent" }>): number {
   const changes = (onSuccess?.byteLength ?? 0) + (onFailure?.byteLength ?? 0);
   return keys.reduce((sum, key) => sum + utf8Length(key), RECORD_OVERHEAD_BYTES + changes);
 }
 
-export function markBytes(mark: Mark): number {
-  if (mark.kind === "intent") return intentBytes(mark);
-  const owner = "owner" in mark ? (mark.owner?.length ?? 0) : 0;
-  return RECORD_OVERHEAD_BYTES + BYTES_PER_UNIT * (mark.name.length + owner);
+export function metadataRecordBytes(metadataRecord: MetadataRecord): number {
+  if (metadataRecord.kind === "intent") return intentBytes(metadataRecord);
+  const owner = "owner" in metadataRecord ? (metadataRecord.owner?.length ?? 0) : 0;
+  return RECORD_OVERHEAD_BYTES + BYTES_PER_UNIT * (metadataRecord.name.length + owner);
 }
 
 /** Bytes that an entry counts in the reply to a batch or scan: its value, if it is sent, its metadata and its tags. */

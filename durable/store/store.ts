@@ -12,7 +12,7 @@ import { storedKey } from "../../common/keys/keyspace.ts";
 import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import { hash32, hashBytes } from "../../routing/hash.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { encodeMark } from "./codec/entry-codec.ts";
+import { encodeMetadataRecord } from "./codec/entry-codec.ts";
 import { rowChecksum } from "./codec/row-checksum.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
 import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
@@ -30,7 +30,7 @@ import type {
 } from "./entry.ts";
 import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
 import { RememberedOutcomes } from "./idempotency/remembered-outcomes.ts";
-import { Marks, mayConcern } from "./marks.ts";
+import { mayConcern, ShardMetadata } from "./marks.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
 import type { ImportMutation } from "./slots/slot-mutation.ts";
@@ -65,7 +65,7 @@ export const EMPTY_STORE_STATE: StoreState = {
 };
 
 export class Store implements MoveWorkspace {
-  readonly marks: Marks;
+  readonly shardMetadata: ShardMetadata;
   readonly usage: UsageCounter;
   readonly outcomeQueues: OutcomeQueues;
   readonly #ranges: RangeHashes;
@@ -95,7 +95,7 @@ export class Store implements MoveWorkspace {
     // stays empty.
     const maxSize = Math.max(1, options.cacheBytesMax ?? CACHE_BYTES_MAX_DEFAULT);
     this.#cache = new LRUCache({ maxSize, maxEntrySize: CACHED_ENTRY_BYTES_MAX, sizeCalculation: entryBytes });
-    this.marks = new Marks(reader.marks(), state);
+    this.shardMetadata = new ShardMetadata(reader.shardMetadata(), state);
     this.usage = new UsageCounter(state);
     this.#ranges = new RangeHashes(state.ranges);
     this.#revision = state.revision;
@@ -105,7 +105,7 @@ export class Store implements MoveWorkspace {
   }
 
   get state(): StoreState {
-    return { ...this.#sums, changes: this.marks.changes.all() };
+    return { ...this.#sums, changes: this.shardMetadata.changes.all() };
   }
 
   get #sums(): Omit<StoreState, "changes"> {
@@ -119,7 +119,7 @@ export class Store implements MoveWorkspace {
       outcomes: this.outcomeQueues.all(),
       usage: this.usage.all(),
       ranges: this.#ranges.all(),
-      forgottenPurge: this.marks.forgottenPurge,
+      forgottenPurge: this.shardMetadata.forgottenPurge,
     };
   }
 
@@ -128,9 +128,10 @@ export class Store implements MoveWorkspace {
    * remembered outcomes, but not the outcomes, because each replica deletes old ones at another time.
    */
   stateHash(): number {
-    let marks = 0;
-    for (const mark of this.marks.all()) marks = (marks + hashBytes(encodeMark(mark))) >>> 0;
-    return hash32(JSON.stringify([this.#sums, this.marks.changes.hash, marks]));
+    let shardMetadata = 0;
+    for (const metadataRecord of this.shardMetadata.all())
+      shardMetadata = (shardMetadata + hashBytes(encodeMetadataRecord(metadataRecord))) >>> 0;
+    return hash32(JSON.stringify([this.#sums, this.shardMetadata.changes.hash, shardMetadata]));
   }
 
   get revision(): number {
@@ -144,7 +145,7 @@ export class Store implements MoveWorkspace {
 
   /** Number of entries, removals, outcomes and marks that the next checkpoint will write. */
   get dirtyKeys(): number {
-    return this.#upserts.size + this.#removals.size + this.#outcomes.dirty + this.marks.dirty;
+    return this.#upserts.size + this.#removals.size + this.#outcomes.dirty + this.shardMetadata.dirty;
   }
 
   /** Estimated memory of the rows that the next checkpoint will write. */
@@ -176,7 +177,7 @@ export class Store implements MoveWorkspace {
     this.#readBytes = 0;
     const outcomes: Outcome[] = [];
     for (const mutation of batch.mutations) {
-      this.#owner = callerOf(this.marks, mutation);
+      this.#owner = callerOf(this.shardMetadata, mutation);
       outcomes.push(this.#applyMutation(mutation));
     }
     return outcomes;
@@ -187,7 +188,7 @@ export class Store implements MoveWorkspace {
    * or was purged. Its `staleMs` reflects soft purges.
    */
   read(slot: number, key: string, nowMs: number): Entry | undefined {
-    if (!this.marks.slots.owns(slot)) return undefined;
+    if (!this.shardMetadata.slots.owns(slot)) return undefined;
     const entry = this.#find(slot, key, true);
     return entry === undefined ? undefined : aliveAt(this, entry, Math.max(nowMs, this.#clockMs));
   }
@@ -243,11 +244,11 @@ export class Store implements MoveWorkspace {
 
   sizeOf(slot: number, key: string): number | undefined {
     const row = this.peek(slot, key);
-    return row !== undefined && this.marks.slots.isOfPresent(row) ? valueSize(row) : undefined;
+    return row !== undefined && this.shardMetadata.slots.isOfPresent(row) ? valueSize(row) : undefined;
   }
 
-  hasRoomFor(key: string): boolean {
-    return this.usage.hasRoomFor(key, this.#owner);
+  hasCapacityFor(key: string): boolean {
+    return this.usage.hasCapacityFor(key, this.#owner);
   }
 
   nextVersion(): number {
@@ -279,7 +280,7 @@ export class Store implements MoveWorkspace {
   }
 
   noteChange(key: string, version: number): void {
-    this.marks.changes.note(key, version);
+    this.shardMetadata.changes.note(key, version);
   }
 
   raiseTo(revision: number): void {
@@ -290,14 +291,14 @@ export class Store implements MoveWorkspace {
 
   /** All changes since the last checkpoint. Has no side effects, and may be called again. */
   checkpointDelta(): CheckpointDelta {
-    const marks = this.marks.delta();
+    const shardMetadata = this.shardMetadata.delta();
     return {
       state: this.state,
       upserts: [...this.#upserts.values()],
       removals: [...this.#removalPositions()],
       idempotencyUpserts: [...this.#outcomes.unwritten],
-      markUpserts: marks.upserts,
-      markRemovals: marks.removals,
+      metadataUpserts: shardMetadata.upserts,
+      metadataRemovals: shardMetadata.removals,
     };
   }
 
@@ -318,7 +319,7 @@ export class Store implements MoveWorkspace {
       this.#cache.delete(key);
     }
     this.#outcomes.markWritten(delta.idempotencyUpserts);
-    this.marks.markClean(delta);
+    this.shardMetadata.markClean(delta);
   }
 
   // --- applying ---
@@ -330,14 +331,14 @@ export class Store implements MoveWorkspace {
       case "reclaim":
         return reclaim(this, mutation);
       case "forget_purges":
-        this.marks.forgetPurges(mutation.revision);
+        this.shardMetadata.forgetPurges(mutation.revision);
         return { kind: "purged", revision: mutation.revision };
       case "forget_outcomes":
         this.outcomeQueues.trim(mutation.bytesMax, mutation.namespace);
         return { kind: "reclaimed", rows: 0 };
-      case "found_slots":
-        this.marks.slots.recordFounding(mutation.slots);
-        return { kind: "slots_founded" };
+      case "bootstrap_slots":
+        this.shardMetadata.slots.recordBootstrap(mutation.slots);
+        return { kind: "slots_bootstrapped" };
       case "move":
         return move(this, mutation);
       case "import":
@@ -360,7 +361,7 @@ export class Store implements MoveWorkspace {
   #applyOnce(mutation: KeyMutation, step?: PartStep): Outcome {
     // Checks the slot first. If another shard owns it, that shard decides the outcome, and nothing must be remembered
     // here.
-    const refusal = slotsRefusal(this.marks, mutation);
+    const refusal = slotsRefusal(this.shardMetadata, mutation);
     if (refusal !== undefined) return { kind: refusal };
     // Race: values may have grown since the leader sized the entry, through entries of an earlier leader or intents.
     if (this.#readBytes > ENTRY_READ_BYTES_MAX) return CONFLICT;
@@ -389,7 +390,7 @@ export class Store implements MoveWorkspace {
     const known = this.remembered(slot, key, attempt.id);
     if (known !== undefined && Number(known.fingerprint) >= attempt.round) return known.outcome;
     const earlier = known?.outcome;
-    const isDone = earlier?.kind === "purged" && !this.marks.slots.hasArrivalsSince(earlier.revision);
+    const isDone = earlier?.kind === "purged" && !this.shardMetadata.slots.hasArrivalsSince(earlier.revision);
     const outcome = isDone ? earlier : this.#purge(mutation);
     const idempotency = { id: attempt.id, fingerprint: String(attempt.round) };
     if (outcome.kind === "purged") this.#remember({ slot, key, owner }, idempotency, outcome);
@@ -402,10 +403,10 @@ export class Store implements MoveWorkspace {
    * purges the new owner.
    */
   #purge({ scope, isSoft, owner }: PurgeMutation): Outcome {
-    if (this.marks.slots.hasFrozen) return { kind: "moving" };
-    if (this.marks.transactions.locksAny((key) => mayConcern(scope, key))) return { kind: "conflict" };
+    if (this.shardMetadata.slots.hasFrozen) return { kind: "moving" };
+    if (this.shardMetadata.transactions.locksAny((key) => mayConcern(scope, key))) return { kind: "conflict" };
     const revision = this.#revision + 1;
-    if (!this.marks.purge(scope, isSoft, revision, this.#clockMs, owner)) return { kind: "table_full" };
+    if (!this.shardMetadata.purge(scope, isSoft, revision, this.#clockMs, owner)) return { kind: "table_full" };
     this.#revision = revision;
     return { kind: "purged", revision };
   }

@@ -49,9 +49,9 @@ export class UsageCounter {
    * Whether the key may be written. False if it would need a new namespace and there are too many, in total or of this
    * caller.
    */
-  hasRoomFor(key: string, owner?: string | undefined): boolean {
+  hasCapacityFor(key: string, owner?: string | undefined): boolean {
     const namespace = chargedNamespaceOf(key);
-    return namespace === undefined || this.#byNamespace.has(namespace) || this.#namespaceShares.hasRoom(owner);
+    return namespace === undefined || this.#byNamespace.has(namespace) || this.#namespaceShares.hasCapacity(owner);
   }
 
   of(namespace: string): Usage {

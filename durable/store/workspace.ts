@@ -2,7 +2,7 @@
 // the store, which it can discard as a whole.
 
 import type { Entry, StoredRow } from "./entry.ts";
-import type { Marks } from "./marks.ts";
+import type { ShardMetadata } from "./marks.ts";
 import { valueSize } from "./sizes.ts";
 
 export interface Workspace {
@@ -10,7 +10,7 @@ export interface Workspace {
   readonly clockMs: number;
   /** Number of changes so far. */
   readonly revision: number;
-  readonly marks: Marks;
+  readonly shardMetadata: ShardMetadata;
   /** Returns the stored row, even if it has expired or was purged. Does not read a large value. */
   peek(slot: number, key: string): StoredRow | undefined;
   /**
@@ -21,7 +21,7 @@ export interface Workspace {
   /** Returns the size of the row's value, without reading the value. */
   sizeOf(slot: number, key: string): number | undefined;
   /** Whether the key may be written. False if it would need a new namespace and there are too many. */
-  hasRoomFor(key: string): boolean;
+  hasCapacityFor(key: string): boolean;
   /** Increases the revision, and returns it as the version of the next change. */
   nextVersion(): number;
   /** Writes `entry`. `present`: the row that it replaces, as `peek` returned it. */
@@ -69,8 +69,8 @@ export class Draft implements Workspace {
     return this.#base.revision;
   }
 
-  get marks(): Marks {
-    return this.#base.marks;
+  get shardMetadata(): ShardMetadata {
+    return this.#base.shardMetadata;
   }
 
   peek(slot: number, key: string): StoredRow | undefined {
@@ -90,8 +90,8 @@ export class Draft implements Workspace {
    * Whether the key may be written. Does not count namespaces that this draft creates. So one transaction can exceed
    * the limit by the number of its operations.
    */
-  hasRoomFor(key: string): boolean {
-    return this.#base.hasRoomFor(key);
+  hasCapacityFor(key: string): boolean {
+    return this.#base.hasCapacityFor(key);
   }
 
   /** Takes the next version from the store. A discarded draft leaves the same gap on every replica. */

@@ -16,7 +16,7 @@ export interface Packed {
  * The text contains this instead of a value: it says where the value is in the bytes. Clients cannot forge one, because
  * what they send is always a string, a number or bytes in a message.
  */
-interface Place {
+interface ByteSpan {
   readonly $: readonly [at: number, length: number];
 }
 
@@ -48,7 +48,7 @@ function withoutBytes(part: unknown, values: Values): unknown {
     const at = values.byteLength;
     values.parts.push(part);
     values.byteLength += part.byteLength;
-    return { $: [at, part.byteLength] } satisfies Place;
+    return { $: [at, part.byteLength] } satisfies ByteSpan;
   }
   if (Array.isArray(part)) return part.map((item) => withoutBytes(item, values));
   const fields = part as Readonly<Record<string, unknown>>;
@@ -66,7 +66,7 @@ function withoutBytes(part: unknown, values: Values): unknown {
 function withBytes(part: unknown, bytes: Uint8Array): unknown {
   if (typeof part !== "object" || part === null) return part;
   if ("$" in part) {
-    const [at, length] = (part as Place).$;
+    const [at, length] = (part as ByteSpan).$;
     // Copies the value, because a store or an edge may keep only this one. A view would keep the bytes of all values in
     // memory, uncounted.
     return length === bytes.byteLength ? bytes : new Uint8Array(bytes.subarray(at, at + length));

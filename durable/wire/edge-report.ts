@@ -5,12 +5,12 @@ import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 
 /** The regions from which the first topology follows. */
-export type Founded = Pick<ClusterConfig, "regions" | "leadsFromFirst">;
+export type Bootstrapped = Pick<ClusterConfig, "regions" | "leadsFromFirst">;
 
 export interface EdgeReport {
   /** The calls of this edge since its last report. */
   readonly calls: CallsByOrigin;
-  readonly founded: Founded;
+  readonly bootstrapped: Bootstrapped;
 }
 
 /**
@@ -19,7 +19,7 @@ export interface EdgeReport {
  */
 export interface ReportReply {
   /** The regions with which the cluster was founded, if its topology is still the first one. */
-  readonly founded?: Founded | undefined;
+  readonly bootstrapped?: Bootstrapped | undefined;
   /** A newer topology than that of the edge. It lists the regions. */
   readonly newer?: Topology | undefined;
 }

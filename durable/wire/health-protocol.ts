@@ -32,7 +32,7 @@ export const healthReportSchema = once(() =>
 export type HealthReport = z.infer<ReturnType<typeof healthReportSchema>>;
 
 /** A replica that at least one edge considers suspect or dead. */
-export interface DoubtedReplica {
+export interface SuspectedReplica {
   readonly name: string;
   /** "dead" if any edge considers the replica dead. */
   readonly state: "suspect" | "dead";
@@ -46,17 +46,17 @@ export interface DoubtedReplica {
 }
 
 export interface HealthView {
-  readonly doubted: readonly DoubtedReplica[];
+  readonly suspected: readonly SuspectedReplica[];
   /** Number of edges with a recent report. */
   readonly reporters: number;
   /** Result of the latest sweep. Absent before the first one. */
-  readonly sweep?: SweepRecord | undefined;
+  readonly healthCheck?: HealthCheckRecord | undefined;
   /** When the pause of background work ends, by the Directory's clock. Absent: there is no pause. */
   readonly pausedUntilMs?: number | undefined;
 }
 
 /** The result of a sweep. The next sweep continues from it. */
-export interface SweepRecord {
+export interface HealthCheckRecord {
   readonly atMs: number;
   readonly epoch: number;
   /** Index of the first shard that the next sweep asks. Each sweep asks a limited number of shards. */

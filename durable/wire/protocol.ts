@@ -10,7 +10,7 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import type { OperationMutation } from "../store/commands/operations.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras, RowPosition } from "../store/entry.ts";
-import type { GetOperation, LogPlace, Outcome, PurgeAttempt, PurgeScope } from "../store/mutation.ts";
+import type { GetOperation, Outcome, PurgeAttempt, PurgeScope, ShardPosition } from "../store/mutation.ts";
 import type { ImportMutation, MoveMutation } from "../store/slots/slot-mutation.ts";
 import type { EdgeReport } from "./edge-report.ts";
 import type { ReplicaRole } from "./status.ts";
@@ -119,7 +119,7 @@ export interface Provenance {
    * such a shard, if it lags behind, could still answer for a slot that its shard has given away. Absent: the topology
    * of the request's epoch already lists these moves. After a transaction, also the positions of its intents.
    */
-  readonly past?: readonly LogPlace[] | undefined;
+  readonly past?: readonly ShardPosition[] | undefined;
 }
 
 /** An entry as a read returns it. Times are milliseconds since the Unix epoch by the shard's clock. */

@@ -175,7 +175,7 @@ export interface WaitingMove {
 }
 
 /** What a read replica has stored. */
-export interface CopyStatus {
+export interface StoredStandby {
   /** Log index of the last entry whose effect is stored. 0: nothing is. */
   readonly index: number;
   /** When the last stored write was made, by the leader's clock. All earlier writes are stored, too. */
@@ -187,9 +187,9 @@ export interface CopyStatus {
   readonly topology: Topology | null;
 }
 
-export interface Copies {
+export interface Standbys {
   /** The newest topology that any of the copies knows. */
   readonly topology: Topology;
   /** By shard. */
-  readonly copies: ReadonlyMap<number, CopyStatus>;
+  readonly copies: ReadonlyMap<number, StoredStandby>;
 }

@@ -8,7 +8,7 @@ const DEVIATION_GAIN = 1 / 4;
 const DEVIATIONS = 4;
 
 /** The longest wait (section 2.5). Six times the longest round trip between two regions. */
-export const PATIENCE_MS_MAX = 2_000;
+export const TIMEOUT_MS_MAX = 2_000;
 
 /**
  * How long the last answer counts as recent. After that, the deviation is reset as after a first measurement: the
@@ -65,11 +65,11 @@ export class AnswerTimer {
    * How long a call that begins now should wait, in milliseconds. `grainMs`: variation that is always possible, however
    * steady the answers were (G in the RFC).
    */
-  patienceMs(nowMs: number, grainMs = 0): number {
+  timeoutMs(nowMs: number, grainMs = 0): number {
     const isRecent = nowMs - this.#answeredMs < RECENT_MS;
     const deviationMs = isRecent ? this.#deviationMs : Math.max(this.#deviationMs, this.#meanMs / 2);
-    const patienceMs =
+    const timeoutMs =
       Math.max(this.#leastMs, this.#meanMs + Math.max(grainMs, DEVIATIONS * deviationMs)) * this.#backoff;
-    return Math.min(patienceMs, Math.max(PATIENCE_MS_MAX, this.#leastMs));
+    return Math.min(timeoutMs, Math.max(TIMEOUT_MS_MAX, this.#leastMs));
   }
 }

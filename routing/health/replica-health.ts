@@ -32,7 +32,7 @@ export const FLAP_WINDOW_MS = 120_000;
 export class ReplicaHealth {
   #state: HealthState = "alive";
   /** When the replica last became suspect, or failed again while it was suspect. */
-  #doubtedSinceMs = Number.NEGATIVE_INFINITY;
+  #suspectedSinceMs = Number.NEGATIVE_INFINITY;
   #aliveSinceMs = Number.NEGATIVE_INFINITY;
   /** While suspect or dead: since when it answers again. Undefined if it does not answer. */
   #answersSinceMs: number | undefined;
@@ -45,8 +45,8 @@ export class ReplicaHealth {
   }
 
   /** Since when the replica has been in doubt. Valid only while it is suspect or dead. */
-  get doubtedSinceMs(): number {
-    return this.#doubtedSinceMs;
+  get suspectedSinceMs(): number {
+    return this.#suspectedSinceMs;
   }
 
   onPing(hasAnswered: boolean): void {
@@ -80,14 +80,14 @@ export class ReplicaHealth {
       this.#doubt(nowMs, isFlapping ? this.#holdMs * 2 : HOLD_MS_MIN);
     } else if (this.#answersSinceMs !== undefined) {
       this.#doubt(nowMs, this.#holdMs * 2);
-    } else if (nowMs - this.#doubtedSinceMs >= CONFIRM_MS && this.#pingsFailed >= CONFIRM_PINGS) {
+    } else if (nowMs - this.#suspectedSinceMs >= CONFIRM_MS && this.#pingsFailed >= CONFIRM_PINGS) {
       this.#state = "dead";
     }
   }
 
   #doubt(nowMs: number, holdMs: number): void {
     this.#state = "suspect";
-    this.#doubtedSinceMs = nowMs;
+    this.#suspectedSinceMs = nowMs;
     this.#answersSinceMs = undefined;
     this.#pingsFailed = 0;
     this.#holdMs = Math.min(holdMs, HOLD_MS_MAX);

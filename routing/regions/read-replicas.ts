@@ -1,7 +1,7 @@
 // Pure. Which read replicas a shard can have: one for each region. A read replica never votes, and the leader never
 // waits for it. The topology document does not list read replicas, because their places follow from the shard alone.
 
-import { eraStartOf } from "../topology/incarnation.ts";
+import { incarnationStartOf } from "../topology/incarnation.ts";
 import { type ReplicaIdentity, replicaName } from "../topology/replica-name.ts";
 import { generationIn, type ReplicaPlacement } from "../topology/topology.ts";
 import type { ReplicaView } from "../topology/topology-view.ts";
@@ -26,13 +26,17 @@ export function isReadReplica(replica: number): boolean {
  * era.
  */
 export function readReplicaPlacedIn(region: Region, epoch = 0): ReplicaPlacement {
-  return { replica: FIRST_READ_REPLICA + REGIONS.indexOf(region), region, generation: generationIn(eraStartOf(epoch)) };
+  return {
+    replica: FIRST_READ_REPLICA + REGIONS.indexOf(region),
+    region,
+    generation: generationIn(incarnationStartOf(epoch)),
+  };
 }
 
 /** Whether the object belongs to the topology's cluster and era, as a read replica. Its shard may have been removed. */
-export function isOfEra(object: ReplicaIdentity, { cluster, epoch }: Omit<ShardName, "shard">): boolean {
+export function isOfIncarnation(object: ReplicaIdentity, { cluster, epoch }: Omit<ShardName, "shard">): boolean {
   const isOfCluster = isReadReplica(object.replica) && object.cluster === cluster;
-  return isOfCluster && object.generation === generationIn(eraStartOf(epoch ?? 0));
+  return isOfCluster && object.generation === generationIn(incarnationStartOf(epoch ?? 0));
 }
 
 /** The read replica of a shard in `region`. `region` must be one in which the platform starts objects. */

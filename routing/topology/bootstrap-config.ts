@@ -8,11 +8,11 @@ import { once } from "../../common/once.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 
 /** Everything that determines epoch 0, except what is part of each object's name. */
-export type Foundation = Omit<ClusterConfig, "cluster" | "era">;
+export type BootstrapConfig = Omit<ClusterConfig, "cluster" | "incarnation">;
 
-type Placed = Pick<Foundation, "regions" | "leadsFromFirst">;
+type Placed = Pick<BootstrapConfig, "regions" | "leadsFromFirst">;
 
-const foundationSchema = once(() =>
+const bootstrapConfigSchema = once(() =>
   z.object({
     replicas: z.int().min(1),
     regions: z.array(z.string()).min(1).max(16),
@@ -21,20 +21,26 @@ const foundationSchema = once(() =>
   }),
 );
 
-export function foundationOf({ cluster: _cluster, era: _era, ...foundation }: ClusterConfig): Foundation {
-  return foundation;
+export function bootstrapConfigOf({
+  cluster: _cluster,
+  incarnation: _incarnation,
+  ...bootstrapConfig
+}: ClusterConfig): BootstrapConfig {
+  return bootstrapConfig;
 }
 
-/** Returns the config with which the cluster was founded. `founded`: absent if nothing is stored yet. */
-export function foundedConfig(config: ClusterConfig, founded: Foundation | undefined): ClusterConfig {
-  const { cluster, era } = config;
-  return founded === undefined ? config : { cluster, ...(era === undefined ? {} : { era }), ...founded };
+/** Returns the config with which the cluster was founded. `bootstrapped`: absent if nothing is stored yet. */
+export function bootstrappedConfig(config: ClusterConfig, bootstrapped: BootstrapConfig | undefined): ClusterConfig {
+  const { cluster, incarnation } = config;
+  return bootstrapped === undefined
+    ? config
+    : { cluster, ...(incarnation === undefined ? {} : { incarnation }), ...bootstrapped };
 }
 
 /** Reads a stored foundation. Undefined if it is malformed. */
-export function parseFoundation(foundation: unknown): Foundation | undefined {
-  const parsed = foundationSchema().safeParse(foundation);
-  return parsed.success ? (parsed.data as Foundation) : undefined;
+export function parseBootstrapConfig(bootstrapConfig: unknown): BootstrapConfig | undefined {
+  const parsed = bootstrapConfigSchema().safeParse(bootstrapConfig);
+  return parsed.success ? (parsed.data as BootstrapConfig) : undefined;
 }
 
 /** Whether the first topology places the replicas in the same regions. */
@@ -47,12 +53,16 @@ export function isSamePlacement(one: Placed, other: Placed): boolean {
  * `areRegionsApart`: each region is a Worker with objects of its own, as in a local cluster. Its objects cannot be found
  * in another region, so the regions count too.
  */
-export function foundationProblem(founded: Foundation, now: Foundation, areRegionsApart: boolean): string | undefined {
+export function bootstrapConfigProblem(
+  bootstrapped: BootstrapConfig,
+  now: BootstrapConfig,
+  areRegionsApart: boolean,
+): string | undefined {
   const compared: readonly (readonly [string, string, string])[] = [
-    ["HALO_SHARDS", String(founded.weights.length), String(now.weights.length)],
-    ["HALO_WEIGHTS", founded.weights.join(","), now.weights.join(",")],
-    ["HALO_REPLICAS", String(founded.replicas), String(now.replicas)],
-    ...(areRegionsApart ? ([["HALO_REGIONS", founded.regions.join(","), now.regions.join(",")]] as const) : []),
+    ["HALO_SHARDS", String(bootstrapped.weights.length), String(now.weights.length)],
+    ["HALO_WEIGHTS", bootstrapped.weights.join(","), now.weights.join(",")],
+    ["HALO_REPLICAS", String(bootstrapped.replicas), String(now.replicas)],
+    ...(areRegionsApart ? ([["HALO_REGIONS", bootstrapped.regions.join(","), now.regions.join(",")]] as const) : []),
   ];
   const differences = compared
     .filter(([, before, after]) => before !== after)

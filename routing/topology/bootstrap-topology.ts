@@ -6,7 +6,7 @@ import { buildTopology, type Topology } from "./topology.ts";
 
 let placed: { readonly config: string; readonly topology: Topology } | undefined;
 
-export function foundingTopologyOf(config: ClusterConfig): Topology {
+export function bootstrapTopologyOf(config: ClusterConfig): Topology {
   const text = JSON.stringify(config);
   if (placed?.config !== text) placed = { config: text, topology: buildTopology(config) };
   return placed.topology;
@@ -16,7 +16,7 @@ export function foundingTopologyOf(config: ClusterConfig): Topology {
  * The topology with which an object starts: the newest that it has stored, unless that is of another cluster or of a
  * lost home.
  */
-export function startingTopology(stored: Topology | undefined, founding: Topology): Topology {
-  const isCurrent = stored?.cluster === founding.cluster && stored.epoch >= founding.epoch;
-  return isCurrent ? stored : founding;
+export function startingTopology(stored: Topology | undefined, bootstrap: Topology): Topology {
+  const isCurrent = stored?.cluster === bootstrap.cluster && stored.epoch >= bootstrap.epoch;
+  return isCurrent ? stored : bootstrap;
 }

@@ -14,7 +14,7 @@ export interface ClusterConfig {
    */
   readonly leadsFromFirst?: boolean | undefined;
   /** Number of the cluster's era. Absent: 1, which is every cluster that has not lost its home. */
-  readonly era?: number | undefined;
+  readonly incarnation?: number | undefined;
   /**
    * One per shard: its share of the slots relative to the others. 0 gives it no slots. At least one weight is positive.
    */

@@ -5,57 +5,57 @@
 
 import type { Region } from "../regions/region.ts";
 
-export interface Era {
+export interface Incarnation {
   /** From 1. */
   readonly number: number;
   /** Region with the copies from which this era began. Undefined in the first era. */
   readonly from: Region | undefined;
 }
 
-export const FIRST_ERA: Era = { number: 1, from: undefined };
+export const FIRST_INCARNATION: Incarnation = { number: 1, from: undefined };
 
 /** Number of topology epochs in an era. */
-const EPOCHS_PER_ERA = 2 ** 20;
+const EPOCHS_PER_INCARNATION = 2 ** 20;
 
 /** The last epochs of an era are reserved for completing moves and removals that have already begun. */
 const EPOCHS_RESERVED = 2 ** 14;
 
 /** The highest era. Its generations have nine digits, and its log positions fit into a bookmark. */
-export const ERAS_MAX = 200;
+export const INCARNATIONS_MAX = 200;
 
 /**
  * How far log indexes, terms and versions jump with a new era. The lost home may have given some that no copy has. With
  * a million a second, it would reach this number after 12 days.
  *
  * Fill tokens contain a revision modulo 2^39 (fill-token.ts). Because of the second term, no multiple of the stride up to
- * ERAS_MAX is near a multiple of 2^39. So a token of a lost home never looks like a recent one.
+ * INCARNATIONS_MAX is near a multiple of 2^39. So a token of a lost home never looks like a recent one.
  */
-export const ERA_STRIDE = 2 ** 40 + 2 ** 31;
+export const INCARNATION_STRIDE = 2 ** 40 + 2 ** 31;
 
 /**
- * The value with which a log index, term or revision continues in `era`. `copied`: its value in the copy. That may be
+ * The value with which a log index, term or revision continues in `incarnation`. `copied`: its value in the copy. That may be
  * far below the lost home's: the copy may be empty, or of a new shard that had not yet received its first slot.
  */
-export function continuedIn(era: number, copied: number): number {
-  return Math.max(copied, (era - 2) * ERA_STRIDE) + ERA_STRIDE;
+export function continuedIn(incarnation: number, copied: number): number {
+  return Math.max(copied, (incarnation - 2) * INCARNATION_STRIDE) + INCARNATION_STRIDE;
 }
 
 /** The epoch of the topology that follows from the variables of an era. */
-export function firstEpochOf(era: number): number {
-  return (era - 1) * EPOCHS_PER_ERA;
+export function firstEpochOf(incarnation: number): number {
+  return (incarnation - 1) * EPOCHS_PER_INCARNATION;
 }
 
 /** Number of the era to which `epoch` belongs. */
-export function eraNumberOf(epoch: number): number {
-  return Math.floor(epoch / EPOCHS_PER_ERA) + 1;
+export function incarnationNumberOf(epoch: number): number {
+  return Math.floor(epoch / EPOCHS_PER_INCARNATION) + 1;
 }
 
 /** Whether a topology change may be published as `epoch`. An epoch beyond the era would name other objects. */
 export function isEpochAvailable(epoch: number): boolean {
-  return epoch % EPOCHS_PER_ERA < EPOCHS_PER_ERA - EPOCHS_RESERVED;
+  return epoch % EPOCHS_PER_INCARNATION < EPOCHS_PER_INCARNATION - EPOCHS_RESERVED;
 }
 
 /** The first epoch of the era to which `epoch` belongs. */
-export function eraStartOf(epoch: number): number {
-  return epoch - (epoch % EPOCHS_PER_ERA);
+export function incarnationStartOf(epoch: number): number {
+  return epoch - (epoch % EPOCHS_PER_INCARNATION);
 }

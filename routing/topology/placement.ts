@@ -48,12 +48,12 @@ export function placeSlots(
   previous: Placement = { shards: [], slots: [] },
   loadFactor = LOAD_FACTOR,
 ): PlacementResult {
-  const room = slotCapacities(shards, loadFactor);
-  const totalRoom = [...room.values()].reduce((sum, capacity) => sum + capacity, 0);
-  if (totalRoom < SLOT_COUNT) {
+  const spare = slotCapacities(shards, loadFactor);
+  const totalCapacity = [...spare.values()].reduce((sum, capacity) => sum + capacity, 0);
+  if (totalCapacity < SLOT_COUNT) {
     return {
       ok: false,
-      problem: `the shards have room for ${totalRoom} slots under the load bound, not ${SLOT_COUNT}`,
+      problem: `the shards have room for ${totalCapacity} slots under the load bound, not ${SLOT_COUNT}`,
     };
   }
   const ring = new HashRing(
@@ -64,7 +64,7 @@ export function placeSlots(
   const owners = new Map<number, number>();
   const placeAll = (choose: (slot: number) => Iterable<number | undefined>) => {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!owners.has(slot)) takeFirstWithRoom(slot, choose(slot), room, owners);
+      if (!owners.has(slot)) takeFirstWithCapacity(slot, choose(slot), spare, owners);
     }
   };
   // New and grown shards take over slots first. Then the other slots stay with their owners. Each remaining slot goes
@@ -75,17 +75,17 @@ export function placeSlots(
   return { ok: true, slots: Array.from({ length: SLOT_COUNT }, (_, slot) => ownerIn(owners, slot)) };
 }
 
-function takeFirstWithRoom(
+function takeFirstWithCapacity(
   slot: number,
   candidates: Iterable<number | undefined>,
-  room: Map<number, number>,
+  spare: Map<number, number>,
   owners: Map<number, number>,
 ): void {
   for (const shard of candidates) {
     if (shard === undefined) return;
-    const left = room.get(shard) ?? 0;
+    const left = spare.get(shard) ?? 0;
     if (left === 0) continue;
-    room.set(shard, left - 1);
+    spare.set(shard, left - 1);
     owners.set(slot, shard);
     return;
   }

@@ -85,7 +85,7 @@ export function planMoves(
   for (const from of loads.filter(({ slots, limit }) => slots > limit)) {
     for (const slot of walks.leastAtHome(from.shard, slotsOf(from)).slice(0, from.slots - from.limit)) {
       const walk = walks.of(slot);
-      const to = firstIn(walk, loads.filter(isBelowShare)) ?? firstIn(walk, loads.filter(hasRoom));
+      const to = firstIn(walk, loads.filter(isBelowShare)) ?? firstIn(walk, loads.filter(hasCapacity));
       if (to === undefined) throw new Error("the shards' shares, rounded up, must have room for every slot");
       move(slot, from, to, reasonToGive(from));
     }
@@ -133,7 +133,7 @@ function isBelowShare({ isLevelled, slots, share }: Load): boolean {
   return isLevelled && slots < Math.floor(share);
 }
 
-function hasRoom({ slots, share }: Load): boolean {
+function hasCapacity({ slots, share }: Load): boolean {
   return slots < Math.ceil(share);
 }
 

@@ -34,9 +34,9 @@ export interface RecoveredSlot {
 
 type ShardClaim = SlotClaim & { readonly shard: number };
 
-/** The epoch with which the logs of `era` record their slots. Edges with an earlier epoch do not know the owners. */
-export function ownershipEpochOf(era: number): number {
-  return firstEpochOf(era) + 1;
+/** The epoch with which the logs of `incarnation` record their slots. Edges with an earlier epoch do not know the owners. */
+export function ownershipEpochOf(incarnation: number): number {
+  return firstEpochOf(incarnation) + 1;
 }
 
 /** Chooses the owner of each slot. `lost`: the last known topology of the lost home. */
@@ -70,20 +70,20 @@ function bestOf(claims: readonly ShardClaim[]): ShardClaim | undefined {
 
 /**
  * The last topology of a lost home, with all replicas in the new home and one owner for each slot. Unfinished moves begin
- * again. `founding`: the topology that follows from the variables of the new era.
+ * again. `bootstrap`: the topology that follows from the variables of the new era.
  */
-export function recoveredTopology(lost: Topology, founding: Topology, copies: ClaimsByShard): Topology {
-  const placed = founding.shards[0]?.replicas[0];
+export function recoveredTopology(lost: Topology, bootstrap: Topology, copies: ClaimsByShard): Topology {
+  const placed = bootstrap.shards[0]?.replicas[0];
   if (placed === undefined) throw new Error("a topology has shards with replicas");
   const { cluster, nextShard } = lost;
   const shards = lost.shards.map(({ shard, weight, replicas }) => ({
     shard,
     weight,
     replicas: replicas.map((_, replica) => ({ ...placed, replica })),
-    since: founding.epoch,
+    since: bootstrap.epoch,
   }));
   // A move must be newer than what the logs record of its slot: see `ownershipEpochOf`.
-  const epoch = founding.epoch + 2;
+  const epoch = bootstrap.epoch + 2;
   const slots = recoveredSlots(lost, copies);
   const moves = slots.flatMap(({ slot, owner, target }): SlotMove[] =>
     owner === target ? [] : [{ slot, from: owner, to: target, epoch }],

@@ -108,7 +108,7 @@ export function generationIn(epoch: number): number {
  * rotation.
  */
 export function buildTopology(config: ClusterConfig): Topology {
-  const epoch = firstEpochOf(config.era ?? 1);
+  const epoch = firstEpochOf(config.incarnation ?? 1);
   const shards = config.weights.map((weight, shard) => ({
     shard,
     weight,

@@ -17,7 +17,7 @@ import { type Answer, readAnswer } from "./reply.ts";
  * The timeout of a patient client. It exceeds the edge's deadline of 5 s, so that the client learns the edge's own
  * answer.
  */
-const PATIENCE_MS = 8_000;
+const TIMEOUT_MS = 8_000;
 /**
  * The timeout of a restless client. It is short, so that this client continues while others wait, and observes the
  * cluster during a fault.
@@ -67,17 +67,17 @@ function weighted(weights: Partial<Record<Kind, number>>): readonly Kind[] {
 }
 
 interface Role {
-  readonly patienceMs: number;
+  readonly deadlineMs: number;
   readonly kinds: readonly Kind[];
 }
 
-const STEADY: Role = { patienceMs: PATIENCE_MS, kinds: MIXED };
+const STEADY: Role = { deadlineMs: TIMEOUT_MS, kinds: MIXED };
 /** The roles of the clients. Client 0 has the first role, client 1 the second, and so on, in turn. */
 export const ROLES: readonly Role[] = [
   STEADY,
   STEADY,
-  { patienceMs: RESTLESS_MS, kinds: MIXED },
-  { patienceMs: RESTLESS_MS, kinds: LOWER_READS },
+  { deadlineMs: RESTLESS_MS, kinds: MIXED },
+  { deadlineMs: RESTLESS_MS, kinds: LOWER_READS },
 ];
 
 /** What is known about an operation before its reply. */
@@ -103,13 +103,13 @@ export class ChaosClient {
 
   /** Creates a client. `number` decides its role. */
   constructor(number: number, endpoint: Endpoint, keys: readonly string[], recorder: Recorder, dice: Dice) {
-    const { patienceMs, kinds } = ROLES[number % ROLES.length] ?? STEADY;
+    const { deadlineMs, kinds } = ROLES[number % ROLES.length] ?? STEADY;
     this.name = `c${number}`;
     this.#kinds = kinds;
     this.#recorder = recorder;
     this.#dice = dice;
     this.#keys = keys;
-    this.#patient = new HttpConnection(target(endpoint), { timeoutMs: patienceMs });
+    this.#patient = new HttpConnection(target(endpoint), { timeoutMs: deadlineMs });
     this.#impatient = new HttpConnection(target(endpoint), { timeoutMs: IMPATIENCE_MS });
   }
 

@@ -125,11 +125,11 @@ export class NamespaceWires implements Wires {
   /** Creates two devices. What enters one leaves the other `oneWayMs` later. */
   async #addDelayedPair(near: string, far: string, oneWayMs: number): Promise<void> {
     const socket = path.join(this.#directory, near);
-    const patience = { timeoutMs: START_TIMEOUT_MS };
+    const deadline = { timeoutMs: START_TIMEOUT_MS };
     await this.#start("vde_switch", "--hub", "--tap", near, "--sock", socket);
-    await until("vde_switch listens", () => existsSync(path.join(socket, "ctl")), patience);
+    await until("vde_switch listens", () => existsSync(path.join(socket, "ctl")), deadline);
     await this.#start("wirefilter", "-v", `${socket}:tap://${far}`, "-d", String(oneWayMs));
-    await until("wirefilter has created its device", () => runScript("ip link").includes(`${far}:`), patience);
+    await until("wirefilter has created its device", () => runScript("ip link").includes(`${far}:`), deadline);
   }
 
   async #start(program: string, ...args: readonly string[]) {

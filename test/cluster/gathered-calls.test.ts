@@ -31,14 +31,14 @@ test("each request gets its own reply of a call that takes long, although it has
 });
 
 test("a call goes on when the client has left whose request makes it, before it was made or while it is under way", async () => {
-  for (const [at, patienceMs] of [20, 400].entries()) {
+  for (const [at, timeoutMs] of [20, 400].entries()) {
     await ask(`/leave${at}?crowd`);
     const leaving = new AbortController();
     const left = ask(`/leave${at}?name=A&ms=700`, leaving.signal).catch((error: Error) => error.name);
     // The first to arrive makes the call, and the order of two connections is not certain: it has a head start.
     await new Promise((resolve) => setTimeout(resolve, 10));
     const joined = Promise.all(["B", "C"].map((name) => ask(`/leave${at}?name=${name}`)));
-    setTimeout(() => leaving.abort(), patienceMs);
+    setTimeout(() => leaving.abort(), timeoutMs);
     expect(await left).toBe("AbortError");
     expect((await joined).map((reply) => reply.split(":")[0])).toEqual(["B", "C"]);
   }

@@ -12,7 +12,7 @@ import { EXIT } from "../../tools/cli/exit.ts";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
-import type { ClusterView, CopiesView } from "../../worker/admin/admin-schemas.ts";
+import type { ClusterView, StandbysView } from "../../worker/admin/admin-schemas.ts";
 import { runHalo } from "./support/halo-command.ts";
 
 const SHARDS = 2;
@@ -79,7 +79,7 @@ async function admin<T>({ url }: LocalCluster, what: string): Promise<T> {
 /** Whether the copy of each shard has everything that its replicas have. */
 async function areCopied(at: LocalCluster): Promise<boolean> {
   const { shards } = await admin<ClusterView>(at, "cluster");
-  const { copies } = await admin<CopiesView>(at, "copies?region=enam");
+  const { copies } = await admin<StandbysView>(at, "copies?region=enam");
   return shards.every(({ replicas }, at) => replicas.every(({ lastIndex }) => lastIndex === copies[at]?.index));
 }
 
@@ -106,7 +106,7 @@ test("a cluster whose home is lost continues in another region, and ignores the 
   expect(asked).toMatchObject({ status: EXIT.usage, stderr: expect.stringContaining("the writes of the last") });
   const { stdout } = await run(old, ["recover", "--from", "enam", "--yes"]);
   const variables = variablesIn(stdout);
-  expect(variables).toMatchObject({ HALO_ERA: "2:enam", HALO_HOME: "enam" });
+  expect(variables).toMatchObject({ HALO_INCARNATION: "2:enam", HALO_HOME: "enam" });
 
   const late = await put(old, "late", "lost");
   await old.kill();

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
 import { readReplicaIn } from "../../routing/regions/read-replicas.ts";
-import { copiesSchema } from "../../worker/admin/admin-schemas.ts";
+import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { CrashPoint } from "../support/platform/object-host.ts";
 
@@ -50,7 +50,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       await eventually(cluster, () => store(halo));
       await operator.untilHibernated();
       expect(await stored(halo)).toEqual(KEYS);
-      expect([...crashed]).toContain("foundation");
+      expect([...crashed]).toContain("bootstrapConfig");
       deployment.deploy({ HALO_SHARDS: "3" });
       await expect(halo.set("a", "v", text)).rejects.toMatchObject({ slug: "misconfigured" });
     }));
@@ -66,7 +66,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       const crashed = crashAtEachKey(cluster, point);
       await eventually(cluster, () => store(halo));
       await time.pass(2 * 60_000);
-      const { copies } = await operator.admin.read("/admin/v1/copies?region=enam", copiesSchema);
+      const { copies } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
       expect(copies).toMatchObject([{ keys: KEYS.length }]);
       expect([...crashed]).toEqual(expect.arrayContaining(["standby_debt", "alarm"]));
     }),
@@ -92,7 +92,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
         if (old.stored.tables.length === 0) await expect(operator.status(old.name)).rejects.toThrow("removed");
         return (await operator.admin.topology()).topology.shards[0]?.former === undefined;
       });
-      expect([...crashed]).toEqual(expect.arrayContaining(["data", "topology", "retired", "deleteAll", "sweep"]));
+      expect([...crashed]).toEqual(expect.arrayContaining(["data", "topology", "retired", "deleteAll", "healthCheck"]));
       // A new edge begins with the first topology, and calls the old object.
       deployment.deploy();
       expect(await stored(halo)).toEqual(KEYS);
@@ -131,7 +131,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       await time.pass(25 * HOUR_MS);
       expect([...crashed]).toContain("deleteAll");
       expect(operator.object(nameIn("apac")).stored.tables).toEqual([]);
-      const { copies } = await operator.admin.read("/admin/v1/copies?region=enam", copiesSchema);
+      const { copies } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
       expect(copies).toMatchObject([{ keys: KEYS.length }]);
     }));
 });

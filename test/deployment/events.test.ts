@@ -146,7 +146,7 @@ describeEvent("after a recovery", {
     await operator.loseHomeAndRecover("enam");
     const replicas = (await operator.shards()).flatMap(({ replicas }) => replicas);
     expect(replicas.map(({ region }) => region)).toEqual(Array(6).fill("enam"));
-    expect(deployment.log.filter((line) => line.includes("copy_taken_over"))).toHaveLength(2);
+    expect(deployment.log.filter((line) => line.includes("standby_taken_over"))).toHaveLength(2);
   },
 });
 

@@ -76,7 +76,7 @@ test("of the replicas with the same number, only the replaced ones are wiped, ea
     await halo.setMany([..."abcdefgh"].map((key) => [key, key]));
     await operator.shards();
     for (const shard of [0, 1]) await operator.change({ kind: "replace_replica", shard, replica: 1, region: "weur" });
-    const sweep = async () => {
+    const healthCheck = async () => {
       for (let times = 0; times < 3; times++) await deployment.cron();
       const replicas = [...deployment.objects.values()].filter(({ className }) => className === "HaloReplica");
       return replicas
@@ -86,8 +86,8 @@ test("of the replicas with the same number, only the replaced ones are wiped, ea
     };
     const late = operator.object("halo:halo:s1:r1:g1");
     late.stop();
-    expect(await sweep()).toEqual(["halo:halo:s0:r1:g1"]);
+    expect(await healthCheck()).toEqual(["halo:halo:s0:r1:g1"]);
     late.isDown = false;
-    expect(await sweep()).toEqual(["halo:halo:s0:r1:g1", late.name]);
+    expect(await healthCheck()).toEqual(["halo:halo:s0:r1:g1", late.name]);
     expect(await halo.count()).toBe(8);
   }));

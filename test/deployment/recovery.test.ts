@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { copiesSchema } from "../../worker/admin/admin-schemas.ts";
+import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam" };
@@ -37,7 +37,7 @@ test.for([
   withCluster(VARIABLES, async (cluster) => {
     const { halo, operator } = cluster;
     const shards = await moveBeforeLoss(cluster, behind);
-    const { slotsAtRisk } = await operator.admin.read("/admin/v1/copies?region=enam", copiesSchema);
+    const { slotsAtRisk } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
     expect(slotsAtRisk).toEqual(keeper === undefined ? [] : [{ slot: SLOT, owner: shards[keeper] }]);
     await operator.loseHomeAndRecover("enam");
     await halo.set(KEY, "new", text);
@@ -98,7 +98,7 @@ test("a slow first call of the new Directory does not undo a later change of the
     await operator.loseHomeAndRecover("enam");
     let resume: (() => void) | undefined;
     deployment.onCall = ({ from, method }) => {
-      if (resume !== undefined || method !== "copyStatus" || !from.includes("directory")) return undefined;
+      if (resume !== undefined || method !== "storedStandby" || !from.includes("directory")) return undefined;
       return new Promise<void>((resolve) => {
         resume = resolve;
       });

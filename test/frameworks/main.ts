@@ -16,7 +16,7 @@ import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { environmentOf, packInto, UserProject } from "../package/project.ts";
 import { visitBehindProxy } from "./behind-proxy.ts";
-import { PATIENCE, VISITS } from "./visits.ts";
+import { TIMEOUT, VISITS } from "./visits.ts";
 
 const BUILD_TIMEOUT_MS = 1_200_000;
 const NO_TELEMETRY = {
@@ -38,7 +38,7 @@ try {
   await npm("exec", "--no", "--", "tsc", "-p", "tsconfig.check.json");
   const registryDir = env.CLOUDFLARE_DEV_REGISTRY_PATH;
   cluster = await startLocal({ shards: 2, persistTo: path.join(directory, "data"), token: newToken(), registryDir });
-  await untilAllAnswer(cluster, PATIENCE.timeoutMs);
+  await untilAllAnswer(cluster, TIMEOUT.timeoutMs);
   for (const [name, visit] of Object.entries(VISITS)) {
     if (asked.length > 0 && !asked.includes(name)) continue;
     await npm("run", "build:worker", "--workspace", name);

@@ -6,7 +6,7 @@ import type { Halo } from "../../client/index.ts";
 import { until } from "../../tools/local/until.ts";
 import type { Served } from "../package/project.ts";
 
-export const PATIENCE = { timeoutMs: 60_000, everyMs: 250 };
+export const TIMEOUT = { timeoutMs: 60_000, everyMs: 250 };
 
 interface Example {
   serve(): Promise<Served>;
@@ -56,7 +56,7 @@ async function visitSessions({ serve, halo }: Example, name: string): Promise<Se
   await post(site, "/", { logout: "" }, ada);
   assert.equal(await usersOf(site, ada, bob), "guest bob");
   const eve = await post(site, "/", { user: "eve" }, bob);
-  await until("a login ends the session before", async () => (await usersOf(site, bob, eve)) === "guest eve", PATIENCE);
+  await until("a login ends the session before", async () => (await usersOf(site, bob, eve)) === "guest eve", TIMEOUT);
   return site;
 }
 
@@ -72,17 +72,13 @@ async function visitNext({ serve, halo, directory }: Example): Promise<void> {
   let site = await serve();
   // OpenNext stores a page after it has sent it.
   const untilHit = (path: string) =>
-    until(
-      `${path} is a hit`,
-      () => read(site, path).then(({ cache, outputs }) => cache === "HIT" && outputs),
-      PATIENCE,
-    );
+    until(`${path} is a hit`, () => read(site, path).then(({ cache, outputs }) => cache === "HIT" && outputs), TIMEOUT);
   // It also writes revalidations after its reply. Each of those below adds a key.
   const revalidate = async (query: string) => {
     const tags = halo.namespace("next-tags");
     const before = await tags.count();
     await post(site, `/revalidate?${query}`);
-    await until(`${query} is stored`, async () => (await tags.count()) > before, PATIENCE);
+    await until(`${query} is stored`, async () => (await tags.count()) > before, TIMEOUT);
   };
 
   const [built = "none"] = (await read(site, "/about")).outputs;

@@ -35,7 +35,7 @@ export class BitRot {
 
 /** False: there is nothing of the kind that was drawn. */
 function alter(disk: DiskContent, random: SeededRandom): boolean {
-  const { entries, idempotency, marks } = disk.tables;
+  const { entries, idempotency, shardMetadata } = disk.tables;
   switch (random.below(5)) {
     case 0:
     case 1: {
@@ -61,9 +61,9 @@ function alter(disk: DiskContent, random: SeededRandom): boolean {
       return true;
     }
     default: {
-      const [name, mark] = [...marks][random.below(marks.size + 1)] ?? [];
+      const [name, mark] = [...shardMetadata][random.below(shardMetadata.size + 1)] ?? [];
       if (name === undefined || mark === undefined || !("hardRevision" in mark)) return false;
-      marks.set(name, { ...mark, hardRevision: mark.hardRevision ^ 1 });
+      shardMetadata.set(name, { ...mark, hardRevision: mark.hardRevision ^ 1 });
       return true;
     }
   }

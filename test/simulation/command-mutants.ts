@@ -13,7 +13,7 @@ export const COMMANDS: readonly Mutant[] = [
     name: "fill-token-not-checked",
     mistake: "a loaded value is stored whatever has happened to its key since",
     file: PUT,
-    find: "if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
+    find: "if (work.shardMetadata.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
     replace: "if (fillToken > 0) return undefined;",
   },
   {
@@ -41,8 +41,8 @@ export const COMMANDS: readonly Mutant[] = [
     name: "purges-forgotten-at-restart",
     mistake: "a replica that restarts has forgotten what was purged by tag and by prefix",
     file: MARKS,
-    find: "if (!isOfSlots(mark) && !isOfTransactions(mark)) this.#set(mark);",
-    replace: 'if (mark.kind === "namespace") this.#set(mark);',
+    find: "if (!isOfSlots(record) && !isOfTransactions(record)) this.#set(record);",
+    replace: 'if (record.kind === "namespace") this.#set(record);',
   },
   {
     name: "purges-forgotten-too-early",
@@ -71,7 +71,7 @@ export const COMMANDS: readonly Mutant[] = [
     mistake:
       "of a batch that is sent again the last attempt's refusals are told, whatever an earlier one may have done",
     file: "worker/shards/call/shard-call.ts",
-    find: "this.#finish(this.#mayBeDone ? (this.#plan.doubted?.(reply) ?? reply) : reply);",
+    find: "this.#finish(this.#mayBeDone ? (this.#plan.suspected?.(reply) ?? reply) : reply);",
     replace: "this.#finish(reply);",
     workload: "full",
   },

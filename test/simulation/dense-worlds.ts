@@ -44,7 +44,7 @@ export function smallWorld(world: SwarmConfig, replicas: 3 | 5): SwarmConfig {
     changerCutProbability: 0,
     watchesHealth: false,
     requestsPerSecondMax: undefined,
-    sweep: undefined,
+    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
     newerReplicas: [],
@@ -115,7 +115,7 @@ export function leasing(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     case 1:
       return sleeping(small, random);
     default:
-      return doubted(small, random);
+      return suspected(small, random);
   }
 }
 
@@ -158,7 +158,7 @@ function sleeping(small: SwarmConfig, random: SeededRandom): SwarmConfig {
 }
 
 /** New leaders are cut off at once, and old ones are superseded, restart or stand still; clients ask them all the same. */
-function doubted(small: SwarmConfig, random: SeededRandom): SwarmConfig {
+function suspected(small: SwarmConfig, random: SeededRandom): SwarmConfig {
   return {
     ...small,
     network: {

@@ -8,12 +8,18 @@ import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import { logRowChecksum, type Recovery } from "../../durable/raft/log/log-row.ts";
 import type { Membership } from "../../durable/raft/membership/membership.ts";
 import type { SnapshotMeta } from "../../durable/raft/message.ts";
-import { encodeMark } from "../../durable/store/codec/entry-codec.ts";
+import { encodeMetadataRecord } from "../../durable/store/codec/entry-codec.ts";
 import { encodeFrame } from "../../durable/store/codec/framing.ts";
 import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
 import { recordToWire } from "../../durable/store/codec/row-codec.ts";
 import type { SnapshotChunk } from "../../durable/store/codec/snapshot-codec.ts";
-import type { CheckpointRows, Entry, IdempotencyRecord, Mark, StoreState } from "../../durable/store/entry.ts";
+import type {
+  CheckpointRows,
+  Entry,
+  IdempotencyRecord,
+  MetadataRecord,
+  StoreState,
+} from "../../durable/store/entry.ts";
 import { OutcomeQueues } from "../../durable/store/idempotency/outcome-queues.ts";
 import { RangeHashes } from "../../durable/store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../../durable/store/store.ts";
@@ -30,19 +36,19 @@ export interface LogRow {
 export class Tables {
   readonly entries: Map<string, Entry>;
   readonly idempotency: Map<string, IdempotencyRecord>;
-  readonly marks: Map<string, Mark>;
+  readonly shardMetadata: Map<string, MetadataRecord>;
   /** Of each row as it was written, by the row's key in its table. */
-  readonly checksums: Record<"entries" | "idempotency" | "marks", Map<string, number>>;
+  readonly checksums: Record<"entries" | "idempotency" | "shardMetadata", Map<string, number>>;
 
   constructor(from?: Tables) {
     this.checksums = {
       entries: new Map(from?.checksums.entries),
       idempotency: new Map(from?.checksums.idempotency),
-      marks: new Map(from?.checksums.marks),
+      shardMetadata: new Map(from?.checksums.shardMetadata),
     };
     this.entries = new Map(from?.entries);
     this.idempotency = new Map(from?.idempotency);
-    this.marks = new Map(from?.marks);
+    this.shardMetadata = new Map(from?.shardMetadata);
   }
 
   records(slot: number, after: Pick<IdempotencyRecord, "key" | "id">, limit: number): readonly IdempotencyRecord[] {
@@ -52,7 +58,11 @@ export class Tables {
     return records.sort(compare).slice(0, limit);
   }
 
-  insert({ entries, idempotency, marks }: Pick<SnapshotChunk, "entries" | "idempotency" | "marks">): void {
+  insert({
+    entries,
+    idempotency,
+    shardMetadata,
+  }: Pick<SnapshotChunk, "entries" | "idempotency" | "shardMetadata">): void {
     for (const entry of entries) {
       this.entries.set(entry.key, entry);
       this.checksums.entries.set(entry.key, rowChecksum(entry));
@@ -62,9 +72,9 @@ export class Tables {
       this.idempotency.set(rowKey, record);
       this.checksums.idempotency.set(rowKey, recordChecksum(record));
     }
-    for (const mark of marks) {
-      this.marks.set(`${mark.kind} ${mark.name}`, mark);
-      this.checksums.marks.set(`${mark.kind} ${mark.name}`, markChecksum(mark));
+    for (const mark of shardMetadata) {
+      this.shardMetadata.set(`${mark.kind} ${mark.name}`, mark);
+      this.checksums.shardMetadata.set(`${mark.kind} ${mark.name}`, markChecksum(mark));
     }
   }
 
@@ -75,9 +85,9 @@ export class Tables {
 
   /** Writes a checkpoint. `state`: the state after it, which says which outcomes are forgotten. */
   write(rows: CheckpointRows, state: StoreState): void {
-    for (const { kind, name } of rows.markRemovals) this.marks.delete(`${kind} ${name}`);
+    for (const { kind, name } of rows.metadataRemovals) this.shardMetadata.delete(`${kind} ${name}`);
     for (const { key } of rows.removals) this.entries.delete(key);
-    this.insert({ entries: rows.upserts, idempotency: rows.idempotencyUpserts, marks: rows.markUpserts });
+    this.insert({ entries: rows.upserts, idempotency: rows.idempotencyUpserts, shardMetadata: rows.metadataUpserts });
     const queues = new OutcomeQueues(state.outcomes);
     for (const [rowKey, record] of this.idempotency) {
       if (queues.isForgotten(record, state.clockMs)) this.idempotency.delete(rowKey);
@@ -89,8 +99,8 @@ export function recordChecksum(record: IdempotencyRecord): number {
   return hashBytes(encodeFrame(1, recordToWire(record)));
 }
 
-export function markChecksum(mark: Mark): number {
-  return hashBytes(encodeMark(mark));
+export function markChecksum(mark: MetadataRecord): number {
+  return hashBytes(encodeMetadataRecord(mark));
 }
 
 export function idempotencyRowKey(key: string, id: string): string {

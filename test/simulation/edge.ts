@@ -7,12 +7,12 @@ import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
 import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { Region } from "../../routing/regions/region.ts";
-import { COPY_MS_MAX } from "../../settings/near-cache-age.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
 import type { HealthPorts } from "../../worker/shards/call/health-watch.ts";
 import type { ShardClient } from "../../worker/shards/operations.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../../worker/shards/ports.ts";
-import { Gatherer } from "../../worker/shards/rpc/request-batcher.ts";
+import { RequestBatcher } from "../../worker/shards/rpc/request-batcher.ts";
 import type { TimerPlatform } from "../../worker/shards/rpc/shared-timers.ts";
 import { createShardClient } from "../../worker/shards/shard-client.ts";
 import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
@@ -35,7 +35,7 @@ const GATHERING_MS = 8;
 /** Of one isolate. */
 class Gatherers {
   readonly #platform: TimerPlatform;
-  readonly #byHost = new Map<ReplicaHost, Gatherer<ReadRequest, ReadReply>>();
+  readonly #byHost = new Map<ReplicaHost, RequestBatcher<ReadRequest, ReadReply>>();
 
   constructor(caller: EdgeInstance, timers: Timers, now: () => number) {
     this.#platform = {
@@ -45,13 +45,13 @@ class Gatherers {
     };
   }
 
-  of(host: ReplicaHost): Gatherer<ReadRequest, ReadReply> {
-    let gatherer = this.#byHost.get(host);
-    if (gatherer === undefined) {
-      gatherer = new Gatherer(this.#platform);
-      this.#byHost.set(host, gatherer);
+  of(host: ReplicaHost): RequestBatcher<ReadRequest, ReadReply> {
+    let batcher = this.#byHost.get(host);
+    if (batcher === undefined) {
+      batcher = new RequestBatcher(this.#platform);
+      this.#byHost.set(host, batcher);
     }
-    return gatherer;
+    return batcher;
   }
 }
 
@@ -212,15 +212,15 @@ export class Edge {
     if (this.#world.config.hotKeyPerSecond === undefined) return client;
     const { coverage } = this.#world;
     const counts = {
-      get copiesServed() {
+      get nearCacheHits() {
         return 0;
       },
-      set copiesServed(_) {
-        coverage.count("read answered from L1");
+      set nearCacheHits(_) {
+        coverage.count("read answered from NearCache");
       },
     };
     // Without the data centre's copies: the clocks of edges differ by more here than those of one data centre may.
-    return createNearClient(client, { counts, topology, timers, now, background, eventualMs: COPY_MS_MAX });
+    return createNearClient(client, { counts, topology, timers, now, background, eventualMs: NEAR_CACHE_AGE_MS_MAX });
   }
 
   #readDirectory(caller: EdgeInstance): Promise<unknown> {
@@ -298,9 +298,9 @@ export class Edge {
               onReplyLeaves: (reply, by) => checks.replyLeft(by, request, reply),
             }),
           );
-        const gatherer = gatherers?.of(host);
-        if (gatherer === undefined || request.after !== undefined) return alone();
-        return gatherer.call(request, alone, (requests) => this.#readTogether(caller, host, requests));
+        const batcher = gatherers?.of(host);
+        if (batcher === undefined || request.after !== undefined) return alone();
+        return batcher.call(request, alone, (requests) => this.#readTogether(caller, host, requests));
       },
       write: (address, request) => {
         const host = hostOf(address);

@@ -7,15 +7,15 @@ const ELECTION = "durable/raft/election.ts";
 const CALL_ROUND = "worker/shards/call/call-round.ts";
 const GROUP_WAKER = "durable/shard/leadership/group-waker.ts";
 const LEADER_STATE = "durable/raft/leader-state.ts";
-const WITNESS = "durable/shard/leadership/leader-probe.ts";
+const PROBE = "durable/shard/leadership/leader-probe.ts";
 
 export const FAR_MUTANTS: readonly Mutant[] = [
   {
     name: "fixed-patience",
     mistake: "an edge takes 250 ms of silence for death, wherever the replica is",
     file: ANSWER_TIMER,
-    find: "return Math.min(patienceMs, Math.max(PATIENCE_MS_MAX, this.#leastMs));",
-    replace: "return Math.min(patienceMs, this.#leastMs);",
+    find: "return Math.min(timeoutMs, Math.max(TIMEOUT_MS_MAX, this.#leastMs));",
+    replace: "return Math.min(timeoutMs, this.#leastMs);",
     workload: "far",
   },
   {
@@ -37,7 +37,7 @@ export const FAR_MUTANTS: readonly Mutant[] = [
   {
     name: "believes-the-edge",
     mistake: "a replica in a sleeping group takes its leader for dead because an edge says so",
-    file: WITNESS,
+    file: PROBE,
     find: "return isMissing && core.heardMs <= startedMs;",
     replace: "return core.heardMs <= startedMs;",
     workload: "far",

@@ -83,7 +83,7 @@ export function distant(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     newerEdges: false,
     watchesHealth: random.chance(0.5),
     requestsPerSecondMax: undefined,
-    sweep: undefined,
+    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
   };

@@ -113,7 +113,7 @@ export class Storm {
 
   #machines(): readonly string[] {
     const machines = [...[...this.#world.hosts, ...this.#edges].map(({ name }) => name), DIRECTORY];
-    return this.#world.config.sweep === undefined ? machines : [...machines, SWEEPER];
+    return this.#world.config.healthCheck === undefined ? machines : [...machines, SWEEPER];
   }
 
   /** Two sides that do not hear each other; each edge is on one of them or, with luck, on both. */

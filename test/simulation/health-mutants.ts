@@ -2,20 +2,20 @@
 
 import type { Mutant } from "./mutate.ts";
 
-const SWEEP = "worker/health-check/health-check.ts";
+const HEALTH_CHECK = "worker/health-check/health-check.ts";
 
 export const HEALTH_MUTANTS: readonly Mutant[] = [
   {
     name: "replaces-at-once",
     mistake: "a sweep replaces whom it has not reached once",
-    file: SWEEP,
+    file: HEALTH_CHECK,
     find: ".filter(({ sinceMs }) => atMs - sinceMs >= replaceAfterMs)",
     replace: ".filter(({ sinceMs }) => atMs - sinceMs <= replaceAfterMs)",
   },
   {
     name: "sweep-forgets-since-when",
     mistake: "each sweep counts anew for how long a replica has been out of reach: the dead are never replaced",
-    file: SWEEP,
+    file: HEALTH_CHECK,
     find: "sinceMs: last?.unreachable.find((before) => before.name === name)?.sinceMs ?? nowMs,",
     replace: "sinceMs: nowMs,",
   },

@@ -157,8 +157,8 @@ export class Instance implements Caller {
           timers,
           ownership: this.ownership,
           restart: (error) => this.#fail(error),
-          topologyDoubted: () => this.watch.doubt(),
-          rouse: (shard) => this.#rouse(shard),
+          topologySuspected: () => this.watch.doubt(),
+          wakeUp: (shard) => this.#wakeUp(shard),
           tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
           moves: this.#movePort(),
           shards: this.#shardPort(),
@@ -273,11 +273,11 @@ export class Instance implements Caller {
       );
   }
 
-  #rouse(shard: number): void {
+  #wakeUp(shard: number): void {
     const { world } = this.host;
     world.coverage.count("source of an awaited slot roused");
     for (const placed of this.ownership.placed(shard)) {
-      const options = { label: "rouse", kind: "other", isRepeatable: true } as const;
+      const options = { label: "wakeUp", kind: "other", isRepeatable: true } as const;
       const run = (source: Instance) => source.atEpoch(this.ownership.epoch, () => source.replica.topologyChanged());
       world.rpc.call(this, world.member(shard, memberId(placed)), { ...options, run }).catch(() => undefined);
     }

@@ -2,12 +2,12 @@
 // home is gone, a new home begins with the copy, and the old one returns. What may be missing is what the copy says, and
 // nothing else.
 
-import { completeCopy, copyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
+import { completeCopy, standbyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { standbyOf } from "../../routing/regions/standby.ts";
 import { startingTopology } from "../../routing/topology/bootstrap-topology.ts";
-import { ERA_STRIDE } from "../../routing/topology/incarnation.ts";
+import { INCARNATION_STRIDE } from "../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { buildTopology } from "../../routing/topology/topology.ts";
 import { type Host, restarted, ShardGroup, textIn } from "../unit/durable/shard-group.ts";
@@ -118,7 +118,7 @@ async function begin(
   }
   const successor = { member: first.member, shard: SHARD, topology: group.topology };
   if (random.chance(0.3)) await takeOver(first.storage, successor, interrupted).catch(() => restarted(first));
-  await takeOver(first.storage, successor, async (after) => copyPart(copy, after));
+  await takeOver(first.storage, successor, async (after) => standbyPart(copy, after));
   restarted(first);
   const leader = await group.lead(0, keys[0]);
   for (const key of keys) {
@@ -148,19 +148,19 @@ async function checkSuccession(
   const reply = await group.clock.until(leader.put(key, "of the new home"));
   const version = reply.status === "ok" && reply.outcome.kind === "stored" ? reply.outcome.version : 0;
   const last = Math.max(0, ...truth.statesOf(key).map((state) => state.version ?? 0));
-  if (version < last + ERA_STRIDE / 2) report(`${key} has version ${version} in the new home, and had ${last}`);
+  if (version < last + INCARNATION_STRIDE / 2) report(`${key} has version ${version} in the new home, and had ${last}`);
 }
 
 /** The old home is back, with all its data. Isolates that have not heard of the new era still ask it. */
 async function returnHome(world: World, region: Region, history: readonly Operation[]): Promise<void> {
   const { checks, config, loop, network } = world;
-  const founding = buildTopology({ ...config.cluster, regions: [region], era: 2 });
+  const bootstrap = buildTopology({ ...config.cluster, regions: [region], incarnation: 2 });
   const old = [...world.hosts];
   world.isStormy = false;
   network.isCalm = true;
   network.mendAll();
-  for (const host of old) returned(host, startingTopology(host.topology, founding));
-  world.publish(recoveredTopology(world.directory, founding, new Map()));
+  for (const host of old) returned(host, startingTopology(host.topology, bootstrap));
+  world.publish(recoveredTopology(world.directory, bootstrap, new Map()));
   const returnedMs = loop.nowMs;
   await loop.run(returnedMs + RETURN_MS);
   const served = history.find(({ invokedMs, outcome }) => invokedMs > returnedMs && outcome === "ok");

@@ -545,21 +545,21 @@ const MEMBERS: readonly Mutant[] = [
     name: "newcomer-founds",
     mistake: "a replica that joins a running group starts with votes of its own",
     file: "durable/shard/ownership.ts",
-    find: "const isFounding = since === createdIn && members.every((member) => placedIn(member) === createdIn);",
-    replace: "const isFounding = since >= 0;",
+    find: "const isBootstrap = since === createdIn && members.every((member) => placedIn(member) === createdIn);",
+    replace: "const isBootstrap = since >= 0;",
   },
 ];
 
-const L1: readonly Mutant[] = [
+const NearCache: readonly Mutant[] = [
   {
-    name: "l1-ignores-bound",
+    name: "nearCache-ignores-bound",
     mistake: "a copy of a hot key answers a bounded read by its age alone",
     file: "worker/near-cache/serving.ts",
     find: "return staleMs <= (wish.boundMs ?? 0);",
     replace: "return staleMs <= Number.POSITIVE_INFINITY && ageMs <= eventualMs;",
   },
   {
-    name: "l1-ignores-bookmark",
+    name: "nearCache-ignores-bookmark",
     mistake: "a copy of a hot key answers a session that has seen more",
     file: "worker/near-cache/serving.ts",
     find: "return epochOf(after) <= epoch && copy.index >= (after.get(owner)?.index ?? 0);",
@@ -580,7 +580,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG,
   ...LEASES,
   ...CLIENTS,
-  ...L1,
+  ...NearCache,
   ...MEMBERS,
   ...COMMANDS,
   ...MOVE_MUTANTS,

@@ -4,7 +4,7 @@ import type { Edge } from "./edge.ts";
 import type { World } from "./world.ts";
 
 /** An operation whose edge is gone is over for its client after so long at the latest. */
-const PATIENCE_MS = 8_000;
+const TIMEOUT_MS = 8_000;
 
 /** Clients repeat a write for at most this long. A day later the shard would apply it again, as docs/use/consistency.md says. */
 const REPEATED_MS_MAX = 60 * 60 * 1_000;
@@ -19,7 +19,7 @@ export function orGone<T>({ loop }: World, edge: Edge, answer: T | Promise<T>): 
   return new Promise((resolve, reject) => {
     const gone = (): void => resolve({ status: "gone" });
     const forget = edge.whenGone(gone);
-    const cancel = loop.after(PATIENCE_MS, gone);
+    const cancel = loop.after(TIMEOUT_MS, gone);
     Promise.resolve(answer).then((reply) => {
       forget();
       cancel();

@@ -52,7 +52,7 @@ export function observed(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     sleeperCutProbability: 0,
     changerCutProbability: 0,
     requestsPerSecondMax: undefined,
-    sweep: undefined,
+    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
   };

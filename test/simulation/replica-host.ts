@@ -67,7 +67,7 @@ export class ReplicaHost {
     this.topology = topology;
     const createdIn = topology.shards.find((placement) => placement.shard === shard)?.createdIn ?? 0;
     this.isFounder = view.generation === generationIn(createdIn) && !isReadReplica(view.replica);
-    this.disk = new DiskContent(new Ownership(topology).foundingMembership(shard));
+    this.disk = new DiskContent(new Ownership(topology).bootstrapMembership(shard));
     this.sqlite = world.config.storesInSqlite === true ? new SqliteDisk() : undefined;
   }
 

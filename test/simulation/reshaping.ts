@@ -82,14 +82,14 @@ export class Reshaping {
   }
 
   /** Who drops out of the former replicas while the log still has it as a member can never be found again. */
-  hasRoomFor({ shards }: Topology, shard: number | undefined): boolean {
+  hasCapacityFor({ shards }: Topology, shard: number | undefined): boolean {
     const former = shards.find((placement) => placement.shard === shard)?.former ?? [];
     return !this.#world.isStormy || former.length <= FORMER_REPLICAS_MAX - FORMER_RESERVE;
   }
 
   #change(change: ReplicaChange): void {
     const changed = changedTopology(this.#world.directory, change);
-    if (!changed.ok || !this.hasRoomFor(changed.topology, change.shard)) return;
+    if (!changed.ok || !this.hasCapacityFor(changed.topology, change.shard)) return;
     if (this.#isRefused(changed.topology, change.shard ?? 0)) return;
     this.#world.publish(changed.topology);
     const told = this.#random.pick([0, 0.4, 1]);

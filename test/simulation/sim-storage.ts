@@ -17,7 +17,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
-  Mark,
+  MetadataRecord,
   RecordName,
   RowPosition,
   StoreState,
@@ -170,10 +170,10 @@ export class SimStorage implements ReplicaStorage {
     return this.#headsOf(this.content.tables.sortedEntries().filter(isAfter).slice(0, limit));
   }
 
-  marks(): readonly Mark[] {
+  shardMetadata(): readonly MetadataRecord[] {
     this.assertNotFenced();
     if (!this.#areMarksIntact()) throw this.#damaged("a mark");
-    return [...this.content.tables.marks.values()];
+    return [...this.content.tables.shardMetadata.values()];
   }
 
   condemn(): void {
@@ -236,8 +236,8 @@ export class SimStorage implements ReplicaStorage {
   }
 
   #areMarksIntact(): boolean {
-    const { marks, checksums } = this.content.tables;
-    return [...marks].every(([name, mark]) => markChecksum(mark) === checksums.marks.get(name));
+    const { shardMetadata, checksums } = this.content.tables;
+    return [...shardMetadata].every(([name, mark]) => markChecksum(mark) === checksums.shardMetadata.get(name));
   }
 
   #damaged(what: string): DamagedStorageError {
@@ -313,19 +313,19 @@ export class SimStorage implements ReplicaStorage {
     const { tables, checkpointState } = this.content;
     const start: RowCursor = { entriesDone: 0, recordsDone: 0, marksDone: 0 };
     const { entriesDone, recordsDone, marksDone } = (after as RowCursor | undefined) ?? start;
-    const marks = this.#partOf(tables.marks, marksDone);
-    const entries = marks.length > 0 ? [] : this.#partOf(tables.entries, entriesDone);
+    const shardMetadata = this.#partOf(tables.shardMetadata, marksDone);
+    const entries = shardMetadata.length > 0 ? [] : this.#partOf(tables.entries, entriesDone);
     for (const entry of entries) this.#checkedEntry(entry);
-    const idempotency = marks.length + entries.length > 0 ? [] : this.#partOf(tables.idempotency, recordsDone);
+    const idempotency = shardMetadata.length + entries.length > 0 ? [] : this.#partOf(tables.idempotency, recordsDone);
     for (const record of idempotency) this.#checkedRecord(record);
     const next: RowCursor = {
       entriesDone: entriesDone + entries.length,
       recordsDone: recordsDone + idempotency.length,
-      marksDone: marksDone + marks.length,
+      marksDone: marksDone + shardMetadata.length,
     };
     return {
-      bytes: encodeSnapshotChunk({ state: checkpointState, entries, idempotency, marks }),
-      next: entries.length + idempotency.length + marks.length === 0 ? undefined : next,
+      bytes: encodeSnapshotChunk({ state: checkpointState, entries, idempotency, shardMetadata }),
+      next: entries.length + idempotency.length + shardMetadata.length === 0 ? undefined : next,
     };
   }
 

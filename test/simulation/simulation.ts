@@ -108,8 +108,8 @@ class SimulationRun {
     this.#workload = new Workload(this.#world, this.#edges, firstNumber, random.fork("workload"));
     this.#reshaping = new Reshaping(this.#world, random.fork("reshaping"));
     this.#resharding = new Resharding(this.#world, this.#reshaping, random.fork("resharding"));
-    if (config.sweep !== undefined)
-      this.#sweeping = new Sweeping(this.#world, config.sweep, this.#reshaping, random.fork("sweep"));
+    if (config.healthCheck !== undefined)
+      this.#sweeping = new Sweeping(this.#world, config.healthCheck, this.#reshaping, random.fork("healthCheck"));
     this.#storm = new Storm(this.#world, this.#edges, this.#reshaping);
   }
 
@@ -213,7 +213,7 @@ class SimulationRun {
     const random = this.#world.random.fork("majority");
     this.#world.checks.distance.stormEnds(this.#world.calls);
     this.#calm();
-    this.#giveRoom();
+    this.#giveCapacity();
     if (this.#sweeping === undefined) this.#reshaping.replaceDestroyed();
     const away = this.#world.directory.shards.flatMap(({ shard }) => this.#minorityOf(shard, random));
     const machines = [...hosts, ...this.#edges].map(({ name }) => name);
@@ -256,7 +256,7 @@ class SimulationRun {
   }
 
   /** Where targets had no room for slots they get it now, by a deployment. */
-  #giveRoom(): void {
+  #giveCapacity(): void {
     const { config, hosts } = this.#world;
     if (config.storageBytesMax === undefined) return;
     for (const host of hosts) host.crash("it may hold more");
@@ -363,8 +363,8 @@ class SimulationRun {
     if (this.#hasFailed) return;
     // The Directory drops a doubt that is not reported again within REPORT_VALID_MS.
     loop.skip(120_000);
-    const { doubted, reporters } = health.view(loop.nowMs);
-    const board: Resting = { name: "the Directory", waiting: { "doubted replicas": doubted.length, reporters } };
+    const { suspected, reporters } = health.view(loop.nowMs);
+    const board: Resting = { name: "the Directory", waiting: { "doubted replicas": suspected.length, reporters } };
     const running = [...hosts.flatMap(({ current }) => current ?? []), ...this.#edges];
     checkAtRest([board, ...running.map(({ resting }) => resting)], checks.reportOf("at rest"));
   }

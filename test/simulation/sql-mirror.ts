@@ -13,7 +13,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
-  Mark,
+  MetadataRecord,
   RecordName,
   RowPosition,
   StoredRow,
@@ -34,7 +34,7 @@ export class SqlMirror implements ReplicaStorage {
     this.recovered = sql.recovered;
     this.#compareMemory("after opening");
     this.#same("recovered", sql.recovered, model.recovered);
-    this.#same("marks", sorted(sql.marks()), sorted(model.marks()));
+    this.#same("shardMetadata", sorted(sql.shardMetadata()), sorted(model.shardMetadata()));
   }
 
   get hardState(): HardState {
@@ -100,8 +100,8 @@ export class SqlMirror implements ReplicaStorage {
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
     return this.#readRows("headsAfter", (storage) => storage.headsAfter(after, limit));
   }
-  marks(): readonly Mark[] {
-    return this.#readRows("marks", (storage) => sorted(storage.marks()));
+  shardMetadata(): readonly MetadataRecord[] {
+    return this.#readRows("shardMetadata", (storage) => sorted(storage.shardMetadata()));
   }
   assertNotFenced(): void {
     this.#read("assertNotFenced", (storage) => storage.assertNotFenced());
@@ -217,7 +217,7 @@ function isSame(one: unknown, other: unknown): boolean {
   return isPart(right, left) && Object.keys(left).every((name) => isSame(left[name], right[name]));
 }
 
-function sorted(marks: readonly Mark[]): readonly Mark[] {
-  const place = ({ kind, name }: Mark) => `${kind} ${name}`;
-  return marks.toSorted((one, other) => compareKeys(place(one), place(other)));
+function sorted(shardMetadata: readonly MetadataRecord[]): readonly MetadataRecord[] {
+  const place = ({ kind, name }: MetadataRecord) => `${kind} ${name}`;
+  return shardMetadata.toSorted((one, other) => compareKeys(place(one), place(other)));
 }

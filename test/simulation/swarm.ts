@@ -4,7 +4,7 @@
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import type { CheckpointLimits } from "../../durable/shard/maintenance/checkpoint-limits.ts";
-import type { CopyLimits } from "../../durable/shard/migration/copy-limits.ts";
+import type { MigrationLimits } from "../../durable/shard/migration/copy-limits.ts";
 import type { QueueLimits } from "../../durable/shard/writes/write-queue.ts";
 import type { StorageLimits } from "../../durable/storage/sql-storage.ts";
 import type { Region } from "../../routing/regions/region.ts";
@@ -154,7 +154,7 @@ export interface SwarmConfig {
   /** Requests a second that a replica takes on; absent: as many as come. */
   readonly requestsPerSecondMax: number | undefined;
   /** Somebody looks at all replicas again and again, and replaces who cannot be reached; absent: nobody does. */
-  readonly sweep: SweepConfig | undefined;
+  readonly healthCheck: HealthCheckConfig | undefined;
   /** Edges keep copies of keys that are asked for so often; absent: they keep none. */
   readonly hotKeyPerSecond: number | undefined;
   /** Edges send calls of the same moment together. */
@@ -182,7 +182,7 @@ export interface SwarmConfig {
   /** Limits of the write queue and of log entries. Absent: the defaults. */
   readonly queue?: QueueLimits | undefined;
   /** Limits of a chunk of a slot that moves. Absent: the defaults. */
-  readonly copy?: CopyLimits | undefined;
+  readonly copy?: MigrationLimits | undefined;
   /** Bytes of the outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
   readonly outcomeBytesMax?: number | undefined;
   /** Bytes of the values in one reply. Absent: the default. */
@@ -191,7 +191,7 @@ export interface SwarmConfig {
   readonly ages?: AgesConfig | undefined;
 }
 
-export interface SweepConfig {
+export interface HealthCheckConfig {
   readonly everyMs: number;
   readonly replaceAfterMs: number;
   readonly cooldownMs: number;
@@ -327,12 +327,12 @@ function atHome(world: SwarmConfig): SwarmConfig {
 
 function rotting(world: SwarmConfig, random: SeededRandom, isAsked: boolean): SwarmConfig {
   const { disk, faults } = world;
-  const mayRot = faults.scale === undefined && faults.replace === undefined && world.sweep === undefined;
+  const mayRot = faults.scale === undefined && faults.replace === undefined && world.healthCheck === undefined;
   if (!isAsked && !(mayRot && random.chance(ROT_SHARE))) return world;
   return {
     ...world,
     faults: { ...faults, scale: undefined, replace: undefined, ...(isAsked ? { crash: 500 } : {}) },
-    sweep: undefined,
+    healthCheck: undefined,
     disk: { ...disk, rotProbability: random.between(0.1, 0.7) },
   };
 }
@@ -373,7 +373,7 @@ function reforming(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     sleeperCutProbability: 0,
     changerCutProbability: random.between(0.3, 1),
     faultMsMax: often(600, 2_500),
-    sweep: undefined,
+    healthCheck: undefined,
   };
 }
 
@@ -393,15 +393,15 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const weights = Array.from({ length: 2 + random.below(3) }, () => 1);
   const keysPerShard = 1 + random.below(2);
   const reshapes = random.fork("shape").chance(RESHAPE_SHARE);
-  const [tight, wipe] = [random.fork("room"), random.fork("wipe")];
+  const [tight, wipe] = [random.fork("capacity"), random.fork("wipe")];
   const isRead = random.fork("readers").chance(READ_SHARE);
   const everywhere = random.fork("everywhere");
-  const sweep: SweepConfig = { everyMs: 600, replaceAfterMs: 2_000, cooldownMs: 2_000, destroyMs: 60_000 };
+  const healthCheck: HealthCheckConfig = { everyMs: 600, replaceAfterMs: 2_000, cooldownMs: 2_000, destroyMs: 60_000 };
   return {
     ...world,
     // A row or two, or eight.
     storageBytesMax: tight.chance(TIGHT_SHARE) ? Math.round(tight.logarithmic(150, 1_200)) : undefined,
-    sweep: world.sweep ?? (reshapes && wipe.chance(WIPE_SHARE) ? sweep : undefined),
+    healthCheck: world.healthCheck ?? (reshapes && wipe.chance(WIPE_SHARE) ? healthCheck : undefined),
     cluster: { ...world.cluster, weights, ...(isRead ? { regions: ["weur"] } : {}) },
     ...(isRead
       ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS, readEverywhere: everywhere.chance(0.5) ? [""] : [] }
@@ -416,7 +416,7 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
 }
 
 /** In half of the worlds, a few rows make several chunks. */
-function copying(random: SeededRandom): CopyLimits | undefined {
+function copying(random: SeededRandom): MigrationLimits | undefined {
   if (random.chance(0.5)) return undefined;
   return {
     chunkBytesTarget: Math.round(random.logarithmic(100, 2_000)),
@@ -439,7 +439,7 @@ function movingFast(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     reshards: true,
     moveEveryMs: random.logarithmic(100, 3_000),
     requestsPerSecondMax: undefined,
-    sweep: undefined,
+    healthCheck: undefined,
     leaderCrashProbability: 0,
     muteCandidateProbability: 0,
     sleeperCutProbability: 0,
@@ -554,19 +554,19 @@ function drawWorld(seed: number | string, random: SeededRandom): SwarmConfig {
 }
 
 /** Drawn by themselves, as members are. */
-function drawHealth(random: SeededRandom): Pick<SwarmConfig, "watchesHealth" | "requestsPerSecondMax" | "sweep"> {
+function drawHealth(random: SeededRandom): Pick<SwarmConfig, "watchesHealth" | "requestsPerSecondMax" | "healthCheck"> {
   const watchesHealth = random.chance(0.35);
   // So few that clients run into it, and enough that what is urgent finds room.
   const requestsPerSecondMax = random.chance(0.2) ? Math.round(random.logarithmic(30, 150)) : undefined;
-  if (!random.chance(0.2)) return { watchesHealth, requestsPerSecondMax, sweep: undefined };
+  if (!random.chance(0.2)) return { watchesHealth, requestsPerSecondMax, healthCheck: undefined };
   const everyMs = random.logarithmic(400, 1_500);
-  const sweep: SweepConfig = {
+  const healthCheck: HealthCheckConfig = {
     everyMs,
     replaceAfterMs: random.logarithmic(everyMs, 4_000),
     cooldownMs: random.logarithmic(1_000, 3_000),
     destroyMs: random.logarithmic(2_000, 10_000),
   };
-  return { watchesHealth, requestsPerSecondMax, sweep };
+  return { watchesHealth, requestsPerSecondMax, healthCheck };
 }
 
 /** What a theme changes in a world. */

@@ -2,12 +2,12 @@
 // nobody but the sweep replaces. It runs on a machine of its own, which can be cut off like any, and changes the topology by the
 // operator's path.
 
-import type { SweepRecord } from "../../durable/wire/health-protocol.ts";
+import type { HealthCheckRecord } from "../../durable/wire/health-protocol.ts";
 import { replicaName } from "../../routing/topology/replica-name.ts";
 import { withWiped } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
-import { type SweepPorts, sweep } from "../../worker/health-check/health-check.ts";
+import { type HealthCheckPorts, healthCheck } from "../../worker/health-check/health-check.ts";
 import type { Replacement } from "../../worker/health-check/separation.ts";
 import type { ReplacementChecker } from "./checkers/replacements.ts";
 import type { Instance } from "./instance.ts";
@@ -16,7 +16,7 @@ import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
 import type { Caller } from "./rpc.ts";
-import type { SweepConfig } from "./swarm.ts";
+import type { HealthCheckConfig } from "./swarm.ts";
 import { SWEEPER, type World } from "./world.ts";
 
 /** Shorter than on the platform (ports.ts), as everything is here. */
@@ -36,19 +36,19 @@ class OutOfReachError extends Error {
 
 export class Sweeping {
   readonly #world: World;
-  readonly #config: SweepConfig;
+  readonly #config: HealthCheckConfig;
   readonly #reshaping: Reshaping;
   readonly #random: SeededRandom;
   readonly #checker: ReplacementChecker;
   /** Kept by the Directory. */
-  #record: SweepRecord | undefined;
+  #record: HealthCheckRecord | undefined;
   /** Whom the sweep that is under way has reached, and when. */
   readonly #reached = new Map<string, number>();
   /** Tells a sweep's record from that of one before, which the network still holds up. */
   #sweeps = 0;
   isStopped = false;
 
-  constructor(world: World, config: SweepConfig, reshaping: Reshaping, random: SeededRandom) {
+  constructor(world: World, config: HealthCheckConfig, reshaping: Reshaping, random: SeededRandom) {
     this.#world = world;
     this.#config = config;
     this.#reshaping = reshaping;
@@ -57,7 +57,7 @@ export class Sweeping {
   }
 
   begin(): void {
-    this.#sweepAgain();
+    this.#healthCheckAgain();
     this.#destroyAgain();
   }
 
@@ -77,15 +77,15 @@ export class Sweeping {
   }
 
   /** One after the other: everything that a sweep waits for has a deadline. */
-  #sweepAgain(): void {
+  #healthCheckAgain(): void {
     const { loop, coverage } = this.#world;
     loop.after(this.#config.everyMs, () => {
       if (this.isStopped) return;
       this.#sweeps++;
       this.#reached.clear();
-      const swept = sweep(this.#ports(this.#sweeps), this.#config).then(
+      const swept = healthCheck(this.#ports(this.#sweeps), this.#config).then(
         ({ underReplicated }) => {
-          coverage.count("sweep");
+          coverage.count("healthCheck");
           if (underReplicated.length > 0) coverage.count("shard found under-replicated");
         },
         (error) => {
@@ -94,7 +94,7 @@ export class Sweeping {
           coverage.count("sweep without a result");
         },
       );
-      swept.then(() => this.#sweepAgain(), this.#world.checks.failed);
+      swept.then(() => this.#healthCheckAgain(), this.#world.checks.failed);
     });
   }
 
@@ -107,13 +107,13 @@ export class Sweeping {
     });
   }
 
-  #ports(sweepNumber: number): SweepPorts {
+  #ports(healthCheckNumber: number): HealthCheckPorts {
     const { loop } = this.#world;
     return {
       now: () => Math.round(loop.nowMs),
       topology: () => this.#askDirectory(() => this.#world.directory),
       lastRecord: () => this.#askDirectory(() => this.#record),
-      record: (record) => this.#askDirectory(() => this.#keep(record, sweepNumber)),
+      record: (record) => this.#askDirectory(() => this.#keep(record, healthCheckNumber)),
       status: async (replica) => {
         const status = await this.#call(replica, "status", (instance) => instance.replica.status());
         if (status !== undefined) this.#reached.set(replica.name, loop.nowMs);
@@ -126,9 +126,9 @@ export class Sweeping {
           const next = withWiped(directory, wiped);
           if (next !== directory) this.#world.publish(next);
         }),
-      reaches: async (witness, member) =>
-        (await this.#call(witness, `reaches ${member}`, (instance) => instance.reaches(member))) === true,
-      rouse: (topology, others) =>
+      reaches: async (probe, member) =>
+        (await this.#call(probe, `reaches ${member}`, (instance) => instance.reaches(member))) === true,
+      wakeUp: (topology, others) =>
         new Operator(this.#world, { tellDeadlineMs: ANSWER_DEADLINE_MS }).watchMoves(topology, others),
       replace: (lost, epoch) => this.#replace(lost, epoch),
     };
@@ -146,15 +146,15 @@ export class Sweeping {
   }
 
   /** What a sweep has seen counts from here on: one that cannot write it down has looked in vain. */
-  #keep(record: SweepRecord, sweepNumber: number): void {
-    if (sweepNumber !== this.#sweeps) return;
+  #keep(record: HealthCheckRecord, healthCheckNumber: number): void {
+    if (healthCheckNumber !== this.#sweeps) return;
     this.#record = record;
     for (const [name, atMs] of this.#reached) this.#checker.answered(name, atMs);
   }
 
   async #replace(lost: Replacement, epoch: number): Promise<number | undefined> {
     const { checks, coverage, directory, loop } = this.#world;
-    if (!this.#reshaping.hasRoomFor(directory, lost.shard)) return undefined;
+    if (!this.#reshaping.hasCapacityFor(directory, lost.shard)) return undefined;
     const host = this.#world.listedHostsOf(lost.shard).find(({ options }) => options.replica === lost.replica);
     const onPublished = (): void => {
       coverage.count("replica replaced by a sweep");

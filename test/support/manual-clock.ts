@@ -11,7 +11,7 @@ interface Timer {
 }
 
 /** Waiting for something for longer than this, in the clock's time, means that it does not come. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 export class ManualClock {
   nowMs = 1_700_000_000_000;
@@ -44,7 +44,7 @@ export class ManualClock {
     });
     watched.catch(() => undefined);
     await settle();
-    const giveUpMs = this.nowMs + PATIENCE_MS;
+    const giveUpMs = this.nowMs + TIMEOUT_MS;
     while (!isSettled) {
       const next = this.#next();
       if (next === undefined || next.atMs > giveUpMs)
@@ -57,7 +57,7 @@ export class ManualClock {
   /** Lets time pass until the condition holds. */
   async when(condition: () => boolean): Promise<void> {
     await settle();
-    const giveUpMs = this.nowMs + PATIENCE_MS;
+    const giveUpMs = this.nowMs + TIMEOUT_MS;
     while (!condition()) {
       const next = this.#next();
       if (next === undefined || next.atMs > giveUpMs) throw new Error(`it never came to: ${condition}`);

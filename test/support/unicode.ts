@@ -3,7 +3,7 @@
 import fc from "fast-check";
 
 const AWKWARD = ["\ufeff", "\ufffe", "\ufffd", "\u0000", "\u0001", "\u2028", " ", "%", "e\u0301", "\u{10ffff}"];
-const LONE_SURROGATES = ["\ud800", "\udbff", "\udc00", "\udfff"];
+const SINGLE_SURROGATES = ["\ud800", "\udbff", "\udc00", "\udfff"];
 
 function stringsWith(awkward: readonly string[]): fc.Arbitrary<string> {
   const unit = fc.oneof(fc.constantFrom(...awkward), fc.string({ unit: "binary", minLength: 1, maxLength: 1 }));
@@ -17,4 +17,4 @@ function stringsWith(awkward: readonly string[]): fc.Arbitrary<string> {
 export const anyText = stringsWith(AWKWARD);
 
 /** Like `anyText`, but often with lone surrogates. */
-export const anyString = stringsWith([...AWKWARD, ...LONE_SURROGATES]);
+export const anyString = stringsWith([...AWKWARD, ...SINGLE_SURROGATES]);

@@ -4,8 +4,8 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
-import { ERAS_MAX } from "../../routing/topology/incarnation.ts";
-import { type CopiesView, copiesSchema } from "../../worker/admin/admin-schemas.ts";
+import { INCARNATIONS_MAX } from "../../routing/topology/incarnation.ts";
+import { type StandbysView, standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import { variablesOf } from "./init/requirements.ts";
 import { isLoopback } from "./profiles.ts";
@@ -30,12 +30,12 @@ export async function recover(session: Session, options: RecoverOptions): Promis
     throw usageError(`"${options.from}" is no region with objects: expected one of ${STANDBY_REGIONS.join(", ")}`);
   const isLocal = isLoopback((await session.target()).url);
   const configuration = isLocal || options.dryRun === true ? undefined : await configurationOf(options);
-  const view = await copiesIn(session, region);
-  if (!out.isJson) printCopies(session, view);
-  const variables = variablesFor(view.era + 1, region);
+  const view = await standbysIn(session, region);
+  if (!out.isJson) printStandbys(session, view);
+  const variables = variablesFor(view.incarnation + 1, region);
   const shown = { from: region, ...view, variables };
   if (options.dryRun === true) return out.isJson ? out.json(shown) : out.note("nothing was changed");
-  refuseWithoutCopies(view, region);
+  refuseWithoutStandbys(view, region);
   await session.confirm(`Give up the present home for good, with ${lossText(view)}, and continue in ${region}?`);
   if (configuration === undefined) {
     if (out.isJson) return out.json(shown);
@@ -48,18 +48,21 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   await deployWithWrangler(configuration.file, options.env, session.surroundings);
   await untilAllAnswer(session);
   if (out.isJson) return out.json(shown);
-  out.line(`era ${view.era + 1} has begun in ${region}: commit the changed configuration, and deploy only with it`);
+  out.line(
+    `era ${view.incarnation + 1} has begun in ${region}: commit the changed configuration, and deploy only with it`,
+  );
 }
 
 /** Pure. The variables of the new era. Every isolate and every object that starts with them ignores the lost home. */
-export function variablesFor(era: number, region: Region): Readonly<Record<string, string>> {
-  if (era > ERAS_MAX) throw new CliError(EXIT.failed, `a cluster can be recovered at most ${ERAS_MAX - 1} times`);
-  return { HALO_ERA: `${era}:${region}`, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
+export function variablesFor(incarnation: number, region: Region): Readonly<Record<string, string>> {
+  if (incarnation > INCARNATIONS_MAX)
+    throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
+  return { HALO_INCARNATION: `${incarnation}:${region}`, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
 }
 
-function copiesIn(session: Session, region: Region): Promise<CopiesView> {
-  const path = `/admin/v1/copies?region=${region}`;
-  return session.admin().then((admin) => admin.read(path, copiesSchema, { signal: session.signal }));
+function standbysIn(session: Session, region: Region): Promise<StandbysView> {
+  const path = `/admin/v1/standbys?region=${region}`;
+  return session.admin().then((admin) => admin.read(path, standbysSchema, { signal: session.signal }));
 }
 
 const COLUMNS = [
@@ -70,7 +73,7 @@ const COLUMNS = [
   { title: "MISSING AT MOST" },
 ] as const;
 
-function printCopies({ out }: Session, { atMs, copies, slotsAtRisk }: CopiesView): void {
+function printStandbys({ out }: Session, { atMs, copies, slotsAtRisk }: StandbysView): void {
   const rows = copies.map(({ shard, index, keys, writtenMs }) =>
     index === 0
       ? [shard, "-", "-", { text: "nothing is there", paint: out.paint("red") }, "everything, if it was ever written"]
@@ -82,7 +85,7 @@ function printCopies({ out }: Session, { atMs, copies, slotsAtRisk }: CopiesView
 }
 
 /** Pure. Names the slots about which the copies disagree, by the shard that will own them. */
-function slotsAtRiskText(slots: CopiesView["slotsAtRisk"]): string {
+function slotsAtRiskText(slots: StandbysView["slotsAtRisk"]): string {
   const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
     ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
   );
@@ -95,14 +98,14 @@ function missingText(ms: number): string {
 }
 
 /** Pure. Throws if the region has no data at all: a new home without any is certainly a mistake. */
-export function refuseWithoutCopies({ copies }: Pick<CopiesView, "copies">, region: Region): void {
+export function refuseWithoutStandbys({ copies }: Pick<StandbysView, "copies">, region: Region): void {
   if (copies.some(({ index }) => index > 0)) return;
   const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
   throw new CliError(EXIT.notFound, `${region} has no copy of any shard: ${advice}`);
 }
 
 /** Pure. What may be lost at most, for the question. */
-export function lossText({ atMs, copies }: Pick<CopiesView, "atMs" | "copies">): string {
+export function lossText({ atMs, copies }: Pick<StandbysView, "atMs" | "copies">): string {
   const empty = copies.filter(({ index }) => index === 0);
   const lateMs = Math.max(0, ...copies.filter(({ index }) => index > 0).map(({ writtenMs }) => atMs - writtenMs));
   const writes = `the writes of the last ${formatDuration(lateMs)}`;
@@ -128,7 +131,7 @@ async function change(
 }
 
 /** Always set. The others already have the right value if they are absent. */
-const NEEDED: readonly string[] = ["HALO_ERA", "HALO_HOME"];
+const NEEDED: readonly string[] = ["HALO_INCARNATION", "HALO_HOME"];
 
 /** Pure. The changes of the configuration that begin the new era. */
 export function changesFor(

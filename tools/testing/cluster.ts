@@ -8,7 +8,7 @@ import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import { pack, unpack } from "../../durable/wire/codec.ts";
 import { RoundRobin } from "../../routing/balancing/load-balancer.ts";
 import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
-import { foundingTopologyOf } from "../../routing/topology/bootstrap-topology.ts";
+import { bootstrapTopologyOf } from "../../routing/topology/bootstrap-topology.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
 import { readSettings } from "../../settings/read.ts";
@@ -33,7 +33,7 @@ export function createCluster(clock: SkippingClock): HaloBinding {
   if (!read.ok) throw new Error(read.problems.join("; "));
   const { settings } = read;
   const config = edgeConfigOf(settings);
-  const topology = foundingTopologyOf(config.cluster);
+  const topology = bootstrapTopologyOf(config.cluster);
   const app = createApp({
     config,
     port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),

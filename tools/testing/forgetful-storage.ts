@@ -57,7 +57,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     records: () => [],
     heads: () => [],
     headsAfter: () => [],
-    marks: () => [],
+    shardMetadata: () => [],
     condemn: unused,
     stageRows: unused,
     saveCheckpoint: unused,

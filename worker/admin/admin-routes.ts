@@ -16,8 +16,6 @@ import {
   backgroundReplySchema,
   backgroundSchema,
   clusterViewSchema,
-  copiesQuerySchema,
-  copiesSchema,
   costSchema,
   eventsQuerySchema,
   exportQuerySchema,
@@ -31,6 +29,8 @@ import {
   slotsViewSchema,
   slowLogQuerySchema,
   slowLogSchema,
+  standbysQuerySchema,
+  standbysSchema,
   transferReplySchema,
   transferSchema,
   verifyRequestSchema,
@@ -48,7 +48,7 @@ import { handleMetrics, METRICS_PATH } from "./routes/metrics.ts";
 import { handleRegions, REGIONS_PATH } from "./routes/regions.ts";
 import { handleReplace, handleTransfer, REPLACE_PATH, TRANSFER_PATH } from "./routes/shards.ts";
 import { handleSlowLog, SLOW_LOG_PATH } from "./routes/slow-log.ts";
-import { COPIES_PATH, handleCopies } from "./routes/standbys.ts";
+import { handleStandbys, STANDBYS_PATH } from "./routes/standbys.ts";
 import {
   handleMovesCancel,
   handleTopology,
@@ -285,16 +285,16 @@ export const ADMIN_ROUTES: readonly Route[] = [
     },
   },
   {
-    path: COPIES_PATH,
+    path: STANDBYS_PATH,
     methods: {
       GET: {
-        handle: handleCopies,
-        id: "readCopies",
+        handle: handleStandbys,
+        id: "readStandbys",
         summary: "What a region has of every shard, for the case that the home is lost",
         scope: OBSERVING,
         headers: [],
-        query: copiesQuerySchema,
-        replies: { 200: { description: "The copies", body: copiesSchema } },
+        query: standbysQuerySchema,
+        replies: { 200: { description: "The copies", body: standbysSchema } },
         problems: ["malformed-query", "unavailable"],
       },
     },

@@ -328,13 +328,13 @@ export const slowLogSchema = named(
 );
 export type SlowLogView = z.infer<typeof slowLogSchema>;
 
-export const copiesQuerySchema = z.strictObject({ region: z.enum(STANDBY_REGIONS) });
+export const standbysQuerySchema = z.strictObject({ region: z.enum(STANDBY_REGIONS) });
 
-export const copiesSchema = named(
-  "Copies",
+export const standbysSchema = named(
+  "Standbys",
   z.object({
     atMs: time,
-    era: z.int().meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" }),
+    incarnation: z.int().meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" }),
     epoch: z.int().meta({ description: "The newest topology that the copies or this edge know" }),
     slotsAtRisk: z.array(z.object({ slot: z.int(), owner: shardNumber })).meta({
       description: "Slots that moved shortly before the loss and may lack data, each with its owner after a recovery",
@@ -349,7 +349,7 @@ export const copiesSchema = named(
     ),
   }),
 );
-export type CopiesView = z.infer<typeof copiesSchema>;
+export type StandbysView = z.infer<typeof standbysSchema>;
 
 const dollars = z.number().meta({ description: "US dollars at list prices" });
 export const costSchema = named(

@@ -9,7 +9,7 @@ import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
 import { type KeyName, parseKey } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
 import type { Principal, Scope } from "../../settings/principal.ts";
-import type { BatchAnswer, BatchOperation, Forbidden, ShardClient, Wanted } from "../shards/operations.ts";
+import type { BatchAnswer, BatchOperation, Forbidden, ShardCallOptions, ShardClient } from "../shards/operations.ts";
 
 /**
  * Kinds of keys that only Halo itself uses. Data requests cannot name them. If a bug lets such a request through, it is
@@ -134,7 +134,7 @@ function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | unde
 async function guardedBatch(
   client: Pick<ShardClient, "batch">,
   operations: readonly BatchOperation[],
-  wanted: Wanted,
+  wanted: ShardCallOptions,
   judge: (operation: BatchOperation) => Forbidden | undefined,
 ): Promise<BatchAnswer> {
   const refusals = operations.map(judge);

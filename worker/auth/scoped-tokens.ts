@@ -22,9 +22,16 @@ export interface ScopedToken {
 export const SECRET_CHARS_MIN = 32;
 export const SCOPED_TOKEN = new RegExp(`^halo_[a-z0-9-]{1,32}_[A-Za-z0-9_-]{${SECRET_CHARS_MIN},256}$`);
 
-export function scopedTokenOf({ id, sha256, expires, ratePerSecond, quotaPerDay, ...rights }: TokenEntry): ScopedToken {
+export function scopedTokenOf({
+  id,
+  sha256,
+  expires,
+  ratePerSecond,
+  quotaPerDay,
+  ...permissions
+}: TokenEntry): ScopedToken {
   return {
-    principal: principalWith({ id: `token:${id}`, kind: "token", ...rights }),
+    principal: principalWith({ id: `token:${id}`, kind: "token", ...permissions }),
     sha256,
     expiresMs: expires === undefined ? undefined : Date.parse(expires),
     ratePerSecond,

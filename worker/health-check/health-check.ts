@@ -12,7 +12,7 @@
 
 import type {
   DivergedShard,
-  SweepRecord,
+  HealthCheckRecord,
   UnderReplicatedShard,
   UnreachableReplica,
 } from "../../durable/wire/health-protocol.ts";
@@ -36,7 +36,7 @@ import { nextSeparation, type Replacement } from "./separation.ts";
  * Maximum number of shards that one sweep asks. With five replicas per shard these are 320 calls. One invocation may
  * make 10,000.
  */
-export const SWEEP_SHARDS_MAX = 64;
+export const HEALTH_CHECK_SHARDS_MAX = 64;
 /**
  * Number of shards that are asked at the same time. This keeps the sweep well below the number of connections that an
  * isolate may have open.
@@ -47,16 +47,16 @@ const SHARDS_AT_ONCE = 2;
  */
 export const REPLACE_COOLDOWN_MS = 600_000;
 
-export interface SweepPorts {
+export interface HealthCheckPorts {
   now(): number;
   topology(): Promise<Topology>;
   /** The result of the previous sweep. Undefined before the first one. */
-  lastRecord(): Promise<SweepRecord | undefined>;
-  record(record: SweepRecord): Promise<void>;
+  lastRecord(): Promise<HealthCheckRecord | undefined>;
+  record(record: HealthCheckRecord): Promise<void>;
   /** Asks a replica for its status. Undefined if the replica does not answer in time. Never rejects. */
   status(replica: ReplicaView): Promise<ReplicaStatus | undefined>;
-  /** Whether `witness` reaches the member of its shard with this id. Never rejects. */
-  reaches(witness: ReplicaView, member: string): Promise<boolean>;
+  /** Whether `probe` reaches the member of its shard with this id. Never rejects. */
+  reaches(probe: ReplicaView, member: string): Promise<boolean>;
   /**
    * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
    * Returns true once it holds no data. May be repeated. Never rejects.
@@ -68,12 +68,12 @@ export interface SweepPorts {
    */
   settleWiped(wiped: readonly RetiredReplica[]): Promise<void>;
   /** Wakes the shards that still have slots to give away, and `others`. Never rejects. */
-  rouse(topology: Topology, others: readonly number[]): Promise<void>;
+  wakeUp(topology: Topology, others: readonly number[]): Promise<void>;
   /** Publishes a replacement. Returns its epoch, or undefined if the change was refused. */
   replace(replacement: Replacement, epoch: number, conditions: ChangeConditions): Promise<number | undefined>;
 }
 
-export interface SweepOptions {
+export interface HealthCheckOptions {
   /** How long sweeps must have failed to reach a replica before it is replaced. 0: replicas are never replaced. */
   readonly replaceAfterMs: number;
   /** Minimum time between two replacements. Default: REPLACE_COOLDOWN_MS. */
@@ -86,7 +86,7 @@ interface Heard {
   readonly answers: ReadonlyMap<string, ReplicaStatus>;
 }
 
-export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<SweepRecord> {
+export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckOptions): Promise<HealthCheckRecord> {
   const view = new TopologyView(await ports.topology());
   const last = await ports.lastRecord();
   const { chosen, nextShard } = chooseShards(view, last?.nextShard ?? 0);
@@ -99,7 +99,7 @@ export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<S
   const isListed = ({ shard }: { readonly shard: number }) => view.shard(shard) !== undefined;
   const isKept = (kept: { readonly shard: number }) =>
     isListed(kept) && !chosen.some((asked) => asked.shard === kept.shard);
-  const found: SweepRecord = {
+  const found: HealthCheckRecord = {
     atMs: nowMs,
     epoch: view.epoch,
     nextShard,
@@ -116,7 +116,7 @@ export async function sweep(ports: SweepPorts, options: SweepOptions): Promise<S
   const wiping = await wipeRetired(ports, view.topology, heard, last?.nextWipe ?? 0);
   const unfinished = heard.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
   const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
-  if (isMoving || unfinished.length > 0) await ports.rouse(view.topology, unfinished);
+  if (isMoving || unfinished.length > 0) await ports.wakeUp(view.topology, unfinished);
   const record = { ...found, ...repaired, ...wiping };
   await ports.record(record);
   return record;
@@ -128,12 +128,12 @@ function hasOpenTransactions({ answers }: Heard): boolean {
 }
 
 function chooseShards({ shards }: TopologyView, from: number) {
-  const count = Math.min(shards.length, SWEEP_SHARDS_MAX);
+  const count = Math.min(shards.length, HEALTH_CHECK_SHARDS_MAX);
   const chosen = Array.from({ length: count }, (_, step) => shards[(from + step) % shards.length]);
   return { chosen: chosen.filter((shard) => shard !== undefined), nextShard: (from + count) % shards.length };
 }
 
-async function ask(ports: SweepPorts, shard: ShardView): Promise<Heard> {
+async function ask(ports: HealthCheckPorts, shard: ShardView): Promise<Heard> {
   const answers = new Map<string, ReplicaStatus>();
   await Promise.all(
     shard.replicas.map(async (replica) => {
@@ -144,7 +144,11 @@ async function ask(ports: SweepPorts, shard: ShardView): Promise<Heard> {
   return { shard, answers };
 }
 
-function unreachableIn({ shard, answers }: Heard, last: SweepRecord | undefined, nowMs: number): UnreachableReplica[] {
+function unreachableIn(
+  { shard, answers }: Heard,
+  last: HealthCheckRecord | undefined,
+  nowMs: number,
+): UnreachableReplica[] {
   return shard.replicas
     .filter(({ name }) => !answers.has(name))
     .map(({ name }) => ({
@@ -157,9 +161,9 @@ function unreachableIn({ shard, answers }: Heard, last: SweepRecord | undefined,
 /** Adds what the replicas have counted since the last sweep. This costs no row, because each sweep writes its record. */
 function trafficIn(
   heard: readonly Heard[],
-  last: SweepRecord | undefined,
+  last: HealthCheckRecord | undefined,
   nowMs: number,
-): Pick<SweepRecord, "traffic"> {
+): Pick<HealthCheckRecord, "traffic"> {
   const counted = heard.flatMap(({ answers }) => [...answers.values()].flatMap(({ traffic }) => traffic ?? []));
   const traffic = addedTraffic([...(last?.traffic === undefined ? [] : [last.traffic]), ...counted]);
   return traffic === undefined ? {} : { traffic: agedTraffic(traffic, nowMs) };
@@ -195,11 +199,11 @@ export const WIPES_MAX = 16;
  * halfway, the next sweep completes the work: wiping may be repeated, and only wiped objects leave the document.
  */
 async function wipeRetired(
-  ports: SweepPorts,
+  ports: HealthCheckPorts,
   { cluster, epoch, retired = [] }: Topology,
   heard: readonly Heard[],
   from: number,
-): Promise<Pick<SweepRecord, "unwiped" | "nextWipe">> {
+): Promise<Pick<HealthCheckRecord, "unwiped" | "nextWipe">> {
   const left = heard
     .filter(({ shard, answers }) => haveFormerLeft(shard, answers))
     .map(({ shard: { shard, former = [] } }) => ({ shard, epoch, replicas: former }));
@@ -221,11 +225,11 @@ async function wipeRetired(
 
 /** Replaces one replica at most. Returns what this adds to the record. */
 async function maybeRepair(
-  ports: SweepPorts,
-  { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS }: SweepOptions,
-  found: SweepRecord,
+  ports: HealthCheckPorts,
+  { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS }: HealthCheckOptions,
+  found: HealthCheckRecord,
   heard: readonly Heard[],
-): Promise<Pick<SweepRecord, "replaced" | "separated">> {
+): Promise<Pick<HealthCheckRecord, "replaced" | "separated">> {
   const { atMs, replaced, separated } = found;
   const kept = separated === undefined ? {} : { separated };
   if (replaced !== undefined && atMs - replaced.atMs < cooldownMs) return kept;
@@ -236,10 +240,10 @@ async function maybeRepair(
 
 /** Replaces a replica that shares its isolate with another one of its shard. Leaves shards alone that lack voters. */
 async function maybeSeparate(
-  { replace }: SweepPorts,
-  { atMs, epoch, separated = [] }: SweepRecord,
+  { replace }: HealthCheckPorts,
+  { atMs, epoch, separated = [] }: HealthCheckRecord,
   heard: readonly Heard[],
-): Promise<Pick<SweepRecord, "replaced" | "separated"> | undefined> {
+): Promise<Pick<HealthCheckRecord, "replaced" | "separated"> | undefined> {
   for (const of of heard) {
     const { shard, replicas } = of.shard;
     const times = separated.find((before) => before.shard === shard)?.times ?? 0;
@@ -255,11 +259,11 @@ async function maybeSeparate(
 }
 
 async function maybeReplaceLost(
-  ports: SweepPorts,
+  ports: HealthCheckPorts,
   replaceAfterMs: number,
-  { atMs, epoch, unreachable }: SweepRecord,
+  { atMs, epoch, unreachable }: HealthCheckRecord,
   heard: readonly Heard[],
-): Promise<SweepRecord["replaced"]> {
+): Promise<HealthCheckRecord["replaced"]> {
   const due = unreachable
     .filter(({ sinceMs }) => atMs - sinceMs >= replaceAfterMs)
     .toSorted((left, right) => left.sinceMs - right.sinceMs);
@@ -267,10 +271,10 @@ async function maybeReplaceLost(
     const of = heard.find(({ shard }) => shard.replicas.some((replica) => replica.name === name));
     const lost = of?.shard.replicas.find((replica) => replica.name === name);
     if (of === undefined || lost === undefined || !(await hasMajority(ports, of))) continue;
-    const witness = of.shard.replicas.find((replica) => of.answers.has(replica.name));
+    const probe = of.shard.replicas.find((replica) => of.answers.has(replica.name));
     // Replaces the lost replica only if another replica does not reach it either. Otherwise the sweep itself is cut
     // off.
-    if (witness === undefined || (await ports.reaches(witness, memberId(lost)))) continue;
+    if (probe === undefined || (await ports.reaches(probe, memberId(lost)))) continue;
     const region = successorRegion(lost, of.shard, heard);
     const inEpoch = await ports.replace({ shard: of.shard.shard, replica: lost.replica, region }, epoch, {
       onlyOfTheDead: true,
@@ -286,7 +290,7 @@ async function maybeReplaceLost(
  * Whether a majority of the listed replicas and a majority of the voters answer; the two sets differ while members
  * change. If too few listed replicas are left, the voters that are no longer listed may still make up a majority.
  */
-async function hasMajority({ status }: SweepPorts, { shard, answers }: Heard): Promise<boolean> {
+async function hasMajority({ status }: HealthCheckPorts, { shard, answers }: Heard): Promise<boolean> {
   const voters = newestStatus(answers)?.voters ?? [];
   const answering = shard.replicas.filter(({ name }) => answers.has(name));
   const voting = answering.filter((replica) => voters.includes(memberId(replica)));

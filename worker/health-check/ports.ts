@@ -7,32 +7,32 @@ import type { HaloEnv } from "../../durable/wire/stubs/namespaces.ts";
 import {
   ANSWER_DEADLINE_MS,
   changeTopology,
-  rouseSources,
   statusOn,
   stubOf,
+  wakeSources,
 } from "../../durable/wire/stubs/topology-admin.ts";
-import type { SweepPorts } from "./health-check.ts";
+import type { HealthCheckPorts } from "./health-check.ts";
 
-export function sweepPorts(env: HaloEnv, cluster: string): SweepPorts {
+export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPorts {
   const directory = createDirectoryClient(env, cluster);
   const timers = createTimers();
   const call = <T>(answer: Promise<T>) => inTime(answer, ANSWER_DEADLINE_MS, timers);
   return {
     now: () => timers.now(),
     topology: () => directory.read(),
-    lastRecord: async () => (await directory.health()).sweep,
+    lastRecord: async () => (await directory.health()).healthCheck,
     record: (record) => {
       for (const found of record.diverged ?? [])
         console.error(JSON.stringify({ event: "replicas_diverged", ...found }));
-      return directory.noteSweep(record);
+      return directory.noteHealthCheck(record);
     },
     status: statusOn(env, timers, { wantsStates: true, takesTraffic: true }),
-    reaches: async (witness, member) => (await call(stubOf(env, witness).reaches(witness.name, member))) === true,
+    reaches: async (probe, member) => (await call(stubOf(env, probe).reaches(probe.name, member))) === true,
     wipe: async (replica, epoch) => (await call(stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
     settleWiped: async (wiped) => {
       await directory.settleWiped(wiped);
     },
-    rouse: (topology, others) => rouseSources(env, topology, others),
+    wakeUp: (topology, others) => wakeSources(env, topology, others),
     replace: async (replacement, epoch, conditions) => {
       const change = { kind: "replace_replica", ...replacement } as const;
       const reply = await changeTopology(env, cluster, change, epoch, conditions);

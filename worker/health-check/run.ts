@@ -4,17 +4,17 @@ import { VERSION } from "../../common/version.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
 import { edgeConfigOf } from "../config.ts";
 import { Overheard, pushReplicas } from "../telemetry/replica-push.ts";
-import { sweep } from "./health-check.ts";
-import { sweepPorts } from "./ports.ts";
+import { healthCheck } from "./health-check.ts";
+import { healthCheckPorts } from "./ports.ts";
 
 /** Asks every replica for its status, and replaces those that have been gone for too long. */
-export async function runSweep(env: Variables): Promise<void> {
+export async function runHealthCheck(env: Variables): Promise<void> {
   const read = readSettings(env);
   if (!read.ok) throw new Error(read.problems.join("; "));
   const { cluster, telemetry } = edgeConfigOf(read.settings);
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
-  const heard = new Overheard(sweepPorts(env, cluster.cluster));
-  const { unreachable, underReplicated, replaced } = await sweep(heard.ports, { replaceAfterMs });
+  const heard = new Overheard(healthCheckPorts(env, cluster.cluster));
+  const { unreachable, underReplicated, replaced } = await healthCheck(heard.ports, { replaceAfterMs });
   const found = { unreachable: unreachable.length, underReplicated: underReplicated.length, replaced };
   const { otlp } = telemetry;
   const deps = {
@@ -23,5 +23,5 @@ export async function runSweep(env: Variables): Promise<void> {
     fetch: (url: string, init: RequestInit) => fetch(url, init),
   };
   const isPushed = otlp === undefined ? undefined : await pushReplicas({ ...deps, otlp }, heard.reports, Date.now());
-  console.log(JSON.stringify({ event: "sweep", ...found, pushed: isPushed }));
+  console.log(JSON.stringify({ event: "healthCheck", ...found, pushed: isPushed }));
 }

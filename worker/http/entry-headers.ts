@@ -15,11 +15,11 @@ import { SERVED_BY, servedBy } from "./served-by.ts";
 const REQUEST_HEADERS_OF_THE_VALUE = "Authorization, Halo-Namespace";
 
 /**
- * The answer that the headers describe. `copyAgeMs`: the age of the copy at the edge that has answered. Absent: a
+ * The answer that the headers describe. `nearCacheAgeMs`: the age of the copy at the edge that has answered. Absent: a
  * replica has answered.
  */
 export interface FoundAnswer extends Pick<ReadOk, "entry" | "level" | "clockMs" | "from"> {
-  readonly copyAgeMs?: number | undefined;
+  readonly nearCacheAgeMs?: number | undefined;
 }
 
 export function entryHeaders(answer: FoundAnswer): Record<string, string> {
@@ -55,14 +55,14 @@ export function commonHeaders(level: ConsistencyLevel, entry: ReadEntry | undefi
 }
 
 /** Returns the headers that differ from reply to reply, without those for extras. */
-export function ownHeaders({ entry, clockMs, from, copyAgeMs }: FoundAnswer): Record<string, string> {
-  const by = copyAgeMs === undefined ? servedBy(from) : `${servedBy(from)}, l1=${copyAgeMs}`;
+export function ownHeaders({ entry, clockMs, from, nearCacheAgeMs }: FoundAnswer): Record<string, string> {
+  const by = nearCacheAgeMs === undefined ? servedBy(from) : `${servedBy(from)}, nearCache=${nearCacheAgeMs}`;
   if (entry === undefined) return { [SERVED_BY]: by };
   return {
     ETag: entityTag(entry.version),
     "Last-Modified": formatHttpDate(entry.modifiedMs),
     // The age of the copy is rounded up, so that a cache never counts the value as fresh for too long.
-    Age: String(ageSeconds(entry, clockMs) + Math.ceil((copyAgeMs ?? 0) / 1_000)),
+    Age: String(ageSeconds(entry, clockMs) + Math.ceil((nearCacheAgeMs ?? 0) / 1_000)),
     [SERVED_BY]: by,
   };
 }

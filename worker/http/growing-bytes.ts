@@ -1,11 +1,11 @@
 // Pure. Collects bytes that arrive in pieces. It copies them, because keeping the pieces could take far more memory: a
 // piece may be a single byte in a buffer of several kilobytes.
 
-const ROOM_MIN_BYTES = 1_024;
+const CAPACITY_MIN_BYTES = 1_024;
 const NOTHING = new Uint8Array(0);
 
 export class GrowingBytes {
-  #room: Uint8Array<ArrayBuffer> = NOTHING;
+  #capacity: Uint8Array<ArrayBuffer> = NOTHING;
   #length = 0;
   readonly #lengthMax: number;
 
@@ -22,23 +22,23 @@ export class GrowingBytes {
   add(piece: Uint8Array): Uint8Array {
     const taken = piece.subarray(0, this.#lengthMax - this.#length);
     const length = this.#length + taken.byteLength;
-    if (length > this.#room.byteLength) {
-      const room = new Uint8Array(
-        Math.min(this.#lengthMax, Math.max(ROOM_MIN_BYTES, length, 2 * this.#room.byteLength)),
+    if (length > this.#capacity.byteLength) {
+      const capacity = new Uint8Array(
+        Math.min(this.#lengthMax, Math.max(CAPACITY_MIN_BYTES, length, 2 * this.#capacity.byteLength)),
       );
-      room.set(this.#room.subarray(0, this.#length));
-      this.#room = room;
+      capacity.set(this.#capacity.subarray(0, this.#length));
+      this.#capacity = capacity;
     }
-    this.#room.set(taken, this.#length);
+    this.#capacity.set(taken, this.#length);
     this.#length = length;
     return piece.subarray(taken.byteLength);
   }
 
   /** Returns all collected bytes in a buffer of their own, and starts again with none. */
   take(): Uint8Array<ArrayBuffer> {
-    const [room, length] = [this.#room, this.#length];
-    this.#room = NOTHING;
+    const [capacity, length] = [this.#capacity, this.#length];
+    this.#capacity = NOTHING;
     this.#length = 0;
-    return length === room.byteLength ? room : room.slice(0, length);
+    return length === capacity.byteLength ? capacity : capacity.slice(0, length);
   }
 }

@@ -9,7 +9,7 @@
 //
 // New members may be added, so readers must ignore names that they do not know.
 
-import type { LogPlace } from "../../durable/wire/commands.ts";
+import type { ShardPosition } from "../../durable/wire/commands.ts";
 import type { Provenance, ReplicaRole } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";
@@ -39,7 +39,7 @@ export function parseServedBy(header: string): Provenance | undefined {
 }
 
 /** Returns one position, or none if the text is malformed. */
-function placeIn(text: string): readonly LogPlace[] {
+function placeIn(text: string): readonly ShardPosition[] {
   const found = PLACE.exec(text);
   return found === null ? [] : [{ shard: Number(found[1]), index: Number(found[2]) }];
 }

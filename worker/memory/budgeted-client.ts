@@ -19,8 +19,8 @@ import {
   REPLY_VALUE_BYTES_MAX,
   type ScanPage,
   type ScanQuery,
+  type ShardCallOptions,
   type ShardClient,
-  type Wanted,
   type WriteResult,
 } from "../shards/operations.ts";
 import { weakest } from "../shards/shard-answers.ts";
@@ -100,11 +100,11 @@ async function batchWithin(
   client: ShardClient,
   memory: RequestMemory,
   operations: readonly BatchOperation[],
-  wanted: Wanted,
+  wanted: ShardCallOptions,
 ): Promise<BatchAnswer> {
   const returning = operations.filter(returnsValue);
   if (returning.length === 0) return client.batch(operations, wanted);
-  const send = async (sent: readonly BatchOperation[], options: Wanted, replyBytesMax: number) => {
+  const send = async (sent: readonly BatchOperation[], options: ShardCallOptions, replyBytesMax: number) => {
     const batch = () => client.batch(sent, { ...options, replyBytesMax });
     const answer = await reserving(memory, replyBytesMax, batch, ({ items }) => sum(items, bytesOfItem));
     return "status" in answer ? { items: sent.map(() => answer), from: [], level: undefined, clockMs: 0 } : answer;
@@ -123,7 +123,7 @@ async function batchWithin(
   });
   if (first.againBytes === 0) return first.answer;
   // The gets of a batch see its writes, so after writes they go to the leader.
-  const options: Wanted = returning.length === operations.length ? wanted : { ...wanted, level: "strong" };
+  const options: ShardCallOptions = returning.length === operations.length ? wanted : { ...wanted, level: "strong" };
   return withGets(first.answer, await send(returning, options, first.againBytes), operations);
 }
 

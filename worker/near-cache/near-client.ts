@@ -1,4 +1,4 @@
-// L1: a shard client that keeps copies of hot keys. The replicas say which keys are hot. Copies answer only reads below
+// NearCache: a shard client that keeps copies of hot keys. The replicas say which keys are hot. Copies answer only reads below
 // `strong`, and only as long as serving.ts allows. A read of any other key costs one extra look-up.
 //
 //   read ──▶ hot? ──no──▶ shard ──"it is hot"──▶ keep
@@ -19,18 +19,18 @@ import type { ClientRead, ReadResult, ShardClient } from "../shards/operations.t
 import type { Timers } from "../shards/ports.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { CallCounts } from "../telemetry/edge-metrics.ts";
-import { type CopyOrigin, mayServe, SHARED_SKEW_MS } from "./serving.ts";
+import { mayServe, type NearCacheOrigin, SHARED_SKEW_MS } from "./serving.ts";
 
 /** The most bytes of copies in one isolate, whose many requests share 128 MB of memory. */
-export const L1_BYTES_MAX = 8 * 1024 * 1024;
+export const NEAR_CACHE_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * The largest value to keep. A larger one would displace many others, and sending it again costs less than keeping it.
  */
-export const L1_VALUE_BYTES_MAX = 256 * 1024;
+export const NEAR_CACHE_VALUE_BYTES_MAX = 256 * 1024;
 /** The most keys that this isolate remembers as hot. */
-export const HOT_MARKS_MAX = 1_024;
+export const HOT_KEYS_MAX = 1_024;
 /** How long a key stays hot in this isolate after a replica has last called it hot. */
-export const HOT_MARK_MS = 2_000;
+export const HOT_KEY_MS = 2_000;
 /**
  * The shortest time for which a read waits while another request fetches the copy. After that, it asks a replica
  * itself, because the other request may have ended, and its fetch with it. If answers take longer, the read waits
@@ -44,22 +44,22 @@ export const JOIN_WAIT_MS = 250;
 const JOIN_LOOK_MS = 2;
 const JOIN_LOOK_MS_MAX = 32;
 /** The estimated memory of a copy, apart from its key and value. */
-const COPY_OVERHEAD_BYTES = 1_024;
+const ENTRY_OVERHEAD_BYTES = 1_024;
 /**
  * The balance policy for hot keys. The default policy would send all their reads to the nearest replica, and overload
  * it.
  */
 const HOT_BALANCE: BalancePolicy = "p2c";
 
-export interface Copy extends CopyOrigin {
+export interface NearCacheEntry extends NearCacheOrigin {
   readonly answer: ReadOk;
 }
 
 /** Copies that the isolates of one data centre share. If this cache fails, the read asks a replica. */
-export interface SharedCopies {
-  get(key: string): Promise<Copy | undefined>;
+export interface SharedNearCache {
+  get(key: string): Promise<NearCacheEntry | undefined>;
   /** Resolves when the copy is stored. Callers need not wait for that. */
-  put(key: string, copy: Copy): Promise<void>;
+  put(key: string, copy: NearCacheEntry): Promise<void>;
   delete(key: string): Promise<void>;
 }
 
@@ -68,16 +68,16 @@ export interface NearClientDeps {
   readonly timers: Timers;
   now(): number;
   /** The copies of the data centre. Absent: copies stay in this isolate. */
-  readonly shared?: SharedCopies | undefined;
+  readonly shared?: SharedNearCache | undefined;
   /** Keeps the work going after the request has been answered. */
   background(work: Promise<unknown>): void;
   /** Counts answers from copies, for the metrics; absent: they are not exported. */
-  readonly counts?: Pick<CallCounts, "copiesServed"> | undefined;
-  /** The greatest age at which a copy answers `eventual` reads. At most `COPY_MS_MAX`. */
+  readonly counts?: Pick<CallCounts, "nearCacheHits"> | undefined;
+  /** The greatest age at which a copy answers `eventual` reads. At most `NEAR_CACHE_AGE_MS_MAX`. */
   readonly eventualMs: number;
 }
 
-interface HotMark {
+interface HotKey {
   untilMs: number;
   /**
    * Copies from reads that began at this time or earlier are not served, because the key may have been written since.
@@ -135,11 +135,11 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
 class NearReads {
   readonly #client: ShardClient;
   readonly #deps: NearClientDeps;
-  readonly #copies = new LRUCache<string, Copy>({
-    maxSize: L1_BYTES_MAX,
-    sizeCalculation: ({ answer }, key) => (answer.entry?.size ?? 0) + 2 * key.length + COPY_OVERHEAD_BYTES,
+  readonly #copies = new LRUCache<string, NearCacheEntry>({
+    maxSize: NEAR_CACHE_BYTES_MAX,
+    sizeCalculation: ({ answer }, key) => (answer.entry?.size ?? 0) + 2 * key.length + ENTRY_OVERHEAD_BYTES,
   });
-  readonly #marks = new LRUCache<string, HotMark>({ max: HOT_MARKS_MAX });
+  readonly #hotKeys = new LRUCache<string, HotKey>({ max: HOT_KEYS_MAX });
   /** By shard: the log index of the write that was last acknowledged to this isolate. */
   readonly #written = new Map<number, number>();
   /** How long replicas take to answer reads of hot keys. */
@@ -155,22 +155,22 @@ class NearReads {
   /** Returns the result without a promise if a copy answers: a promise would cost as much as finding the copy. */
   read(read: ClientRead): ReadResult | Promise<ReadResult> {
     const beganMs = this.#deps.now();
-    const mark = this.#marks.get(read.key);
-    if (mark === undefined || beganMs >= mark.untilMs) return this.#ask(read, undefined);
-    if (mark.isUncacheable || !isPlain(read)) return this.#ask(read, mark);
-    return this.#fromCopy(read, mark, beganMs, beganMs) ?? this.#fetchOrJoin(read, mark, beganMs);
+    const hotKey = this.#hotKeys.get(read.key);
+    if (hotKey === undefined || beganMs >= hotKey.untilMs) return this.#ask(read, undefined);
+    if (hotKey.isUncacheable || !isPlain(read)) return this.#ask(read, hotKey);
+    return this.#fromCopy(read, hotKey, beganMs, beganMs) ?? this.#fetchOrJoin(read, hotKey, beganMs);
   }
 
   /** Fetches a copy, or waits for the request that is already fetching one. */
-  async #fetchOrJoin(read: ClientRead, mark: HotMark, beganMs: number): Promise<ReadResult> {
-    const waitMs = this.#answers.patienceMs(beganMs);
+  async #fetchOrJoin(read: ClientRead, hotKey: HotKey, beganMs: number): Promise<ReadResult> {
+    const waitMs = this.#answers.timeoutMs(beganMs);
     for (let lookMs = JOIN_LOOK_MS, nowMs = beganMs; ; lookMs = Math.min(2 * lookMs, JOIN_LOOK_MS_MAX)) {
-      if (mark.fetchingSinceMs === undefined || nowMs - mark.fetchingSinceMs >= waitMs)
-        return this.#fetchForAll(read, mark);
-      if (nowMs - beganMs >= waitMs) return this.#ask(read, mark);
+      if (hotKey.fetchingSinceMs === undefined || nowMs - hotKey.fetchingSinceMs >= waitMs)
+        return this.#fetchForAll(read, hotKey);
+      if (nowMs - beganMs >= waitMs) return this.#ask(read, hotKey);
       await this.#pause(lookMs);
       nowMs = this.#deps.now();
-      const answer = this.#fromCopy(read, mark, beganMs, nowMs);
+      const answer = this.#fromCopy(read, hotKey, beganMs, nowMs);
       if (answer !== undefined) return answer;
     }
   }
@@ -184,10 +184,10 @@ class NearReads {
   }
 
   drop(key: string): void {
-    const mark = this.#marks.peek(key);
-    if (mark === undefined) return;
-    mark.droppedMs = this.#deps.now();
-    mark.written = new Map(this.#written);
+    const hotKey = this.#hotKeys.peek(key);
+    if (hotKey === undefined) return;
+    hotKey.droppedMs = this.#deps.now();
+    hotKey.written = new Map(this.#written);
     this.#copies.delete(key);
     const { shared } = this.#deps;
     if (shared !== undefined) this.#deps.background(shared.delete(key).catch(ignore));
@@ -197,31 +197,37 @@ class NearReads {
     this.#allDroppedMs = this.#deps.now();
     this.#copies.clear();
     const written = new Map(this.#written);
-    for (const mark of this.#marks.values()) mark.written = written;
+    for (const hotKey of this.#hotKeys.values()) hotKey.written = written;
   }
 
-  #fromCopy(read: ClientRead, mark: HotMark, beganMs: number, nowMs: number): ReadResult | undefined {
+  #fromCopy(read: ClientRead, hotKey: HotKey, beganMs: number, nowMs: number): ReadResult | undefined {
     const copy = this.#copies.get(read.key);
-    return copy === undefined ? undefined : this.#answerOf(copy, read, mark, beganMs, nowMs);
+    return copy === undefined ? undefined : this.#answerOf(copy, read, hotKey, beganMs, nowMs);
   }
 
-  #answerOf(copy: Copy, read: ClientRead, mark: HotMark, beganMs: number, nowMs: number): ReadResult | undefined {
+  #answerOf(
+    copy: NearCacheEntry,
+    read: ClientRead,
+    hotKey: HotKey,
+    beganMs: number,
+    nowMs: number,
+  ): ReadResult | undefined {
     const { eventualMs, topology } = this.#deps;
     const { level, boundMs, after, slot } = read;
     const owner = topology.view.ownerOf(slot).shard;
     const wish = { level, boundMs, after, owner, epoch: topology.view.epoch, beganMs };
     if (!mayServe(copy, wish, nowMs, eventualMs)) return undefined;
-    mark.served += 1;
-    if (this.#deps.counts !== undefined) this.#deps.counts.copiesServed++;
-    return { ...copy.answer, level, copyAgeMs: Math.max(0, nowMs - copy.startedMs) };
+    hotKey.served += 1;
+    if (this.#deps.counts !== undefined) this.#deps.counts.nearCacheHits++;
+    return { ...copy.answer, level, nearCacheAgeMs: Math.max(0, nowMs - copy.startedMs) };
   }
 
   /** Fetches a copy. Other requests of this isolate wait for it. */
-  async #fetchForAll(read: ClientRead, mark: HotMark): Promise<ReadResult> {
+  async #fetchForAll(read: ClientRead, hotKey: HotKey): Promise<ReadResult> {
     const startedMs = this.#deps.now();
-    mark.fetchingSinceMs = startedMs;
-    const fetched = this.#fetch(read, mark, startedMs).finally(() => {
-      if (mark.fetchingSinceMs === startedMs) mark.fetchingSinceMs = undefined;
+    hotKey.fetchingSinceMs = startedMs;
+    const fetched = this.#fetch(read, hotKey, startedMs).finally(() => {
+      if (hotKey.fetchingSinceMs === startedMs) hotKey.fetchingSinceMs = undefined;
     });
     // If the client disconnects, the fetch must go on for the other requests.
     this.#deps.background(fetched.catch(ignore));
@@ -238,32 +244,32 @@ class NearReads {
     });
   }
 
-  async #fetch(read: ClientRead, mark: HotMark, startedMs: number): Promise<ReadResult> {
+  async #fetch(read: ClientRead, hotKey: HotKey, startedMs: number): Promise<ReadResult> {
     const shared = await this.#deps.shared?.get(read.key).catch(ignore);
     if (
       shared !== undefined &&
-      shared.startedMs > this.#droppedMs(mark) + SHARED_SKEW_MS &&
-      hasOwnWrites(shared, mark)
+      shared.startedMs > this.#droppedMs(hotKey) + SHARED_SKEW_MS &&
+      hasOwnWrites(shared, hotKey)
     ) {
-      const answer = this.#answerOf(shared, read, mark, startedMs, this.#deps.now());
+      const answer = this.#answerOf(shared, read, hotKey, startedMs, this.#deps.now());
       if (answer !== undefined) {
         this.#copies.set(read.key, shared);
         return answer;
       }
     }
-    return this.#ask(read, mark);
+    return this.#ask(read, hotKey);
   }
 
-  async #ask(read: ClientRead, mark: HotMark | undefined): Promise<ReadResult> {
+  async #ask(read: ClientRead, hotKey: HotKey | undefined): Promise<ReadResult> {
     const startedMs = this.#deps.now();
-    const asked = mark === undefined ? { ...read, alsoFor: 0 } : this.#hotRead(read, mark);
+    const asked = hotKey === undefined ? { ...read, alsoFor: 0 } : this.#hotRead(read, hotKey);
     const answer = await this.#client.read(asked);
     if (answer.status !== "ok") return answer;
     const { hot, tookMs: _, ...kept } = answer;
     if (hot === undefined) return answer;
     const nowMs = this.#deps.now();
     this.#answers.onAnswer(nowMs - startedMs, nowMs);
-    const marked = this.#mark(read.key);
+    const marked = this.#hotKey(read.key);
     // The answer to a special read may lack the value, or be staler than other reads allow. So it is not kept as a
     // copy.
     if (!isPlain(asked) || asked.omitValueOfVersions !== undefined) return answer;
@@ -278,23 +284,23 @@ class NearReads {
    * Returns the read to send for a hot key. It asks for the value even if this client already has it, because other
    * clients get the copy too.
    */
-  #hotRead(read: ClientRead, mark: HotMark): ClientRead {
-    const alsoFor = mark.served;
-    mark.served = 0;
+  #hotRead(read: ClientRead, hotKey: HotKey): ClientRead {
+    const alsoFor = hotKey.served;
+    hotKey.served = 0;
     const spread = { ...read, alsoFor, balance: read.balance ?? HOT_BALANCE };
-    return isPlain(read) && !mark.isUncacheable ? { ...spread, omitValueOfVersions: undefined } : spread;
+    return isPlain(read) && !hotKey.isUncacheable ? { ...spread, omitValueOfVersions: undefined } : spread;
   }
 
-  #mark(key: string): HotMark {
-    const untilMs = this.#deps.now() + HOT_MARK_MS;
-    const known = this.#marks.get(key);
+  #hotKey(key: string): HotKey {
+    const untilMs = this.#deps.now() + HOT_KEY_MS;
+    const known = this.#hotKeys.get(key);
     if (known !== undefined) {
       // The key was not hot for a while. Its value may have changed since then, and may now be worth keeping.
-      if (untilMs - known.untilMs > HOT_MARK_MS) known.isUncacheable = false;
+      if (untilMs - known.untilMs > HOT_KEY_MS) known.isUncacheable = false;
       known.untilMs = untilMs;
       return known;
     }
-    const mark: HotMark = {
+    const hotKey: HotKey = {
       untilMs,
       // Race: a write may have been acknowledged during this read. `drop` could not note that, because the key had no
       // mark yet. So the answer to this read is not kept.
@@ -304,24 +310,24 @@ class NearReads {
       isUncacheable: false,
       fetchingSinceMs: undefined,
     };
-    this.#marks.set(key, mark);
-    return mark;
+    this.#hotKeys.set(key, hotKey);
+    return hotKey;
   }
 
-  #keep(key: string, mark: HotMark, copy: Copy): void {
-    if (copy.startedMs <= this.#droppedMs(mark) || !hasOwnWrites(copy, mark)) return;
+  #keep(key: string, hotKey: HotKey, copy: NearCacheEntry): void {
+    if (copy.startedMs <= this.#droppedMs(hotKey) || !hasOwnWrites(copy, hotKey)) return;
     this.#copies.set(key, copy);
     const { shared } = this.#deps;
     if (shared !== undefined) this.#deps.background(shared.put(key, copy).catch(ignore));
   }
 
-  #droppedMs(mark: HotMark): number {
-    return Math.max(mark.droppedMs, this.#allDroppedMs);
+  #droppedMs(hotKey: HotKey): number {
+    return Math.max(hotKey.droppedMs, this.#allDroppedMs);
   }
 }
 
 /** Race: a read that began after a write may still have reached a follower that lacks it. */
-function hasOwnWrites({ shard, index }: Copy, { written }: HotMark): boolean {
+function hasOwnWrites({ shard, index }: NearCacheEntry, { written }: HotKey): boolean {
   return index >= (written.get(shard) ?? 0);
 }
 
@@ -332,7 +338,7 @@ function hasOwnWrites({ shard, index }: Copy, { written }: HotMark): boolean {
 function isCacheable({ entry }: ReadOk): boolean {
   if (entry === undefined) return true;
   const isWhole = entry.extras?.parts === undefined && entry.value !== undefined;
-  return isWhole && entry.isAccessDue !== true && entry.stale === undefined && entry.size <= L1_VALUE_BYTES_MAX;
+  return isWhole && entry.isAccessDue !== true && entry.stale === undefined && entry.size <= NEAR_CACHE_VALUE_BYTES_MAX;
 }
 
 /**

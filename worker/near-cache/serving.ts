@@ -1,12 +1,12 @@
-// Pure. Decides whether a copy in L1 may answer a read, so that every consistency level promises the same with L1 as
+// Pure. Decides whether a copy in NearCache may answer a read, so that every consistency level promises the same with NearCache as
 // without it. All times are milliseconds on the clock of the isolate.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { LogPosition } from "../../durable/wire/protocol.ts";
-import { COPY_MS_MAX } from "../../settings/near-cache-age.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { type Bookmark, epochOf } from "../http/bookmark.ts";
 
-export interface CopyOrigin extends LogPosition {
+export interface NearCacheOrigin extends LogPosition {
   readonly shard: number;
   /** The start of the read that fetched the copy. */
   readonly startedMs: number;
@@ -19,7 +19,7 @@ export interface CopyOrigin extends LogPosition {
 }
 
 /** The read to answer, and what this isolate knows about the topology. */
-export interface CopyWish {
+export interface NearCacheRead {
   readonly level: ConsistencyLevel;
   readonly boundMs?: number | undefined;
   readonly after?: Bookmark | undefined;
@@ -37,10 +37,11 @@ export interface CopyWish {
 export const SHARED_SKEW_MS = 250;
 
 /** Whether the copy may answer the read. `eventualMs`: the greatest age of a copy for `eventual` reads. */
-export function mayServe(copy: CopyOrigin, wish: CopyWish, nowMs: number, eventualMs: number): boolean {
+export function mayServe(copy: NearCacheOrigin, wish: NearCacheRead, nowMs: number, eventualMs: number): boolean {
   const ageMs = nowMs - copy.startedMs;
   // A negative age means that the clock was set back, so the real age is unknown.
-  if (ageMs < (copy.isShared ? -SHARED_SKEW_MS : 0) || ageMs > COPY_MS_MAX || nowMs >= copy.changesAtMs) return false;
+  if (ageMs < (copy.isShared ? -SHARED_SKEW_MS : 0) || ageMs > NEAR_CACHE_AGE_MS_MAX || nowMs >= copy.changesAtMs)
+    return false;
   switch (wish.level) {
     case "strong":
       return false;
@@ -59,7 +60,7 @@ export function mayServe(copy: CopyOrigin, wish: CopyWish, nowMs: number, eventu
  * Whether the copy includes everything that the session has seen. If the session has seen a newer topology than this
  * isolate, the answer is no, because the slot may have another owner.
  */
-function isSeenBy(copy: CopyOrigin, { after, owner, epoch }: CopyWish): boolean {
+function isSeenBy(copy: NearCacheOrigin, { after, owner, epoch }: NearCacheRead): boolean {
   if (copy.shard !== owner) return false;
   if (after === undefined) return true;
   return epochOf(after) <= epoch && copy.index >= (after.get(owner)?.index ?? 0);

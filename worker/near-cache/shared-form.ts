@@ -3,16 +3,17 @@
 //   | 4 bytes: length of the text | text of the copy, JSON | its value |
 
 import { pack, unpack } from "../../durable/wire/codec.ts";
-import type { Copy } from "./near-client.ts";
+import type { NearCacheEntry } from "./near-client.ts";
 
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
 
 /** A copy as the cache stores it. JSON has no infinity, so infinite times are left out. */
-type SharedCopy = Omit<Copy, "asOfMs" | "changesAtMs"> & Partial<Pick<Copy, "asOfMs" | "changesAtMs">>;
+type SharedEntry = Omit<NearCacheEntry, "asOfMs" | "changesAtMs"> &
+  Partial<Pick<NearCacheEntry, "asOfMs" | "changesAtMs">>;
 
-export function encodeCopy({ asOfMs, changesAtMs, ...copy }: Copy): Uint8Array {
-  const shared: SharedCopy = {
+export function encodeSharedEntry({ asOfMs, changesAtMs, ...copy }: NearCacheEntry): Uint8Array {
+  const shared: SharedEntry = {
     ...copy,
     ...(Number.isFinite(asOfMs) ? { asOfMs } : {}),
     ...(Number.isFinite(changesAtMs) ? { changesAtMs } : {}),
@@ -26,9 +27,9 @@ export function encodeCopy({ asOfMs, changesAtMs, ...copy }: Copy): Uint8Array {
   return bytes;
 }
 
-export function decodeCopy(bytes: Uint8Array): Copy {
+export function decodeSharedEntry(bytes: Uint8Array): NearCacheEntry {
   const valueAt = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
   const text = new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, valueAt));
-  const copy = unpack<SharedCopy>({ text, bytes: bytes.subarray(valueAt) });
+  const copy = unpack<SharedEntry>({ text, bytes: bytes.subarray(valueAt) });
   return { asOfMs: Number.NEGATIVE_INFINITY, changesAtMs: Number.POSITIVE_INFINITY, ...copy, isShared: true };
 }

@@ -8,7 +8,7 @@ import { type Exchange, inBackground } from "../../client/responses/exchange.ts"
 import { fieldsOf, ownReply } from "../../client/responses/reply.ts";
 import { acceptedCodings } from "../../client/responses/rules/forwarding.ts";
 import { cacheUrl } from "../../client/responses/rules/query.ts";
-import { wishesOf } from "../../client/responses/rules/reuse.ts";
+import { directivesOf } from "../../client/responses/rules/reuse.ts";
 import { problem } from "../../common/http/problem.ts";
 import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../../common/http/response-keys.ts";
 import { RESPONSES_CALLER } from "../../common/memory-budget.ts";
@@ -91,7 +91,7 @@ export class CachingProxy {
       method: request.method,
       fields,
       codings: acceptedCodings(fields),
-      wishes: wishesOf(fields),
+      wishes: directivesOf(fields),
       policy: { ...rule, waitUntil },
       store,
       takesRedirects: true,

@@ -1,6 +1,6 @@
 // The store of responses inside the edge.
 //
-// A key that this isolate has seen fresh is read from L1 or the nearest replica. Any other key is asked of the leader at
+// A key that this isolate has seen fresh is read from NearCache or the nearest replica. Any other key is asked of the leader at
 // once, which answers with the value or with the right to load it. So a miss takes one round trip to the home.
 
 import { LRUCache } from "lru-cache";
@@ -10,7 +10,7 @@ import {
   type BodyMemory,
   type Guard,
   LEASE_MS,
-  type Look,
+  type Lookup,
   type Retention,
   type Store,
 } from "../../client/responses/store.ts";
@@ -92,11 +92,11 @@ export class ShardStore implements Store {
     };
   }
 
-  async read(key: string): Promise<Look> {
+  async read(key: string): Promise<Lookup> {
     return lookOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
   }
 
-  async fill(key: string, waitMs: number): Promise<Look> {
+  async fill(key: string, waitMs: number): Promise<Lookup> {
     const { client } = this.#deps;
     const seen = this.#seen.get(key);
     if (seen !== undefined && Date.now() < seen.untilMs) {
@@ -185,12 +185,12 @@ export class ShardStore implements Store {
 }
 
 /** `known`: the record of the answer's version, which the answer then need not contain. */
-function lookOf(result: ReadResult, known?: CacheRecord): Look {
-  const { entry, clockMs, copyAgeMs = 0 } = accepted(result);
+function lookOf(result: ReadResult, known?: CacheRecord): Lookup {
+  const { entry, clockMs, nearCacheAgeMs = 0 } = accepted(result);
   if (entry === undefined) return { value: undefined };
   const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
   const record = known ?? decodeRecord(value as Bytes);
-  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + copyAgeMs - modifiedMs) } };
+  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + nearCacheAgeMs - modifiedMs) } };
 }
 
 function targetOf(key: string): KeyTarget {

@@ -2,7 +2,7 @@
 // that the handler of a read uses, so the same code answers both. Creating the platform's objects would take longer
 // than the rest of the read.
 
-import type { Bytes, HaloRequest, HaloResponse, Place } from "../../client/transport.ts";
+import type { Bytes, ClientLocation, HaloRequest, HaloResponse } from "../../client/transport.ts";
 
 /** Completes the path to a URL. Any host would do, because the edge only reads the path. */
 export const ORIGIN = "https://halo.internal";
@@ -46,9 +46,9 @@ export class PlainRequest {
   readonly body = null;
   readonly url: string;
   readonly headers: PlainHeaders;
-  readonly cf: Place | undefined;
+  readonly cf: ClientLocation | undefined;
 
-  constructor(path: string, fields: Fields, cf: Place | undefined) {
+  constructor(path: string, fields: Fields, cf: ClientLocation | undefined) {
     this.url = `${ORIGIN}${path}`;
     this.headers = new PlainHeaders(fields);
     this.cf = cf;
@@ -84,7 +84,7 @@ export class PlainReply {
   }
 }
 
-/** Returns a reply with a copy of the value, because the caller may change its bytes, and L1 may keep the original. */
+/** Returns a reply with a copy of the value, because the caller may change its bytes, and NearCache may keep the original. */
 export function plainReply(value: Uint8Array | undefined, headers: Readonly<Fields>): Response {
   const fields: Fields = {};
   for (const name in headers) fields[name.toLowerCase()] = headers[name] ?? "";

@@ -10,7 +10,7 @@ import type { MetricsDeps } from "../admin/routes/metrics.ts";
 import type { RegionsDeps } from "../admin/routes/regions.ts";
 import type { ShardAdminDeps } from "../admin/routes/shards.ts";
 import type { SlowLogDeps } from "../admin/routes/slow-log.ts";
-import type { CopiesDeps } from "../admin/routes/standbys.ts";
+import type { StandbysDeps } from "../admin/routes/standbys.ts";
 import type { StatusDeps } from "../admin/routes/status.ts";
 import type { TopologyDeps } from "../admin/routes/topology.ts";
 import type { TransferDeps } from "../admin/routes/transfer.ts";
@@ -29,7 +29,7 @@ export type EdgeDeps = KvDeps &
   AccessDeps &
   MetricsDeps &
   SlowLogDeps &
-  CopiesDeps &
+  StandbysDeps &
   RegionsDeps;
 export type Method = "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
 

@@ -58,12 +58,12 @@ async function discard(timers: Timers, body: ReadableStream<Uint8Array>): Promis
   const cancelTimer = timers.after(DISCARDING_MS_MAX, end);
   const holder = Symbol();
   try {
-    let room = new Uint8Array(takeLargeBuffer(holder) ? LARGE_BUFFER_BYTES : SMALL_BUFFER_BYTES);
+    let capacity = new Uint8Array(takeLargeBuffer(holder) ? LARGE_BUFFER_BYTES : SMALL_BUFFER_BYTES);
     for (let bytes = 0; bytes <= DISCARDED_BYTES_MAX; ) {
-      const read = await reader.read(room);
+      const read = await reader.read(capacity);
       if (read.done) return;
       bytes += read.value.byteLength;
-      room = new Uint8Array(read.value.buffer);
+      capacity = new Uint8Array(read.value.buffer);
     }
     end();
   } catch {

@@ -8,8 +8,8 @@ import {
   type BatchOperation,
   type FinalRefusal,
   REPLY_VALUE_BYTES_MAX,
+  type ShardCallOptions,
   VIEWS_MAX,
-  type Wanted,
 } from "./operations.ts";
 import { OVERTAKEN, weakest } from "./shard-answers.ts";
 import type { ShardBatchResult, ShardRequests } from "./shard-requests.ts";
@@ -25,7 +25,7 @@ export async function batchByShard(
   requests: ShardRequests,
   topology: TopologyHolder,
   operations: readonly BatchOperation[],
-  wanted: Wanted,
+  wanted: ShardCallOptions,
 ): Promise<BatchAnswer> {
   const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(OVERTAKEN);
   const from: Provenance[] = [];
@@ -68,7 +68,7 @@ async function askOwners(
   requests: ShardRequests,
   topology: TopologyHolder,
   open: readonly Placed[],
-  wanted: Wanted,
+  wanted: ShardCallOptions,
   bytesPerValue: number,
 ): Promise<readonly { group: readonly Placed[]; reply: ShardBatchResult; isOutdated: boolean }[]> {
   const { view } = topology;

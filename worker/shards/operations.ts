@@ -29,15 +29,15 @@ export interface Forbidden {
 }
 export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
 /**
- * The result of a read. `copyAgeMs`: the age of the copy at the edge that has answered. Absent: a replica has answered.
+ * The result of a read. `nearCacheAgeMs`: the age of the copy at the edge that has answered. Absent: a replica has answered.
  */
-export type ReadResult = (ReadOk & { readonly copyAgeMs?: number | undefined }) | FinalRefusal;
+export type ReadResult = (ReadOk & { readonly nearCacheAgeMs?: number | undefined }) | FinalRefusal;
 export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
 
 export type BatchOperation = GetOperation | BatchMutation;
 
 /** The options of an operation: how fresh the answer must be, how replicas are chosen, and how urgent it is. */
-export interface Wanted extends Omit<Freshness, "after"> {
+export interface ShardCallOptions extends Omit<Freshness, "after"> {
   /** For `session`: the log position that the answer must include, by shard. */
   readonly after?: ReadonlyMap<number, LogPosition> | undefined;
   /** The balance policy that the request names; absent: that of its namespace or of the deployment. */
@@ -76,7 +76,7 @@ export interface ScanPage {
   readonly level: ConsistencyLevel | undefined;
 }
 
-export interface ScanQuery extends Wanted {
+export interface ScanQuery extends ShardCallOptions {
   readonly namespace: string;
   readonly prefix: string;
   /** The row to start from. Absent: the first row. */
@@ -96,7 +96,7 @@ export interface ShardPurge {
 }
 
 /** The fields of a `FillRequest` that the edge chooses. */
-export interface FillWish {
+export interface FillOptions {
   readonly slot: number;
   readonly key: string;
   readonly leaseMs: number;
@@ -108,8 +108,8 @@ export interface FillWish {
 }
 
 export interface Operations {
-  batch(operations: readonly BatchOperation[], wanted: Wanted): Promise<BatchAnswer>;
-  fill(wish: FillWish): Promise<FillOk | FinalRefusal>;
+  batch(operations: readonly BatchOperation[], wanted: ShardCallOptions): Promise<BatchAnswer>;
+  fill(wish: FillOptions): Promise<FillOk | FinalRefusal>;
   scan(query: ScanQuery): Promise<ScanPage | FinalRefusal>;
   /** Returns the number of entries. It is no snapshot, because each page of each shard is counted at its own time. */
   count(query: Omit<ScanQuery, "start" | "limit" | "withValues">): Promise<number | FinalRefusal>;

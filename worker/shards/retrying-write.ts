@@ -8,7 +8,7 @@ import type { Timers } from "./ports.ts";
 /** The most retries of one write. Before each, the edge waits as long as the shard asks for, usually a second. */
 export const SHED_RETRIES_MAX = 10;
 
-export interface PatientWriter {
+export interface RetryingWriter {
   readonly client: { write(mutation: KeyMutation, options?: WriteOptions): Promise<WriteResult> };
   readonly timers: Timers;
   /** Returns a random number in [0, 1). */
@@ -16,7 +16,7 @@ export interface PatientWriter {
 }
 
 export async function writePatiently(
-  { client, timers, random }: PatientWriter,
+  { client, timers, random }: RetryingWriter,
   mutation: KeyMutation,
   options?: WriteOptions,
 ): Promise<WriteResult> {

@@ -21,7 +21,7 @@ import { boundOf, type CallContext, type CallPlan } from "./call/call-plan.ts";
 import type { GroupMember } from "./call/group-member.ts";
 import { ShardCall } from "./call/shard-call.ts";
 import type { ShardGroup } from "./call/shard-group.ts";
-import type { BatchOperation, FillWish, FinalRefusal, ShardPurge, Wanted } from "./operations.ts";
+import type { BatchOperation, FillOptions, FinalRefusal, ShardCallOptions, ShardPurge } from "./operations.ts";
 import type { OperationPort, ReplicaAddress } from "./ports.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
@@ -57,7 +57,7 @@ export type ShardBatchResult =
   | FinalRefusal
   | UnknownFate;
 
-export type ShardScan = Wanted &
+export type ShardScan = ShardCallOptions &
   Pick<ScanRequest, "namespace" | "prefix" | "start" | "limit" | "what" | "valueBytesMax">;
 
 export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
@@ -68,7 +68,7 @@ const NO_SLOT = -1;
  * How much longer a replica may take for a page of a scan than for a read. Asking another replica would repeat all the
  * work.
  */
-const SCAN_PATIENCE_MS = 1_000;
+const SCAN_TIMEOUT_MS = 1_000;
 
 /**
  * Makes the requests. Every method with a `view` ends as `unavailable` if a replica shows that the slot owners in
@@ -85,7 +85,7 @@ export class ShardRequests {
     shard: number,
     view: TopologyView,
     operations: readonly BatchOperation[],
-    wanted: Wanted,
+    wanted: ShardCallOptions,
     replyBytesMax: number,
   ): Promise<ShardBatchResult> {
     const { context, port } = this.#deps;
@@ -101,7 +101,7 @@ export class ShardRequests {
       ...plan,
       ...this.#target(shard, view),
       urgency: wanted.urgency,
-      doubted: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(doubted) } : reply),
+      suspected: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(suspected) } : reply),
       send: (address, epoch, remainingMs) =>
         port.batch(address, {
           ...wantedHeader(address, epoch, wanted),
@@ -121,7 +121,7 @@ export class ShardRequests {
       ...this.#readPlan(query, namespace),
       ...this.#target(shard, view),
       urgency: query.urgency,
-      waitsMs: SCAN_PATIENCE_MS,
+      waitsMs: SCAN_TIMEOUT_MS,
       send: (address, epoch) =>
         port.scan(address, {
           ...wantedHeader(address, epoch, query),
@@ -163,7 +163,7 @@ export class ShardRequests {
     return { shard, result };
   }
 
-  fill(wish: FillWish): Promise<FillOk | FinalRefusal> {
+  fill(wish: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
     return ShardCall.run<FillOk | FinalRefusal>(context, {
       slot: wish.slot,
@@ -192,7 +192,7 @@ export class ShardRequests {
   }
 
   #readPlan(
-    wanted: Wanted,
+    wanted: ShardCallOptions,
     namespace: string,
   ): Pick<CallPlan<never>, "order" | "boundMs" | "balance" | "isRepeatable" | "hedgeAfterMs"> {
     const { anyReplica, policyFor, hedgeAfterMs } = this.#deps;
@@ -228,11 +228,11 @@ function header(address: ReplicaAddress, epoch: number) {
   return { v: PROTOCOL_VERSION, to: address.name, epoch };
 }
 
-function wantedHeader(address: ReplicaAddress, epoch: number, { urgency, trace }: Wanted) {
+function wantedHeader(address: ReplicaAddress, epoch: number, { urgency, trace }: ShardCallOptions) {
   return { ...header(address, epoch), ...urgencyField(urgency), ...(trace === undefined ? {} : { trace }) };
 }
 
-function freshnessFor({ level, boundMs, after }: Wanted, shard: number): Freshness {
+function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number): Freshness {
   const isOfSession = level === "session" || level === "strong";
   return { level, boundMs, after: isOfSession ? after?.get(shard) : undefined };
 }
@@ -252,7 +252,7 @@ function slotSet(owners: readonly number[], shard: number, first: number): Uint8
  * Corrects an item of a batch that was sent twice. If the second attempt refused the item, the first may still have
  * applied it.
  */
-function doubted(item: BatchItem): BatchItem {
+function suspected(item: BatchItem): BatchItem {
   const isRefused = item.kind === "full" || item.kind === "not_done" || item.kind === "invalid";
   return isRefused ? { kind: "unknown", reason: item.reason } : item;
 }

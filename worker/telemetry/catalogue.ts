@@ -32,7 +32,7 @@ export const METRICS = {
     "From a request's arrival to its reply; the runtime's clock moves only with I/O, so code without waits takes 0",
   ),
   halo_edge_reads_total: counter(["result"], "Reads of single keys that found a value (hit) or none (miss)"),
-  halo_edge_copies_served_total: counter(
+  halo_edge_near_cache_hits_total: counter(
     [],
     "Reads answered from copies of hot keys in this isolate or its data centre",
   ),

@@ -28,7 +28,7 @@ interface RequestSeries {
   readonly durationMs: Histogram;
 }
 
-/** Counts that the shard client and L1 raise themselves. They are plain numbers, because every request raises some. */
+/** Counts that the shard client and NearCache raise themselves. They are plain numbers, because every request raises some. */
 export class CallCounts {
   first = 0;
   hedge = 0;
@@ -39,7 +39,7 @@ export class CallCounts {
   /** Calls that the replica or the platform shed. */
   overloaded = 0;
   keptBack = 0;
-  copiesServed = 0;
+  nearCacheHits = 0;
 }
 
 export interface BreakerView {
@@ -94,7 +94,7 @@ export class EdgeMetrics {
       set.add("halo_edge_calls_failed_total", { kind }, calls[kind]);
     }
     set.add("halo_edge_shed_total", {}, calls.keptBack);
-    set.add("halo_edge_copies_served_total", {}, calls.copiesServed);
+    set.add("halo_edge_near_cache_hits_total", {}, calls.nearCacheHits);
     for (const { shard, replica, state } of breakers) {
       set.add("halo_edge_breaker_state", { shard: `${shard}`, replica: `${replica}` }, BREAKER_VALUES[state]);
     }

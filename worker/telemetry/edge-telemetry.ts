@@ -316,7 +316,7 @@ function shardOf(response: Response | null): number | null {
  */
 function timed(response: Response, ms: number, trace?: ActiveTrace, { replicaMs, isCopy }: RequestNote = {}): Response {
   let said = `e;dur=${ms}`;
-  if (isCopy === true) said = `l1;dur=0, ${said}`;
+  if (isCopy === true) said = `nearCache;dur=0, ${said}`;
   else if (replicaMs !== undefined) said = `r;dur=${replicaMs}, ${said}`;
   if (trace !== undefined) said += `, trace;desc=${trace.traceId}`;
   response.headers.set(SERVER_TIMING, said);

@@ -8,7 +8,7 @@ import { resourceOf } from "../../common/telemetry/span-form.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
-import type { SweepPorts } from "../health-check/health-check.ts";
+import type { HealthCheckPorts } from "../health-check/health-check.ts";
 import { FamilySet } from "./families.ts";
 import { otlpMetrics } from "./otel-form.ts";
 import { addReplicas, type ShardReport } from "./replica-metrics.ts";
@@ -21,11 +21,11 @@ export const SHARDS_PER_PUSH = 16;
 
 /** Wraps the ports of a sweep, and keeps the statuses that it receives. */
 export class Overheard {
-  readonly ports: SweepPorts;
+  readonly ports: HealthCheckPorts;
   #view: TopologyView | undefined;
   readonly #answers = new Map<string, ReplicaStatus | undefined>();
 
-  constructor(ports: SweepPorts) {
+  constructor(ports: HealthCheckPorts) {
     this.ports = {
       ...ports,
       topology: async () => {

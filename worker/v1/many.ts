@@ -10,12 +10,12 @@ import { advanceFrom, type Bookmark, encodeBookmark } from "../http/bookmark.ts"
 import { parseNamespace } from "../http/namespace.ts";
 import { parseUrgency } from "../http/priority.ts";
 import type { ReplyHeaders } from "../router/replies.ts";
-import type { Wanted } from "../shards/operations.ts";
+import type { ShardCallOptions } from "../shards/operations.ts";
 import { type KvDeps, readBookmark, seenSoFar } from "./kv/kv-context.ts";
 
 export interface ManyRequest {
   readonly namespace: string;
-  readonly wanted: Wanted;
+  readonly wanted: ShardCallOptions;
   readonly bookmark: Bookmark | undefined;
 }
 

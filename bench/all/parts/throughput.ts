@@ -14,7 +14,7 @@ export const throughput: Part = {
   id: "throughput",
   title: "the paths beside the bare runtime",
   bars: [
-    bar("l1_hit_vs_constant", "L1 hit ÷ constant Worker", { least: 0.9 }),
+    bar("near_cache_hit_vs_constant", "NearCache hit ÷ constant Worker", { least: 0.9 }),
     bar("strong_get_vs_bare_read", "strong GET ÷ bare Map read in an object", { least: 0.95 }),
     bar("follower_get_vs_bare_read", "eventual GET ÷ bare Map read in an object", { least: 0.95 }),
     bar("put_vs_bare_row_write", "PUT, 3 replicas ÷ one unreplicated row", { least: 1.3 }),
@@ -26,11 +26,11 @@ export const throughput: Part = {
   estimate: ({ rounds, seconds, warmupSeconds }) => 40 + CONTENDERS * rounds * (seconds + warmupSeconds),
   async run(stage, size) {
     const halo = await stage.system("halo-1x3");
-    const [l1, l1Share] = tallied(await stage.path("l1_hit"), "l1=");
+    const [nearCache, nearCacheShare] = tallied(await stage.path("near_cache_hit"), "nearCache=");
     const [eventual, followerShare] = tallied(await stage.path("eventual_get"), "role=follower");
     const contenders = [
       await stage.path("constant"),
-      l1,
+      nearCache,
       await stage.path("constant_headers"),
       await stage.path("bare_read"),
       await stage.path("strong_get"),
@@ -45,11 +45,11 @@ export const throughput: Part = {
     const laps = await interleave(contenders, size, stage);
     // Shows what headers cost a Worker that only returns a constant.
     const headers = laps.spread("constant_headers", rps).median / laps.spread("constant", rps).median;
-    const l1Note = `${percent(l1Share())} of the reads from L1; a constant with the same headers ${headers.toFixed(2)} ×`;
+    const nearCacheNote = `${percent(nearCacheShare())} of the reads from NearCache; a constant with the same headers ${headers.toFixed(2)} ×`;
     return {
-      figures: { paths: laps.summary(), l1_share: l1Share(), follower_share: followerShare() },
+      figures: { paths: laps.summary(), near_cache_share: nearCacheShare(), follower_share: followerShare() },
       findings: {
-        l1_hit_vs_constant: laps.finding("l1_hit", "constant", rps, l1Note),
+        near_cache_hit_vs_constant: laps.finding("near_cache_hit", "constant", rps, nearCacheNote),
         strong_get_vs_bare_read: laps.finding("strong_get", "bare_read", rps),
         follower_get_vs_bare_read: laps.finding(
           "eventual_get",

@@ -19,7 +19,7 @@ const WARM_REQUESTS = 50;
 const WARM_GETS_ALLOWED = 3;
 const PATH = "/v1/kv/wake";
 /** Time between writes that leave a group asleep. */
-const LONE_WRITE_MS = 150;
+const SINGLE_WRITE_MS = 150;
 export const FIRST_GET_MS_MAX = 25;
 /** The visit to a standby comes 50 s after a write. It would wake the group just before some of the requests. */
 export const WITHOUT_STANDBY = { vars: { HALO_STANDBY: "off" } };
@@ -49,13 +49,15 @@ export const wake: Part = {
       await pause(ASLEEP_AFTER_MS);
       const first_ms = round(await timed("GET"));
       await assertWoken(system);
-      const one = { first_ms, warm_get_ms: round(median(gets)), lone_put_ms: round(median(puts)) };
+      const one = { first_ms, warm_get_ms: round(median(gets)), single_put_ms: round(median(puts)) };
       wakes.push(one);
       stage.progress(`  ${number}: ${JSON.stringify(one)}`);
     }
     client.close();
     const value = spread(
-      wakes.map(({ first_ms, warm_get_ms, lone_put_ms }) => first_ms / (WARM_GETS_ALLOWED * warm_get_ms + lone_put_ms)),
+      wakes.map(
+        ({ first_ms, warm_get_ms, single_put_ms }) => first_ms / (WARM_GETS_ALLOWED * warm_get_ms + single_put_ms),
+      ),
     );
     const note = `first ${median(wakes.map(({ first_ms }) => first_ms)).toFixed(1)} ms`;
     return {
@@ -72,7 +74,7 @@ export async function firstGetWithFullLogMs(system: Halo): Promise<number> {
   const client = new HttpConnection(system.target);
   for (let at = 0; at < 0.95 * entriesAtRest; at += 1) {
     await client.ask({ method: "PUT", path: `${PATH}${at}`, body: "value" }, [201]);
-    await pause(LONE_WRITE_MS);
+    await pause(SINGLE_WRITE_MS);
   }
   await pause(ASLEEP_AFTER_MS);
   const sentMs = performance.now();

@@ -13,7 +13,7 @@ export interface Aged extends Freshness {
 export const ERROR_STATUSES = [500, 502, 503, 504];
 
 /** Returns the directives of a request. Pragma counts only without Cache-Control (section 5.4). */
-export function wishesOf(fields: Fields): Directives {
+export function directivesOf(fields: Fields): Directives {
   const pragma = namesIn(fields.get("pragma")).includes("no-cache") ? "no-cache" : undefined;
   return parseCacheControl(fields.get("cache-control") ?? pragma) ?? NO_DIRECTIVES;
 }

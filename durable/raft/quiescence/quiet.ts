@@ -22,7 +22,7 @@ export const WRITE_WEIGHT = 4;
 const STAY_AWAKE_SHARE = 1 / 4;
 
 /** How long the leader asks a follower last after it has not answered in time. */
-const DOUBT_MS = 10_000;
+const SUSPECT_MS = 10_000;
 
 /** Counts a request that has reached a sleeping leader. Returns whether the leader serves it without waking the group. */
 export function maybeServeAsleep(replica: ReplicaState): boolean {
@@ -102,16 +102,16 @@ function isCommitting({ commitIndex, log }: ReplicaState, { termStartIndex }: Le
 
 function beginRound(replica: ReplicaState, leader: LeaderState): void {
   leader.syncMembers(replica);
-  const isDoubted = (id: string) => {
+  const isSuspected = (id: string) => {
     const progress = leader.progress.get(id);
     if (progress?.unansweredSinceMs === undefined) return false;
-    return replica.nowMs - progress.unansweredSinceMs >= ANSWER_DUE_MS && replica.nowMs - progress.triedMs < DOUBT_MS;
+    return replica.nowMs - progress.unansweredSinceMs >= ANSWER_DUE_MS && replica.nowMs - progress.triedMs < SUSPECT_MS;
   };
   const nextOf = (id: string) => leader.progress.get(id)?.next ?? 0;
   // An entry goes to the follower that lacks the most. A read asks the one that lacks the least, which has nothing to store.
   const sign = isCommitting(replica, leader) ? 1 : -1;
   const order = askingOrder(replica).toSorted(
-    (one, other) => Number(isDoubted(one)) - Number(isDoubted(other)) || sign * (nextOf(one) - nextOf(other)),
+    (one, other) => Number(isSuspected(one)) - Number(isSuspected(other)) || sign * (nextOf(one) - nextOf(other)),
   );
   const asked = order.slice(0, othersNeeded(replica));
   leader.quietRound = {

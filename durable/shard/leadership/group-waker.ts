@@ -5,11 +5,11 @@ import type { FollowMessage } from "../../raft/message.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
 import { memberId, type ReplicaContext, replicaOf } from "../replica-context.ts";
-import { LeaderWitness } from "./leader-probe.ts";
+import { LeaderProbe } from "./leader-probe.ts";
 import type { MembershipKeeper } from "./membership-keeper.ts";
 
 /** Minimum time between two attempts of a replica to wake its group. */
-const ROUSE_INTERVAL_MS = 1_000;
+const WAKE_INTERVAL_MS = 1_000;
 
 /**
  * After this long without a message of the leader, a replica that is asked wonders whether it was removed while it was
@@ -21,15 +21,15 @@ export class GroupWaker {
   readonly #context: ReplicaContext;
   readonly #members: MembershipKeeper;
   readonly #mover: SlotMover;
-  readonly #witness: LeaderWitness;
-  #lastRousedMs = Number.NEGATIVE_INFINITY;
+  readonly #probe: LeaderProbe;
+  #lastWokenMs = Number.NEGATIVE_INFINITY;
   #lastAskedMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: ReplicaContext, members: MembershipKeeper, mover: SlotMover) {
     this.#context = context;
     this.#members = members;
     this.#mover = mover;
-    this.#witness = new LeaderWitness(context);
+    this.#probe = new LeaderProbe(context);
   }
 
   /**
@@ -38,7 +38,7 @@ export class GroupWaker {
    * also wakes a group in this way that has transactions to end.
    */
   topologyChanged(): void {
-    const { transactions } = this.#context.store.marks;
+    const { transactions } = this.#context.store.shardMetadata;
     if (!this.#members.isSettled || !this.#mover.isSettled || !transactions.isEmpty) this.#wake();
   }
 
@@ -76,17 +76,17 @@ export class GroupWaker {
     const nowMs = ports.timers.now();
     const silentMs = core.leader === undefined || core.asleep ? Number.POSITIVE_INFINITY : nowMs - core.heardMs;
     if (silentMs < core.config.electionMaxMs) return;
-    if (silentMs >= LEADER_SILENT_MS) ports.topologyDoubted?.();
-    if (nowMs - this.#lastRousedMs < ROUSE_INTERVAL_MS) return;
+    if (silentMs >= LEADER_SILENT_MS) ports.topologySuspected?.();
+    if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
     // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
     // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
     const isBehind = core.isVoter && this.#context.ownerRefusal(slot)?.status === "not_leader";
     if (isBehind) {
-      this.#lastRousedMs = nowMs;
+      this.#lastWokenMs = nowMs;
       this.#wake();
     }
     if (this.#members.isSettled) return;
-    this.#lastRousedMs = nowMs;
+    this.#lastWokenMs = nowMs;
     if (core.isVoter) this.topologyChanged();
     else {
       for (const placed of ports.ownership.placed(options.shard)) {
@@ -105,9 +105,9 @@ export class GroupWaker {
     const nowMs = ports.timers.now();
     const { leader } = core;
     if (leader === undefined || leader === core.id || nowMs - core.heardMs < core.config.electionMinMs) return;
-    if (nowMs - this.#lastAskedMs < ROUSE_INTERVAL_MS) return;
+    if (nowMs - this.#lastAskedMs < WAKE_INTERVAL_MS) return;
     this.#lastAskedMs = nowMs;
-    this.#witness.misses(leader, "refused").then((isMissing) => isMissing && this.#suspectLeader(leader));
+    this.#probe.misses(leader, "refused").then((isMissing) => isMissing && this.#suspectLeader(leader));
   }
 
   /**
@@ -135,7 +135,7 @@ export class GroupWaker {
   }
 
   async #check(leader: string, evidence: SuspectRequest["evidence"]): Promise<void> {
-    if (await this.#witness.misses(leader, evidence)) this.#suspectLeader(leader);
+    if (await this.#probe.misses(leader, evidence)) this.#suspectLeader(leader);
   }
 
   #suspectLeader(leader: string): void {

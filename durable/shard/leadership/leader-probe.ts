@@ -26,7 +26,7 @@ interface Asked {
   isMissing: Promise<boolean> | undefined;
 }
 
-export class LeaderWitness {
+export class LeaderProbe {
   readonly #context: ReplicaContext;
   /** The leader that was pinged last. */
   #asked: Asked | undefined;
@@ -62,7 +62,7 @@ export class LeaderWitness {
       answers.onAnswer(timers.now() - startedMs, timers.now());
       return pong;
     });
-    const pong = await inTime(answered, Math.max(leastMs, answers.patienceMs(startedMs)), timers);
+    const pong = await inTime(answered, Math.max(leastMs, answers.timeoutMs(startedMs)), timers);
     // A leader that found its storage damaged answers, but will not lead again.
     const isMissing = pong === undefined || pong.hasLostEntries === true;
     // Any message since the ping shows that there is a leader, even if a new one sent it.

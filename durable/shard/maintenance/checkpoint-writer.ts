@@ -6,10 +6,10 @@
 // If a replica ends before `saveCheckpoint`, the staged rows never count, and the log still has their changes.
 
 import { compareKeys } from "../../../common/keys/keyspace.ts";
-import { compareMarks } from "../../storage/lsm/checkpoint-codec.ts";
-import type { CheckpointDelta, CheckpointRows, Entry, IdempotencyRecord, Mark } from "../../store/entry.ts";
+import { compareRecords } from "../../storage/lsm/checkpoint-codec.ts";
+import type { CheckpointDelta, CheckpointRows, Entry, IdempotencyRecord, MetadataRecord } from "../../store/entry.ts";
 import { compareRows } from "../../store/rows.ts";
-import { entryBytes, idempotencyRecordBytes, markBytes, removalBytes } from "../../store/sizes.ts";
+import { entryBytes, idempotencyRecordBytes, metadataRecordBytes, removalBytes } from "../../store/sizes.ts";
 import type { ReplicaStorage } from "../ports.ts";
 import type { CheckpointLimits } from "./checkpoint-limits.ts";
 
@@ -52,7 +52,7 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
   const sliceFor = (weight: number) => {
     let slice = slices.at(-1);
     if (slice === undefined || rows >= sliceRows || bytes >= sliceBytes) {
-      slice = { markUpserts: [], markRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
+      slice = { metadataUpserts: [], metadataRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
       slices.push(slice);
       [rows, bytes] = [0, 0];
     }
@@ -60,10 +60,13 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
     bytes += weight;
     return slice;
   };
-  const removed = new Set<unknown>([...delta.markRemovals, ...delta.removals]);
-  for (const mark of [...delta.markUpserts, ...delta.markRemovals].sort(compareMarks)) {
-    if (removed.has(mark)) sliceFor(removalBytes(mark.name)).markRemovals.push(mark);
-    else sliceFor(markBytes(mark as Mark)).markUpserts.push(mark as Mark);
+  const removed = new Set<unknown>([...delta.metadataRemovals, ...delta.removals]);
+  for (const metadataRecord of [...delta.metadataUpserts, ...delta.metadataRemovals].sort(compareRecords)) {
+    if (removed.has(metadataRecord)) sliceFor(removalBytes(metadataRecord.name)).metadataRemovals.push(metadataRecord);
+    else
+      sliceFor(metadataRecordBytes(metadataRecord as MetadataRecord)).metadataUpserts.push(
+        metadataRecord as MetadataRecord,
+      );
   }
   for (const row of [...delta.upserts, ...delta.removals].sort(compareRows)) {
     if (removed.has(row)) sliceFor(removalBytes(row.key)).removals.push(row);

@@ -129,12 +129,12 @@ export class Checkpoints {
     const limits = this.#limits;
     const { dirtyKeys, dirtyBytes } = store;
     const newLogBytes = storage.logBytes - this.#logBytesKept;
-    const patience = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
+    const timeout = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
     // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
     // replica would need a snapshot of everything.
     const isLeftBehind = core.leaderFirstIndex > storage.lastIndex + 1;
     const isDue =
-      dirtyKeys >= limits.dirtyKeys * patience ||
+      dirtyKeys >= limits.dirtyKeys * timeout ||
       // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.appliedIndex > storage.checkpointIndex);

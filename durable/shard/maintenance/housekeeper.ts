@@ -15,7 +15,7 @@ import {
 } from "../../../common/keys/keyspace.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
-import { Sweep } from "../../store/eviction/eviction-scan.ts";
+import { EvictionScan } from "../../store/eviction/eviction-scan.ts";
 import { exists } from "../../store/lifetime.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots/slots.ts";
@@ -60,7 +60,7 @@ export const ORPHAN_GRACE_FULL_MS = 30_000;
 export const ORPHANS_MAX = 1_024;
 
 interface Pass {
-  readonly sweep: Sweep;
+  readonly evictionScan: EvictionScan;
   readonly startRevision: number;
   /** Purges up to this revision can be forgotten: none of the rows seen so far needs them. */
   forgetUpTo: number;
@@ -136,7 +136,7 @@ export class Housekeeper {
     this.#orphanBytesIn.clear();
     this.#evictedParts.clear();
     this.#hasSeenAll = false;
-    this.#sweptChanges = this.#context.store.marks.slots.isFounded ? -1 : 0;
+    this.#sweptChanges = this.#context.store.shardMetadata.slots.isBootstrapped ? -1 : 0;
     this.#context.admission.mayHaveParts = true;
   }
 
@@ -157,12 +157,12 @@ export class Housekeeper {
     if (!core.canPropose) return;
     const isPressed = this.#isPressed(nowMs);
     if (this.#maybeRemoveEvictedParts(nowMs)) return;
-    const wantsRoom = isPressed || this.#isRoomInOrphans(nowMs);
-    if (!wantsRoom && this.#context.background.isPaused(nowMs)) return;
-    if (!wantsRoom && this.#maybeSample(nowMs)) return;
+    const wantsCapacity = isPressed || this.#isCapacityInOrphans(nowMs);
+    if (!wantsCapacity && this.#context.background.isPaused(nowMs)) return;
+    if (!wantsCapacity && this.#maybeSample(nowMs)) return;
     if (!isPressed && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
-    if (this.#pass === undefined && !wantsRoom && !this.#isPassDue(nowMs)) return;
-    if (isPressed || this.#context.isRoomAwaited) core.wake(nowMs);
+    if (this.#pass === undefined && !wantsCapacity && !this.#isPassDue(nowMs)) return;
+    if (isPressed || this.#context.isCapacityAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
     this.#slice(nowMs);
   }
@@ -226,7 +226,7 @@ export class Housekeeper {
    * Whether writes find no room, and parts without a value may be using it. Then a pass is useful even if no row can be
    * evicted.
    */
-  #isRoomInOrphans(nowMs: number): boolean {
+  #isCapacityInOrphans(nowMs: number): boolean {
     const { admission } = this.#context;
     if (!admission.mayHaveParts || !admission.hasRefusedForSpace) return false;
     return this.#rest === undefined || nowMs >= this.#rest.endedMs + ORPHAN_GRACE_FULL_MS;
@@ -256,20 +256,20 @@ export class Housekeeper {
   /** Whether it is time for a pass, and the pass could find dead rows or forget purges. */
   #isPassDue(nowMs: number): boolean {
     const { admission, store } = this.#context;
-    const { usage, marks, revision } = store;
-    const hasMoved = marks.slots.changes !== this.#sweptChanges;
-    if (usage.expiring === 0 && marks.purges === 0 && !admission.mayHaveParts && !hasMoved) return false;
+    const { usage, shardMetadata, revision } = store;
+    const hasMoved = shardMetadata.slots.changes !== this.#sweptChanges;
+    if (usage.expiring === 0 && shardMetadata.purges === 0 && !admission.mayHaveParts && !hasMoved) return false;
     const rest = this.#rest;
     if (rest === undefined) return true;
-    const isShortOfPurges = marks.isHalfFullOfPurges;
-    const isAwaited = isShortOfPurges || (admission.hasRefusedForSpace && usage.expiring + marks.purges > 0);
+    const isShortOfPurges = shardMetadata.isHalfFullOfPurges;
+    const isAwaited = isShortOfPurges || (admission.hasRefusedForSpace && usage.expiring + shardMetadata.purges > 0);
     if (nowMs < rest.endedMs + (isAwaited ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
     if (hasMoved || revision !== rest.revision) return true;
     if (this.#clockMs(nowMs) >= rest.nextExpiryMs) return true;
     if (this.#orphans.size > 0 || (rest.hasOrphans && !this.#hasSeenAll)) return true;
     // The last pass has left purges. If no row needs them, they were kept for the lease of a fill, and another pass may
     // forget them. If memory for purges is short, another pass can record more of them in rows.
-    return marks.purges > 0 && (!rest.keptSoftPurged || isShortOfPurges);
+    return shardMetadata.purges > 0 && (!rest.keptSoftPurged || isShortOfPurges);
   }
 
   #slice(nowMs: number): void {
@@ -280,18 +280,18 @@ export class Housekeeper {
       this.#passes += 1;
     }
     this.#pass ??= {
-      sweep: new Sweep(store, ports.storage),
+      evictionScan: new EvictionScan(store, ports.storage),
       startRevision: revision,
       forgetUpTo: revision,
       nextExpiryMs: Number.POSITIVE_INFINITY,
       victims: 0,
       searched: this.#overLimit,
-      slotChanges: store.marks.slots.changes,
+      slotChanges: store.shardMetadata.slots.changes,
     };
     const pass = this.#pass;
     // Race: a limit may be reached in the middle of a pass. The rows before were not considered for eviction.
     pass.searched = pass.searched.filter((name) => this.#overLimit.includes(name));
-    const rows = pass.sweep.next(SLICE_ROWS);
+    const rows = pass.evictionScan.next(SLICE_ROWS);
     if (rows === undefined) {
       this.#endPass(pass, nowMs);
       return;
@@ -301,7 +301,7 @@ export class Housekeeper {
     const alive: EntryHead[] = [];
     for (const row of rows) {
       if (this.#isDead(row, clockMs, pass)) dead.push(row);
-      else if (store.marks.slots.refusal(row.slot) === undefined) alive.push(row);
+      else if (store.shardMetadata.slots.refusal(row.slot) === undefined) alive.push(row);
     }
     const softened = this.#softened(alive, pass);
     const victims = this.#victims(alive);
@@ -328,18 +328,18 @@ export class Housekeeper {
   }
 
   #isDead(row: EntryHead, clockMs: number, pass: Pass): boolean {
-    const { marks } = this.#context.store;
-    if (marks.slots.isOfPresent(row)) {
+    const { shardMetadata } = this.#context.store;
+    if (shardMetadata.slots.isOfPresent(row)) {
       // Rows of a slot that is arriving or about to leave belong to the copy, so they stay. Rows of a slot that has
       // left are dead.
-      const stays = marks.slots.isArriving(row.slot) || marks.slots.stateOf(row.slot) === "frozen";
-      if (stays && marks.survivor(row) !== row) pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
+      const stays = shardMetadata.slots.isArriving(row.slot) || shardMetadata.slots.stateOf(row.slot) === "frozen";
+      if (stays && shardMetadata.survivor(row) !== row) pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
       if (stays) return false;
-      if (!marks.slots.owns(row.slot)) return true;
+      if (!shardMetadata.slots.owns(row.slot)) return true;
     }
     if (!exists(row, clockMs)) return true;
     if (this.#isOrphan(row, clockMs)) return true;
-    if (marks.survivor(row) === undefined) return true;
+    if (shardMetadata.survivor(row) === undefined) return true;
     if (row.expiresMs !== undefined) pass.nextExpiryMs = Math.min(pass.nextExpiryMs, row.expiresMs);
     return false;
   }
@@ -351,12 +351,12 @@ export class Housekeeper {
    * loaded again soon.
    */
   #softened(alive: readonly EntryHead[], pass: Pass): readonly EntryHead[] {
-    const { marks } = this.#context.store;
-    const isShortOfPurges = marks.isHalfFullOfPurges;
+    const { shardMetadata } = this.#context.store;
+    const isShortOfPurges = shardMetadata.isHalfFullOfPurges;
     const softened: EntryHead[] = [];
     let bytes = 0;
     for (const row of alive) {
-      if (marks.survivor(row) === row) continue;
+      if (shardMetadata.survivor(row) === row) continue;
       bytes += row.size;
       if (isShortOfPurges && (bytes <= SOFTEN_BYTES_MAX || softened.length === 0)) softened.push(row);
       else pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
@@ -424,7 +424,7 @@ export class Housekeeper {
       excesses.reduce((left, { bytes }) => left - bytes, this.#excessBytes()),
     );
     // The store evicts no locked value. If the lock lasts, every pass would choose the same value in vain.
-    const isStuck = (key: string) => store.marks.transactions.locks.has(key) && locks.isStuck;
+    const isStuck = (key: string) => store.shardMetadata.transactions.locks.has(key) && locks.isStuck;
     const evictable = alive.filter(({ key }) => admission.isEvictable(key) && !isStuck(key));
     const chosen = new Set(excess === 0 ? [] : eviction.victims(evictable, state, excess));
     for (const { namespace, bytes } of excesses) {
@@ -451,7 +451,7 @@ export class Housekeeper {
 
   #endPass(pass: Pass, nowMs: number): void {
     const { admission, store } = this.#context;
-    const { marks, revision } = store;
+    const { shardMetadata, revision } = store;
     this.#pass = undefined;
     const exhausted = this.#hasSeenAll && pass.victims === 0 ? pass.searched : [];
     this.#hasSeenAll = true;
@@ -461,7 +461,7 @@ export class Housekeeper {
     this.#sweptChanges = pass.slotChanges;
     admission.isExhausted = exhausted.includes(ALL_NAMESPACES);
     admission.hasRefusedForSpace = false;
-    this.#context.isRoomAwaited = false;
+    this.#context.isCapacityAwaited = false;
     this.#rest = {
       endedMs: nowMs,
       revision: pass.startRevision,
@@ -472,7 +472,7 @@ export class Housekeeper {
     };
     // This entry comes after the removal of all dead rows in the log. So these rows are gone on every replica that
     // applies it.
-    if (marks.purges === 0 || revision === 0) return;
+    if (shardMetadata.purges === 0 || revision === 0) return;
     // A value is refused if it was loaded before the newest forgotten purge. So purges stay while an older right is in
     // force.
     const upTo = Math.min(pass.forgetUpTo, this.#context.fills.oldestRevision(this.#clockMs(nowMs)));

@@ -16,14 +16,14 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 /** Whether a sample could find dead rows, and costs little in this turn. */
 export function isSampleDue({ core, store }: ReplicaContext): boolean {
-  if (!core.asleep || store.usage.expiring + store.marks.purges === 0) return false;
+  if (!core.asleep || store.usage.expiring + store.shardMetadata.purges === 0) return false;
   // The removals of a write's turn share its row and its call.
   return core.log.stableIndex < core.log.lastIndex || core.term % SAMPLE_EVERY_TERMS === 0;
 }
 
 /** The rows of this term's sample that are purged, or have expired by `clockMs`. */
 export function deadOfSample({ core, ports, store }: ReplicaContext, clockMs: number): readonly EntryHead[] {
-  const { marks } = store;
+  const { shardMetadata } = store;
   // The terms of later eras are too large to leave a precise fraction.
   const slot = Math.floor((((core.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
   const later = ports.storage.headsAfter({ slot, key: "" }, SAMPLE_ROWS);
@@ -31,7 +31,7 @@ export function deadOfSample({ core, ports, store }: ReplicaContext, clockMs: nu
   const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);
   return [...later, ...earlier.filter((row) => row.slot < slot)].filter((row) => {
     // A row may have a newer form in memory. Rows of a moving slot belong to its copy.
-    if (store.isUnwritten(row.key) || marks.slots.refusal(row.slot) !== undefined) return false;
-    return !exists(row, clockMs) || marks.survivor(row) === undefined;
+    if (store.isUnwritten(row.key) || shardMetadata.slots.refusal(row.slot) !== undefined) return false;
+    return !exists(row, clockMs) || shardMetadata.survivor(row) === undefined;
   });
 }

@@ -18,13 +18,13 @@ export const CHANGED_MAX = 20_000;
 const LOOK_ROWS = 256;
 
 /** The limits of a chunk and of a step. Simulations use smaller ones, so that a few rows make several chunks. */
-export interface CopyLimits {
+export interface MigrationLimits {
   readonly chunkBytesTarget: number;
   readonly chunkItemsMax: number;
   readonly lookRows: number;
 }
 
-export const DEFAULT_COPY_LIMITS: CopyLimits = {
+export const DEFAULT_MIGRATION_LIMITS: MigrationLimits = {
   chunkBytesTarget: CHUNK_BYTES_TARGET,
   chunkItemsMax: CHUNK_ITEMS_MAX,
   lookRows: LOOK_ROWS,

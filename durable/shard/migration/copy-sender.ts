@@ -4,8 +4,8 @@
 import type { ImportMutation, MoveId, MoveMutation } from "../../store/slots/slot-mutation.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import { BrokenOff, NoRoom, type Steps } from "./move-steps.ts";
-import type { SlotCopy, Total } from "./slot-copy.ts";
+import { BrokenOff, NoCapacity, type Steps } from "./move-steps.ts";
+import type { SlotMigration, Total } from "./slot-copy.ts";
 
 /**
  * Maximum number of times that all changes are sent before the slot is frozen. A slot that is written faster than it
@@ -13,14 +13,14 @@ import type { SlotCopy, Total } from "./slot-copy.ts";
  */
 const ROUNDS_MAX = 8;
 
-export class CopySender {
+export class MigrationSender {
   readonly #context: ReplicaContext;
   readonly #writes: WritePath;
   readonly #steps: Steps;
   readonly #id: MoveId;
-  readonly #copy: SlotCopy;
+  readonly #copy: SlotMigration;
 
-  constructor(context: ReplicaContext, writes: WritePath, steps: Steps, id: MoveId, copy: SlotCopy) {
+  constructor(context: ReplicaContext, writes: WritePath, steps: Steps, id: MoveId, copy: SlotMigration) {
     this.#context = context;
     this.#writes = writes;
     this.#steps = steps;
@@ -47,7 +47,7 @@ export class CopySender {
         size: at.value,
       });
     } catch (error) {
-      if (error instanceof NoRoom) await this.#steps.own({ step: "thaw", ...this.#id });
+      if (error instanceof NoCapacity) await this.#steps.own({ step: "thaw", ...this.#id });
       throw error;
     }
   }

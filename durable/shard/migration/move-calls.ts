@@ -21,7 +21,7 @@ import type { ReplicaContext } from "../replica-context.ts";
  * How long a replica of the target may take to answer a step for which writers wait. After that, the next replica is
  * called as well. The time is longer if the target usually takes longer.
  */
-export const PATIENCE_MS = 250;
+export const TIMEOUT_MS = 250;
 /** Maximum size of one call: as much as a log entry holds. A single larger step still makes a call. */
 const CALL_BYTES_MAX = 1024 * 1024;
 
@@ -117,27 +117,27 @@ export class MoveCalls {
     const { ownership, timers } = this.#context.ports;
     const replicas = ownership.view.shard(to)?.replicas ?? [];
     const known = this.#leaders.get(to);
-    const answers = this.#answers.get(to) ?? new AnswerTimer(PATIENCE_MS, 0);
+    const answers = this.#answers.get(to) ?? new AnswerTimer(TIMEOUT_MS, 0);
     this.#answers.set(to, answers);
     const left = [...replicas].sort((one, other) => Number(other.replica === known) - Number(one.replica === known));
     const endMs = timers.now() + ms;
     return new Promise((resolve, reject) => {
       let open = 0;
-      let cancelPatience = (): void => undefined;
+      let cancelTimeout = (): void => undefined;
       let isOver = false;
       const end = (reply: MoveReply | undefined): void => {
         isOver = true;
-        cancelPatience();
+        cancelTimeout();
         resolve(reply);
       };
       const askNext = (): void => {
-        cancelPatience();
+        cancelTimeout();
         const replica = left.shift();
         if (replica === undefined) return;
         open += 1;
         const askedMs = timers.now();
         const leftMs = Math.max(0, endMs - askedMs);
-        if (isUrgent) cancelPatience = timers.after(answers.patienceMs(askedMs), askNext);
+        if (isUrgent) cancelTimeout = timers.after(answers.timeoutMs(askedMs), askNext);
         inTime(
           this.#port.send(replica, { ...this.#headerFor(replica), ...steps, deadlineMs: leftMs }),
           leftMs,

@@ -45,7 +45,7 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
     listed.add(move.slot);
     if (isDecided(move)) finish.push({ kind: "finish", move });
     else if (slots.record(move.slot)?.state === "frozen") finish.push({ kind: "thaw", move });
-    else if (!slots.isFounded || slots.owns(move.slot)) others.push({ kind: "give", move });
+    else if (!slots.isBootstrapped || slots.owns(move.slot)) others.push({ kind: "give", move });
   }
   for (const { slot, state, move: epoch, peer } of slots.records()) {
     if (listed.has(slot)) continue;

@@ -21,7 +21,7 @@ const RESEND_MS = 20;
 export class BrokenOff extends Error {}
 
 /** The target has no room for the slot, and `message` says why. The move is tried again much later. */
-export class NoRoom extends BrokenOff {}
+export class NoCapacity extends BrokenOff {}
 
 export type MoveOutcome = Extract<Outcome, { kind: "move" }>;
 
@@ -52,7 +52,7 @@ export class Steps {
   async own(step: MoveStep): Promise<MoveOutcome> {
     this.#check();
     const { ports } = this.#context;
-    const mutations = withFounding(this.#context, [{ kind: "move", ...step }]);
+    const mutations = withBootstrap(this.#context, [{ kind: "move", ...step }]);
     const results = await Promise.all(
       this.#writes.submit(mutations, ports.timers.now() + this.#stepMs, {
         step: this.isUrgent ? "urgent" : "bulk",
@@ -79,7 +79,7 @@ export class Steps {
     for (let sent = 1; ; sent++) {
       const reply = await this.#ask(step);
       this.#check();
-      if (reply?.status === "full") throw new NoRoom(reply.reason);
+      if (reply?.status === "full") throw new NoCapacity(reply.reason);
       if (reply?.status === "ok") {
         if (reply.outcome.kind !== "move" || !reply.outcome.isDone) throw new BrokenOff();
         this.#gotOn();
@@ -142,12 +142,12 @@ export class Steps {
  * Puts the list of the shard's slots before the first step in its log. The topology provides this list. Until a shard
  * takes part in a move, its log does not mention slots.
  */
-export function withFounding(
+export function withBootstrap(
   { options, ports, store }: ReplicaContext,
   mutations: readonly Mutation[],
 ): readonly Mutation[] {
-  if (store.marks.slots.isFounded) return mutations;
+  if (store.shardMetadata.slots.isBootstrapped) return mutations;
   const { slots } = ports.ownership.view.topology;
   const own = [...slots.keys()].filter((slot) => slots[slot] === options.shard);
-  return [{ kind: "found_slots", slots: slotBitmap(own) }, ...mutations];
+  return [{ kind: "bootstrap_slots", slots: slotBitmap(own) }, ...mutations];
 }

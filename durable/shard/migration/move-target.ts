@@ -17,7 +17,7 @@ import {
 } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import { withFounding } from "./move-steps.ts";
+import { withBootstrap } from "./move-steps.ts";
 
 /** The steps that go into the target's log. All others go into the source's log. */
 const TARGET_STEPS: ReadonlySet<MoveStep["step"]> = new Set(["import", "seal", "own", "drop"]);
@@ -80,7 +80,7 @@ export class MoveTarget {
     const elsewhere = core.role === "leader" ? undefined : await context.awaitLeadership(deadlineMs);
     if (elsewhere !== undefined) return elsewhere;
     // All steps are queued in this turn, so that they share a log entry.
-    const replies = steps.map((step) => this.#noRoom(step) ?? this.#submit(step, deadlineMs));
+    const replies = steps.map((step) => this.#noCapacity(step) ?? this.#submit(step, deadlineMs));
     if (more.length > 0) return { status: "each", replies: await Promise.all(replies) };
     return replies[0] ?? context.unavailable("the step was not taken");
   }
@@ -89,7 +89,7 @@ export class MoveTarget {
     const context = this.#context;
     const { core } = context;
     const mutations = mutationsOf(step);
-    const submitted = this.#writes.submit(withFounding(context, mutations), deadlineMs, {
+    const submitted = this.#writes.submit(withBootstrap(context, mutations), deadlineMs, {
       step: mutations.some(isAwaited) ? "urgent" : "bulk",
     });
     const result = (await Promise.all(submitted)).at(-1);
@@ -109,7 +109,7 @@ export class MoveTarget {
    * Refuses a copy for which there is no room. Race: two sources may ask at the same time. Nothing is awaited between
    * the check and the promise, so the second check counts what was promised to the first.
    */
-  #noRoom({ mutation, followedBy, size }: TargetStep): StepReply | undefined {
+  #noCapacity({ mutation, followedBy, size }: TargetStep): StepReply | undefined {
     const { slot } = mutation;
     this.#forgetArrived();
     if (mutation.kind === "import") {
@@ -133,7 +133,7 @@ export class MoveTarget {
    */
   #forgetArrived(): void {
     for (const [slot, { move, attempt }] of this.#promised) {
-      const known = this.#context.store.marks.slots.record(slot);
+      const known = this.#context.store.shardMetadata.slots.record(slot);
       if (known === undefined || known.move < move) continue;
       const isThis = known.move === move && known.state !== "dropped";
       const isUnderWay = isThis && (known.state === "importing" || known.attempt < attempt);

@@ -14,7 +14,7 @@ import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from
 import type { ImportMutation } from "../../store/slots/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize } from "../../wire/protocol.ts";
-import { CHANGED_MAX, type CopyLimits, DEFAULT_COPY_LIMITS, LAST_ITEMS_MAX } from "./copy-limits.ts";
+import { CHANGED_MAX, DEFAULT_MIGRATION_LIMITS, LAST_ITEMS_MAX, type MigrationLimits } from "./copy-limits.ts";
 
 export type Chunk = Pick<ImportMutation, "chunk" | "rows" | "removals" | "records">;
 
@@ -24,11 +24,11 @@ export interface Total {
   readonly digest: number;
 }
 
-export class SlotCopy {
+export class SlotMigration {
   readonly slot: number;
   readonly #store: Store;
   readonly #reader: Pick<CheckpointReader, "heads" | "records">;
-  readonly #limits: CopyLimits;
+  readonly #limits: MigrationLimits;
   #chunks = 0;
   /** Keys whose current rows are to be sent. */
   readonly #changed = new Set<string>();
@@ -44,7 +44,7 @@ export class SlotCopy {
     store: Store,
     reader: Pick<CheckpointReader, "heads" | "records">,
     slot: number,
-    limits: CopyLimits = DEFAULT_COPY_LIMITS,
+    limits: MigrationLimits = DEFAULT_MIGRATION_LIMITS,
   ) {
     this.#store = store;
     this.#reader = reader;
@@ -106,7 +106,7 @@ export class SlotCopy {
   }
 
   #recheck(row: Omit<Entry, "value">): void {
-    if (this.#store.marks.survivor(row) !== row) this.#changed.add(row.key);
+    if (this.#store.shardMetadata.survivor(row) !== row) this.#changed.add(row.key);
   }
 
   /**
@@ -168,7 +168,7 @@ export class SlotCopy {
 
   #take(chunk: ChunkBuilder, key: string, mayHaveGone: boolean): void {
     const row = this.#store.find(this.slot, key);
-    const shown = row === undefined ? undefined : this.#store.marks.survivor(row);
+    const shown = row === undefined ? undefined : this.#store.shardMetadata.survivor(row);
     if (shown !== undefined) chunk.addRow(shown);
     else if (mayHaveGone) chunk.addRemoval(key);
   }
@@ -210,20 +210,20 @@ export class SlotCopy {
 
   /** All rows as clients see them. Yields undefined between steps. */
   *#shownHeads(): Generator<Entry | EntryHead | undefined> {
-    const { marks } = this.#store;
+    const { shardMetadata } = this.#store;
     const unwritten = [...this.#store.unwritten.upserts].filter(({ slot }) => slot === this.slot);
     // Remembers the keys of the unwritten rows. A checkpoint may write these rows to the table meanwhile, and reading
     // the table would find them again.
     const seen = new Set(unwritten.map(({ key }) => key));
     for (const entry of unwritten) {
-      const shown = marks.survivor(entry);
+      const shown = shardMetadata.survivor(entry);
       if (shown !== undefined) yield shown;
     }
     for (let from: string | undefined = ""; from !== undefined; ) {
       const heads = this.#reader.heads(this.slot, { from }, this.#limits.lookRows);
       for (const head of heads) {
         if (seen.has(head.key) || this.#store.isUnwritten(head.key)) continue;
-        const shown = marks.survivor(head);
+        const shown = shardMetadata.survivor(head);
         if (shown !== undefined) yield shown;
       }
       from = after(heads.length < this.#limits.lookRows ? undefined : heads.at(-1)?.key);
@@ -237,10 +237,10 @@ class ChunkBuilder implements Chunk {
   readonly rows: Entry[] = [];
   readonly removals: string[] = [];
   readonly records: IdempotencyRecord[] = [];
-  readonly #limits: CopyLimits;
+  readonly #limits: MigrationLimits;
   #bytes = 0;
 
-  constructor(chunk: number, limits: CopyLimits) {
+  constructor(chunk: number, limits: MigrationLimits) {
     this.chunk = chunk;
     this.#limits = limits;
   }

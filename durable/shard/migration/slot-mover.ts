@@ -27,11 +27,11 @@ import type { MovePort, MovesReply } from "../ports.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import { CopySender } from "./copy-sender.ts";
+import { MigrationSender } from "./copy-sender.ts";
 import { MoveCalls } from "./move-calls.ts";
 import { type MoveTask, moveTasks } from "./move-plan.ts";
-import { BrokenOff, NoRoom, STEP_MS_MAX, Steps } from "./move-steps.ts";
-import { SlotCopy } from "./slot-copy.ts";
+import { BrokenOff, NoCapacity, STEP_MS_MAX, Steps } from "./move-steps.ts";
+import { SlotMigration } from "./slot-copy.ts";
 
 /**
  * Maximum number of slots that are copied at the same time. Each needs memory for one chunk at both shards. They start
@@ -63,7 +63,7 @@ const RETRY_DOUBLINGS_MAX = 3;
  * Pause before a target that had no room is asked again. It is longer than a group takes to fall asleep, so the group
  * need not stay awake.
  */
-export const NO_ROOM_RETRY_MS = 30_000;
+export const NO_CAPACITY_RETRY_MS = 30_000;
 /** Maximum number of waiting moves that the status lists. */
 export const WAITING_MAX = 16;
 /**
@@ -84,7 +84,7 @@ export class SlotMover {
   readonly #writes: WritePath;
   /** By slot: the kind of task that is under way in this leadership. */
   readonly #running = new Map<number, MoveTask["kind"]>();
-  readonly #copies = new Map<number, SlotCopy>();
+  readonly #copies = new Map<number, SlotMigration>();
   /** By slot: a move that both logs have finished, but that the Directory was not told of yet. */
   readonly #reports = new Map<number, Report>();
   /** By slot: when a failed task may be tried again. */
@@ -92,7 +92,7 @@ export class SlotMover {
   /** By slot: number of freezes that have failed. */
   readonly #inVain = new Map<number, number>();
   /** By slot: why the target had no room when it was last asked. */
-  readonly #noRoom = new Map<number, string>();
+  readonly #noCapacity = new Map<number, string>();
   #calls: MoveCalls | undefined;
   #leadership = 0;
   #lastLookMs = Number.NEGATIVE_INFINITY;
@@ -115,7 +115,7 @@ export class SlotMover {
   get status(): MoveStatus {
     const tasks = this.#tasks();
     const waiting = tasks.flatMap(({ kind, move }): WaitingMove[] => {
-      const reason = kind === "give" ? this.#noRoom.get(move.slot) : undefined;
+      const reason = kind === "give" ? this.#noCapacity.get(move.slot) : undefined;
       return reason === undefined ? [] : [{ slot: move.slot, to: move.to, reason }];
     });
     return {
@@ -140,7 +140,7 @@ export class SlotMover {
 
   leadershipChanged(): void {
     this.#leadership++;
-    for (const clear of [this.#running, this.#copies, this.#reports, this.#notBeforeMs, this.#noRoom, this.#inVain])
+    for (const clear of [this.#running, this.#copies, this.#reports, this.#notBeforeMs, this.#noCapacity, this.#inVain])
       clear.clear();
     this.#calls = undefined;
     this.#isReporting = false;
@@ -161,8 +161,9 @@ export class SlotMover {
     const { options, ports, store } = this.#context;
     const { view } = ports.ownership;
     const { moves, cancelled } = view.topology;
-    const isQuiet = (moves?.length ?? 0) === 0 && (cancelled?.length ?? 0) === 0 && !store.marks.slots.isFounded;
-    return isQuiet ? [] : moveTasks(options.shard, view, store.marks.slots);
+    const isQuiet =
+      (moves?.length ?? 0) === 0 && (cancelled?.length ?? 0) === 0 && !store.shardMetadata.slots.isBootstrapped;
+    return isQuiet ? [] : moveTasks(options.shard, view, store.shardMetadata.slots);
   }
 
   #startTasks(port: MovePort, nowMs: number): void {
@@ -176,7 +177,7 @@ export class SlotMover {
       const { slot } = task.move;
       // After a target had no room, only the next attempt to give the slot has to wait. Cancelling the move does not
       // wait.
-      const mayWait = task.kind === "give" || !this.#noRoom.has(slot);
+      const mayWait = task.kind === "give" || !this.#noCapacity.has(slot);
       const isWaiting = mayWait && (this.#notBeforeMs.get(slot) ?? nowMs) > nowMs;
       if (this.#running.has(slot) || this.#reports.has(slot) || isWaiting) continue;
       if (task.kind === "give" ? isPaused || isUnderWay || given >= MOVES_AT_ONCE : settling >= SETTLED_AT_ONCE)
@@ -217,13 +218,13 @@ export class SlotMover {
       this.#lookIn(restMs);
     }
     this.#copies.delete(slot);
-    if (error instanceof NoRoom) this.#noRoom.set(slot, error.message);
-    else this.#noRoom.delete(slot);
+    if (error instanceof NoCapacity) this.#noCapacity.set(slot, error.message);
+    else this.#noCapacity.delete(slot);
     if (error === undefined) this.#inVain.delete(slot);
     else {
       counters.moves_broken_off++;
       const doublings = Math.min(this.#inVain.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
-      const retryMs = error instanceof NoRoom ? NO_ROOM_RETRY_MS : RETRY_MS * 2 ** doublings;
+      const retryMs = error instanceof NoCapacity ? NO_CAPACITY_RETRY_MS : RETRY_MS * 2 ** doublings;
       this.#notBeforeMs.set(slot, nowMs + retryMs);
       this.#lookIn(retryMs);
     }
@@ -275,7 +276,7 @@ export class SlotMover {
   }
 
   async #thaw(steps: Steps, slot: number): Promise<void> {
-    const record = this.#context.store.marks.slots.record(slot);
+    const record = this.#context.store.shardMetadata.slots.record(slot);
     steps.isUrgent = true;
     if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
   }
@@ -285,9 +286,9 @@ export class SlotMover {
     const { ports } = this.#context;
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
     const id: MoveId = { slot, move: epoch, attempt };
-    const copy = new SlotCopy(this.#context.store, ports.storage, slot, this.#context.options.copy);
+    const copy = new SlotMigration(this.#context.store, ports.storage, slot, this.#context.options.copy);
     this.#copies.set(slot, copy);
-    const sender = new CopySender(this.#context, this.#writes, steps, id, copy);
+    const sender = new MigrationSender(this.#context, this.#writes, steps, id, copy);
     await sender.begin(from);
     await sender.sendWhileWritten();
     await this.#untilFreezable(steps, slot);
@@ -330,7 +331,7 @@ export class SlotMover {
 
   async #finish(steps: Steps, move: SlotMove): Promise<void> {
     const { core, options, store } = this.#context;
-    const { slots } = store.marks;
+    const { slots } = store.shardMetadata;
     const record = slots.record(move.slot);
     if (record?.state !== "moved" || record.move !== move.epoch) throw new BrokenOff();
     const { slot, attempt, revision } = record;
@@ -340,7 +341,7 @@ export class SlotMover {
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
     await this.#context.held.settled([slot]);
     const past = [...before, { shard: options.shard, index: core.appliedIndex }];
-    const records = [...store.marks.transactions.records.values()].filter((one) => one.slot === slot);
+    const records = [...store.shardMetadata.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
     // Until the target owns the slot, no shard serves it.
     await steps.targetDone({

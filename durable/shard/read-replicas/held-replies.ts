@@ -160,7 +160,7 @@ export class HeldReplies {
       case "forget":
       case "forget_purges":
       case "forget_outcomes":
-      case "found_slots":
+      case "bootstrap_slots":
       case "import":
         return [];
       default:

@@ -2,10 +2,10 @@
 // lost home. That replica is then the only voter, and adds the others as its log says. If they voted from the start, two
 // empty ones could elect a leader without the data. Platform-free.
 
-import { continuedIn, eraNumberOf } from "../../../routing/topology/incarnation.ts";
+import { continuedIn, incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
 import { ownershipEpochOf } from "../../../routing/topology/recovery.ts";
 import { slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
-import { compareMarks } from "../../storage/lsm/checkpoint-codec.ts";
+import { compareRecords } from "../../storage/lsm/checkpoint-codec.ts";
 import { decodeBatch } from "../../store/codec/codec.ts";
 import {
   decodeSnapshotChunk,
@@ -13,14 +13,14 @@ import {
   SNAPSHOT_CHUNK_BYTES_TARGET,
   type SnapshotChunk,
 } from "../../store/codec/snapshot-codec.ts";
-import type { Mark } from "../../store/entry.ts";
+import type { MetadataRecord } from "../../store/entry.ts";
 import { withAdoptedSlots } from "../../store/recovered-slots.ts";
-import { markBytes } from "../../store/sizes.ts";
+import { metadataRecordBytes } from "../../store/sizes.ts";
 import { Store, type StoreOptions } from "../../store/store.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../ports.ts";
 
 /** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
-export interface CopyPart {
+export interface StandbyPart {
   /** Log index up to which the copy has the shard's state, and the term of that entry. */
   readonly index: number;
   readonly term: number;
@@ -46,7 +46,7 @@ export function completeCopy<Copy extends ReplicaStorage>(copy: Copy, options?: 
 }
 
 /** Reads a part of a complete copy. `after`: `next` of the part before. */
-export function copyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined): CopyPart {
+export function standbyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined): StandbyPart {
   const index = copy.checkpointIndex;
   return { index, term: copy.term(index) ?? copy.snapshot.term, ...copy.exportChunk(after) };
 }
@@ -64,54 +64,58 @@ export interface Successor {
 export async function takeOver(
   storage: ReplicaStorage,
   { member, shard, topology }: Successor,
-  readPart: (after: SnapshotCursor | undefined) => Promise<CopyPart>,
+  readPart: (after: SnapshotCursor | undefined) => Promise<StandbyPart>,
 ): Promise<void> {
-  const era = eraNumberOf(topology.epoch);
+  const incarnation = incarnationNumberOf(topology.epoch);
   let part = await readPart(undefined);
   storage.beginImport();
   // A snapshot begins with its marks. They are collected, because they are rewritten as a whole.
-  let marks: Mark[] | undefined = [];
+  let shardMetadata: MetadataRecord[] | undefined = [];
   for (;;) {
     const chunk = decodeSnapshotChunk(part.bytes);
-    const state = inNewEra(chunk.state, era);
-    marks?.push(...chunk.marks);
+    const state = inNewIncarnation(chunk.state, incarnation);
+    shardMetadata?.push(...chunk.shardMetadata);
     const hasRows = chunk.entries.length + chunk.idempotency.length > 0;
-    if (marks !== undefined && (hasRows || part.next === undefined)) {
-      const epoch = Math.min(topology.epoch, ownershipEpochOf(era));
+    if (shardMetadata !== undefined && (hasRows || part.next === undefined)) {
+      const epoch = Math.min(topology.epoch, ownershipEpochOf(incarnation));
       const adoption = { slots: slotsOfShard(topology, shard), epoch, revision: state.revision };
-      importMarks(storage, state, withAdoptedSlots(marks, adoption));
-      marks = undefined;
+      importMetadata(storage, state, withAdoptedSlots(shardMetadata, adoption));
+      shardMetadata = undefined;
     }
-    if (hasRows) storage.importChunk(encodeSnapshotChunk({ ...chunk, state, marks: [] }));
+    if (hasRows) storage.importChunk(encodeSnapshotChunk({ ...chunk, state, shardMetadata: [] }));
     if (part.next === undefined) break;
     part = await readPart(part.next);
   }
-  const term = continuedIn(era, part.term);
+  const term = continuedIn(incarnation, part.term);
   storage.saveHardState({ term, quiesced: true });
-  storage.finishImport({ index: continuedIn(era, part.index), term, membership: { voters: [member], learners: [] } });
+  storage.finishImport({
+    index: continuedIn(incarnation, part.index),
+    term,
+    membership: { voters: [member], learners: [] },
+  });
 }
 
 /**
  * Versions and lock tokens continue far above all that the lost home can have given. Its last purges may be missing, so
  * they count as forgotten: values that were loaded under its fill tokens are refused.
  */
-function inNewEra(state: SnapshotChunk["state"], era: number): SnapshotChunk["state"] {
-  const revision = continuedIn(era, state.revision);
+function inNewIncarnation(state: SnapshotChunk["state"], incarnation: number): SnapshotChunk["state"] {
+  const revision = continuedIn(incarnation, state.revision);
   return { ...state, revision, forgottenPurge: revision };
 }
 
 /** Imports the marks in the order of the tree, in chunks of the usual size. A larger mark has a chunk of its own. */
-function importMarks(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly Mark[]): void {
-  let marks: Mark[] = [];
+function importMetadata(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly MetadataRecord[]): void {
+  let shardMetadata: MetadataRecord[] = [];
   let bytes = 0;
-  const flush = () => storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], marks }));
-  for (const mark of all.toSorted(compareMarks)) {
-    if (bytes > 0 && bytes + markBytes(mark) > SNAPSHOT_CHUNK_BYTES_TARGET) {
+  const flush = () => storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], shardMetadata }));
+  for (const record of all.toSorted(compareRecords)) {
+    if (bytes > 0 && bytes + metadataRecordBytes(record) > SNAPSHOT_CHUNK_BYTES_TARGET) {
       flush();
-      [marks, bytes] = [[], 0];
+      [shardMetadata, bytes] = [[], 0];
     }
-    marks.push(mark);
-    bytes += markBytes(mark);
+    shardMetadata.push(record);
+    bytes += metadataRecordBytes(record);
   }
   flush();
 }

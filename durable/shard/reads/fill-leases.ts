@@ -11,10 +11,10 @@ import { Shares } from "../../store/shares.ts";
 import type { Store } from "../../store/store.ts";
 
 /** Maximum number of rights at once. FILL_NAMES_CHARS_MAX limits the characters in their keys, holders and tags. */
-export const FILL_RIGHTS_MAX = 8_192;
+export const FILL_LEASES_MAX = 8_192;
 export const FILL_NAMES_CHARS_MAX = 1_000_000;
 
-export interface FillRight {
+export interface FillLease {
   readonly slot: number;
   readonly key: string;
   /** Id of the caller that may load the value. */
@@ -33,10 +33,10 @@ interface LeaderState {
   readonly store: Store;
 }
 
-export class FillRights {
+export class FillLeases {
   readonly #leader: LeaderState;
-  #rights = new Map<string, FillRight>();
-  #shares = new Shares(FILL_RIGHTS_MAX, FILL_NAMES_CHARS_MAX);
+  #fillLeases = new Map<string, FillLease>();
+  #shares = new Shares(FILL_LEASES_MAX, FILL_NAMES_CHARS_MAX);
   #term = 0;
   #serial = 0;
 
@@ -45,27 +45,27 @@ export class FillRights {
   }
 
   /** The right to load this key that is in force. A right whose value would be refused is not. */
-  find(key: string, clockMs: number): FillRight | undefined {
+  find(key: string, clockMs: number): FillLease | undefined {
     this.#forgetOtherTerms();
-    const right = this.#rights.get(key);
-    return right !== undefined && this.#isInForce(right, clockMs) ? right : undefined;
+    const lease = this.#fillLeases.get(key);
+    return lease !== undefined && this.#isInForce(lease, clockMs) ? lease : undefined;
   }
 
   /**
    * Grants the right to load a key, which replaces an earlier one. Undefined: there is no room. The caller has made sure in
    * this turn that this replica leads.
    */
-  grant(wish: Omit<FillRight, "token">, clockMs: number): FillRight | undefined {
+  grant(wish: Omit<FillLease, "token">, clockMs: number): FillLease | undefined {
     this.#forgetOtherTerms();
-    const before = this.#rights.get(wish.key);
+    const before = this.#fillLeases.get(wish.key);
     if (before !== undefined) this.#delete(before);
-    if (!this.#hasRoom(wish, clockMs)) return undefined;
+    if (!this.#hasCapacity(wish, clockMs)) return undefined;
     this.#serial += 1;
     const { core, store } = this.#leader;
-    const right = { ...wish, token: fillToken({ revision: store.revision, term: core.term }, this.#serial) };
-    this.#rights.set(right.key, right);
-    this.#shares.take(right.owner, charsOf(right));
-    return right;
+    const lease = { ...wish, token: fillToken({ revision: store.revision, term: core.term }, this.#serial) };
+    this.#fillLeases.set(lease.key, lease);
+    this.#shares.take(lease.owner, charsOf(lease));
+    return lease;
   }
 
   /**
@@ -77,9 +77,9 @@ export class FillRights {
     if (mutation.kind !== "put" || mutation.fillToken === undefined) return { mutation };
     const { slot, key, fillToken: token } = mutation;
     const { core, store } = this.#leader;
-    const right = this.find(key, clockMs);
-    if (right?.token === token) return { mutation: { ...mutation, replacedTags: right.tags } };
-    const isForeign = right === undefined && !isOfTerm(token, core.term);
+    const lease = this.find(key, clockMs);
+    if (lease?.token === token) return { mutation: { ...mutation, replacedTags: lease.tags } };
+    const isForeign = lease === undefined && !isOfTerm(token, core.term);
     // Race: the value may have been stored already, and only the reply was lost. Then the log has the first outcome.
     const isRepeated = store.answerBefore(mutation) !== undefined;
     if (isForeign || isRepeated) return { mutation: { ...mutation, replacedTags: undefined } };
@@ -88,9 +88,9 @@ export class FillRights {
 
   /** Ends a right early. This goes into the log only if its outcome must be remembered. */
   #release(mutation: ReleaseFillMutation, clockMs: number): { mutation: KeyMutation } | { outcome: Outcome } {
-    const right = this.find(mutation.key, clockMs);
-    const existed = right?.token === mutation.token;
-    if (right !== undefined && existed) this.#delete(right);
+    const lease = this.find(mutation.key, clockMs);
+    const existed = lease?.token === mutation.token;
+    if (lease !== undefined && existed) this.#delete(lease);
     return mutation.idempotency === undefined ? { outcome: { kind: "fill_released", existed } } : { mutation };
   }
 
@@ -99,26 +99,26 @@ export class FillRights {
     this.#forgetOtherTerms();
     const { revision } = this.#leader.store;
     let oldest = Number.POSITIVE_INFINITY;
-    for (const right of this.#rights.values()) {
-      if (this.#isInForce(right, clockMs)) oldest = Math.min(oldest, fillRevision(right.token, revision));
+    for (const lease of this.#fillLeases.values()) {
+      if (this.#isInForce(lease, clockMs)) oldest = Math.min(oldest, fillRevision(lease.token, revision));
     }
     return oldest;
   }
 
-  #isInForce({ slot, key, tags, token, untilMs }: FillRight, clockMs: number): boolean {
-    const { marks, revision } = this.#leader.store;
-    return clockMs < untilMs && marks.isLoadedInTime({ slot, key }, tags, fillRevision(token, revision));
+  #isInForce({ slot, key, tags, token, untilMs }: FillLease, clockMs: number): boolean {
+    const { shardMetadata, revision } = this.#leader.store;
+    return clockMs < untilMs && shardMetadata.isLoadedInTime({ slot, key }, tags, fillRevision(token, revision));
   }
 
-  #hasRoom(wish: Omit<FillRight, "token">, clockMs: number): boolean {
-    if (this.#shares.hasRoom(wish.owner, charsOf(wish))) return true;
-    for (const right of this.#rights.values()) if (!this.#isInForce(right, clockMs)) this.#delete(right);
-    return this.#shares.hasRoom(wish.owner, charsOf(wish));
+  #hasCapacity(wish: Omit<FillLease, "token">, clockMs: number): boolean {
+    if (this.#shares.hasCapacity(wish.owner, charsOf(wish))) return true;
+    for (const lease of this.#fillLeases.values()) if (!this.#isInForce(lease, clockMs)) this.#delete(lease);
+    return this.#shares.hasCapacity(wish.owner, charsOf(wish));
   }
 
-  #delete(right: FillRight): void {
-    this.#rights.delete(right.key);
-    this.#shares.giveBack(right.owner, charsOf(right));
+  #delete(lease: FillLease): void {
+    this.#fillLeases.delete(lease.key);
+    this.#shares.giveBack(lease.owner, charsOf(lease));
   }
 
   /** Race: another leader may have granted rights since this replica led before. So the earlier ones do not count. */
@@ -126,11 +126,11 @@ export class FillRights {
     const { term } = this.#leader.core;
     if (term === this.#term) return;
     this.#term = term;
-    this.#rights = new Map();
-    this.#shares = new Shares(FILL_RIGHTS_MAX, FILL_NAMES_CHARS_MAX);
+    this.#fillLeases = new Map();
+    this.#shares = new Shares(FILL_LEASES_MAX, FILL_NAMES_CHARS_MAX);
   }
 }
 
-function charsOf({ key, holder, owner = "", tags }: Omit<FillRight, "token">): number {
+function charsOf({ key, holder, owner = "", tags }: Omit<FillLease, "token">): number {
   return key.length + holder.length + owner.length + tags.join("").length;
 }

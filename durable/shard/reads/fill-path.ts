@@ -9,7 +9,7 @@ import { isStale } from "../../store/lifetime.ts";
 import type { FillOk, FillReply, FillRequest, ReadOk, Refusal } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import type { FillRight } from "./fill-leases.ts";
+import type { FillLease } from "./fill-leases.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 
 /** Longest time that a caller may wait for another caller's value. */
@@ -28,7 +28,7 @@ const FIELDS = new Row<Pick<FillRequest, "key" | "leaseMs" | "waitMs" | "holder"
   holder: requestId,
 });
 
-interface Look {
+interface FillLookup {
   readonly status: "ok";
   readonly reply: FillOk;
   /** Whether another caller loads the value, and this one has none that is good enough. */
@@ -78,7 +78,7 @@ export class FillPath {
    * right. Both happen in the turn in which this replica is known to lead. So the right is newer than every change that
    * was acknowledged before.
    */
-  #look(request: FillRequest, nowMs: number): Look | Refusal {
+  #look(request: FillRequest, nowMs: number): FillLookup | Refusal {
     const { eviction, fills, hotKeys, store } = this.#context;
     const { epoch, slot, key, isEarly, holder, leaseMs, owner } = request;
     const clockMs = this.#context.clockAt(nowMs);
@@ -90,19 +90,19 @@ export class FillPath {
     const from = this.#context.provenance(epoch);
     const reply: ReadOk = { status: "ok", entry: found, level: "strong", clockMs, from };
     const watched = this.#writes.watch.seen;
-    const done = (fill?: FillOk["fill"], mustWait = false): Look => {
+    const done = (fill?: FillOk["fill"], mustWait = false): FillLookup => {
       return { status: "ok", reply: fill === undefined ? reply : { ...reply, fill }, mustWait, watched };
     };
     const isFresh = entry !== undefined && !isStale(entry, clockMs);
-    const right = fills.find(key, clockMs);
+    const lease = fills.find(key, clockMs);
     // The caller already has the right. It asks again because the reply was lost.
-    if (right?.holder === holder) return done(granted(right));
+    if (lease?.holder === holder) return done(granted(lease));
     if (isFresh && !isEarly) return done();
-    if (right !== undefined) {
+    if (lease !== undefined) {
       // A caller that has a fresh value, or one that may be served while another caller loads the next, does not wait. A
       // value that is too old for that is only for callers whose loading fails.
       const mustWait = !isFresh && found?.stale !== "revalidate";
-      return done({ state: "held", untilMs: right.untilMs }, mustWait);
+      return done({ state: "held", untilMs: lease.untilMs }, mustWait);
     }
     const tags = entry?.extras?.tags ?? [];
     const own = fills.grant({ slot, key, holder, owner, tags, untilMs: clockMs + leaseMs }, clockMs);
@@ -110,7 +110,7 @@ export class FillPath {
   }
 }
 
-function granted({ token, untilMs }: FillRight): FillOk["fill"] {
+function granted({ token, untilMs }: FillLease): FillOk["fill"] {
   return { state: "granted", token, untilMs };
 }
 

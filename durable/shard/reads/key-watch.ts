@@ -24,7 +24,7 @@ export class KeyWatch {
    */
   wait(key: string, seen: number, waitMs: number, timers: ReplicaTimers, owner?: string): Promise<boolean> {
     if (seen !== this.seen) return Promise.resolve(true);
-    if (waitMs <= 0 || !this.#shares.hasRoom(owner)) return Promise.resolve(false);
+    if (waitMs <= 0 || !this.#shares.hasCapacity(owner)) return Promise.resolve(false);
     return new Promise((resolve) => {
       const waiting = this.#waiting.get(key) ?? new Set();
       this.#waiting.set(key, waiting);

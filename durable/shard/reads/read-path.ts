@@ -3,7 +3,7 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { partKey } from "../../../common/keys/keyspace.ts";
-import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { isQuietGroup } from "../../raft/config.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import { bytesOf } from "../../store/commands/target.ts";
@@ -82,12 +82,12 @@ export class ReadPath {
    */
   #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
     const { ports, store } = this.#context;
-    const intent = store.marks.transactions.locks.get(request.key);
+    const intent = store.shardMetadata.transactions.locks.get(request.key);
     const claim = readClaim([request.key], request.level);
     const wait = this.unlocked(claim, (met, atMs) => this.#answer(request, met, atMs), request.maxStaleMs);
     if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
     const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
-    if (nowMs - intent.preparedMs < INTENT_PATIENCE_MS) return pass();
+    if (nowMs - intent.preparedMs < INTENT_TIMEOUT_MS) return pass();
     return Promise.resolve(wait(level, nowMs)).then((reply) => (reply.status === "unavailable" ? pass() : reply));
   }
 

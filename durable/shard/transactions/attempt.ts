@@ -153,7 +153,7 @@ export class CommitAttempt {
   #abortUnlessCommitted(): void {
     const { ports, store } = this.#context;
     const { id } = this.#plan.attempt;
-    if (store.marks.transactions.records.has(id)) return;
+    if (store.shardMetadata.transactions.records.has(id)) return;
     for (const { transaction } of this.#prepared) {
       this.#calls.tell({ kind: "finish", id, slot: transaction.slot }).catch(ports.restart);
     }

@@ -83,10 +83,10 @@ export class Coordinator {
     const bytes = mutationBytes(whole);
     const elsewhere = await this.#writes.leadFor(bytes, deadlineMs, request.urgency);
     if (elsewhere !== undefined) return elsewhere;
-    const { records } = this.#context.store.marks.transactions;
+    const { records } = this.#context.store.shardMetadata.transactions;
     // A caller's readers have a share of their own, so they leave room for its writers, even those of an administrator.
     const owner = isReadOnly(whole) ? `${whole.owner} reads` : whole.owner;
-    if (!this.#shares.hasRoom(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
+    if (!this.#shares.hasCapacity(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
       return OVERLOADED;
     }
     this.#shares.take(owner, bytes);
@@ -127,7 +127,7 @@ export class Coordinator {
         // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.
         const mayLock =
           conflicts >= CONFLICTS_BEFORE_LOCKING && !keysOf(whole).some((key) => this.#lockedForReading.has(key));
-        const tried = await this.#withRoomForVotes(plan, () =>
+        const tried = await this.#withCapacityForVotes(plan, () =>
           needsNoEntry(whole) && !mayLock ? this.#tryReading(plan, isParallel) : this.#tryLocking(plan, failed === 0),
         );
         if (tried.reply !== undefined) return tried.reply;
@@ -150,7 +150,7 @@ export class Coordinator {
 
   async #tryLocking(plan: Plan, isParallel: boolean): Promise<Tried> {
     const admitted = this.#context.admission.admit(plan.own.transaction, plan.whole);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
     if (admitted.status !== "admitted") return { reply: admitted };
     const own = { ...plan.own, transaction: admitted.mutation };
     const attempt = new CommitAttempt(this.#context, this.#writes, this.#calls, { ...plan, own });
@@ -164,9 +164,9 @@ export class Coordinator {
     }
   }
 
-  async #withRoomForVotes({ whole, voteBytesMax }: Plan, run: () => Promise<Tried>): Promise<Tried> {
+  async #withCapacityForVotes({ whole, voteBytesMax }: Plan, run: () => Promise<Tried>): Promise<Tried> {
     if (voteBytesMax <= SMALL_VOTES_BYTES) return run();
-    if (!this.#voteShares.hasRoom(whole.owner, voteBytesMax)) return { reply: OVERLOADED };
+    if (!this.#voteShares.hasCapacity(whole.owner, voteBytesMax)) return { reply: OVERLOADED };
     this.#voteShares.take(whole.owner, voteBytesMax);
     return run().finally(() => this.#voteShares.giveBack(whole.owner, voteBytesMax));
   }

@@ -97,21 +97,22 @@ export class LockQueue {
 
   /** Whether no key is locked. Requests check this first, so that they pay nothing without transactions. */
   get isIdle(): boolean {
-    return this.#latched.size === 0 && this.#context.store.marks.transactions.locks.size === 0;
+    return this.#latched.size === 0 && this.#context.store.shardMetadata.transactions.locks.size === 0;
   }
 
   /** Whether a request that arrives now need not wait. */
   isFree(claim: Claim): boolean {
     if (this.#isLocked(claim)) return false;
     return (
-      claim.mode !== "latch" || !new Wanted(this.#waiting.filter((one) => this.#reserves(one))).overlaps(claim.keys)
+      claim.mode !== "latch" ||
+      !new RequestedKeys(this.#waiting.filter((one) => this.#reserves(one))).overlaps(claim.keys)
     );
   }
 
   /** Like `Store.read`, but with the changes of decided intents. They are committed, whatever becomes of this leader. */
   read(slot: number, key: string, nowMs: number): Entry | undefined {
     const { store } = this.#context;
-    const intent = this.ending.size === 0 ? undefined : store.marks.transactions.locks.get(key);
+    const intent = this.ending.size === 0 ? undefined : store.shardMetadata.transactions.locks.get(key);
     const changes = intent && this.ending.get(intent);
     if (changes?.removed.includes(key) === true) return undefined;
     const row = changes?.rows.find((one) => one.key === key);
@@ -120,12 +121,12 @@ export class LockQueue {
 
   /** Returns a test for keys of a transaction: whether a waiting request wants that transaction aborted. */
   unwanted(): (keys: readonly string[]) => boolean {
-    const wanted = new Wanted(this.#waiting.filter(({ aborts }) => aborts === true));
+    const wanted = new RequestedKeys(this.#waiting.filter(({ aborts }) => aborts === true));
     return (keys) => wanted.overlaps(keys);
   }
 
   wait(waiter: Waiter): void {
-    if (!this.#sharesOf(waiter).hasRoom(waiter.owner)) {
+    if (!this.#sharesOf(waiter).hasCapacity(waiter.owner)) {
       waiter.settle(false);
       return;
     }
@@ -157,7 +158,7 @@ export class LockQueue {
       if (passes) this.#end(waiter, !isOver(waiter));
       return !passes;
     });
-    const earlier = new Wanted([]);
+    const earlier = new RequestedKeys([]);
     for (const waiter of waiters) {
       if (waiter.mode === "latch" && !this.#isLocked(waiter) && !earlier.overlaps(waiter.keys)) this.#end(waiter, true);
       else {
@@ -182,7 +183,7 @@ export class LockQueue {
   }
 
   #isLocked({ keys, mode }: Claim): boolean {
-    const { locks } = this.#context.store.marks.transactions;
+    const { locks } = this.#context.store.shardMetadata.transactions;
     const isReader = mode === "read" || mode === "fresh";
     const isLocked = (key: string): boolean => {
       const intent = locks.get(key);
@@ -198,7 +199,7 @@ export class LockQueue {
 }
 
 /** The keys that some requests wait for. */
-class Wanted {
+class RequestedKeys {
   readonly #keys = new Set<string>();
   readonly #ranges: ((key: string) => boolean)[] = [];
 

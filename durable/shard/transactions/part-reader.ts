@@ -48,7 +48,7 @@ export class PartReader {
    * owner of its slot. So it is identified by everything that such a write would change.
    */
   #versionOf({ slot, key }: RowPosition, clockMs: number): unknown {
-    const { changes, slots, transactions } = this.#context.store.marks;
+    const { changes, slots, transactions } = this.#context.store.shardMetadata;
     const entry = this.#context.locks.read(slot, key, clockMs);
     return entry?.version ?? [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
   }

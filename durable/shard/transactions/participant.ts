@@ -60,7 +60,7 @@ export class Participant {
     const mayHaveIntent =
       preparing !== undefined ||
       core.appliedIndex < core.log.lastIndex ||
-      store.marks.transactions.intents.has(step.id);
+      store.shardMetadata.transactions.intents.has(step.id);
     if (step.commit === undefined && !mayHaveIntent) return this.#answer({ kind: "finished", keys: [] });
     return this.#resolver.finish(step, deadlineMs);
   }
@@ -77,7 +77,7 @@ export class Participant {
   /** Race: a second copy of the step must not wait for the locks of the first. */
   async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const { id } = step.attempt;
-    if (this.#context.store.marks.transactions.intents.has(id)) return this.#answer(CONFLICT);
+    if (this.#context.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);
     const first = this.#preparing.get(id);
     if (first !== undefined) return first.reply;
     const reply = this.#prepare(step, mayWait, deadlineMs);
@@ -87,7 +87,7 @@ export class Participant {
 
   async #prepare(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const admitted = this.#context.admission.admit(step.transaction);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
     if (admitted.status !== "admitted") return admitted;
     const latch = await latchPart(this.#context, step.transaction, step.hasElse, mayWait ? deadlineMs : 0);
     if (latch === undefined) return this.#answer(CONFLICT);
@@ -95,7 +95,7 @@ export class Participant {
       if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#answer(CONFLICT);
       if (latch.isFutile) return await this.#voteNo(step);
       // An estimate. Race: steps that are not applied yet may take the room, so the store checks again.
-      if (!this.#context.store.marks.transactions.hasRoom(step.transaction.owner, mutationBytes(step))) {
+      if (!this.#context.store.shardMetadata.transactions.hasCapacity(step.transaction.owner, mutationBytes(step))) {
         // Abandoned intents are recovered only in turns.
         this.#context.driver.backgroundTurn();
         return this.#answer(CONFLICT);

@@ -2,7 +2,7 @@
 // intent whose coordinator is silent, it asks the shard of the record. All that it needs is in the store, so a new
 // leader simply continues. It works in turns that have other causes, and keeps no group awake. Platform-free.
 
-import { COMMIT_RECORDS_MAX, INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import { COMMIT_RECORDS_MAX, INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import { changesOf } from "../../store/transactions/apply.ts";
 import type { CommitRecord, Intent } from "../../store/transactions/marks.ts";
@@ -17,7 +17,7 @@ export const FORGET_AFTER_MS = 200;
 /** Pause after a shard has not answered. */
 const RETRY_MS = 250;
 /** If replicas are far apart, a coordinator gets this many round trips before it counts as silent. */
-const PATIENCE_ROUND_TRIPS = 6;
+const TIMEOUT_ROUND_TRIPS = 6;
 
 type Open = Intent | CommitRecord;
 
@@ -44,18 +44,18 @@ export class Resolver {
 
   turnEnded(nowMs: number): void {
     const { core, locks, store } = this.#context;
-    const { transactions } = store.marks;
+    const { transactions } = store.shardMetadata;
     locks.isStuck = false;
     if (transactions.isEmpty || core.role !== "leader") return;
     for (const record of transactions.records.values()) this.#start(record, nowMs);
-    const patienceMs = Math.max(INTENT_PATIENCE_MS, PATIENCE_ROUND_TRIPS * core.config.roundTripMsMax);
+    const timeoutMs = Math.max(INTENT_TIMEOUT_MS, TIMEOUT_ROUND_TRIPS * core.config.roundTripMsMax);
     const isUnwanted = locks.unwanted();
     for (const intent of transactions.intents.values()) {
       // The clock of the leader that made the intent may be ahead of this one.
       const sinceMs = this.#seenMs.get(intent) ?? Math.min(nowMs, intent.preparedMs);
       this.#seenMs.set(intent, sinceMs);
       if (locks.ending.has(intent)) continue;
-      const isOverdue = nowMs - sinceMs >= patienceMs;
+      const isOverdue = nowMs - sinceMs >= timeoutMs;
       locks.isStuck ||= isOverdue;
       if (isOverdue || isUnwanted(intent.keys)) this.#start(intent, nowMs);
     }
@@ -64,7 +64,7 @@ export class Resolver {
   /** Logs the end of an intent. */
   async finish(step: FinishMutation, deadlineMs: number): Promise<WriteReply> {
     const { driver, locks, store } = this.#context;
-    const intent = store.marks.transactions.intents.get(step.id);
+    const intent = store.shardMetadata.transactions.intents.get(step.id);
     const logged = this.#writes.logStep(step, deadlineMs);
     if (intent?.slot !== step.slot) return logged;
     locks.ending.set(intent, changesOf(intent, step.commit));

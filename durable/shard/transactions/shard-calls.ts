@@ -68,7 +68,7 @@ export class ShardCalls {
   async ask(shard: number, asked: Asked, untilMs: number): Promise<StepAnswer | undefined> {
     const { core, ports } = this.#context;
     const { ownership, timers } = ports;
-    const patienceMs = ANSWER_MS_MIN + 2 * core.config.roundTripMsMax;
+    const timeoutMs = ANSWER_MS_MIN + 2 * core.config.roundTripMsMax;
     // A replica is in `idle` or in `open`. The first idle one is asked next.
     const idle = [...ownership.placed(shard)];
     const open = new Map<ReplicaView, Promise<Heard>>();
@@ -77,7 +77,7 @@ export class ShardCalls {
     for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs; calls++) {
       const to = idle.shift();
       if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspect }, untilMs));
-      const listen = () => inTime(Promise.race(open.values()), Math.min(patienceMs, untilMs - timers.now()), timers);
+      const listen = () => inTime(Promise.race(open.values()), Math.min(timeoutMs, untilMs - timers.now()), timers);
       let heard = await listen();
       // The silent replica may still lead, and only wait for a lock.
       while (heard !== undefined && open.size > 1 && namesOneOf(heard, open.keys())) {
@@ -104,7 +104,7 @@ export class ShardCalls {
       if (calls > 1) await pause(Math.min(RESEND_MS * calls, untilMs - timers.now()), timers);
     }
     this.#leaders.delete(shard);
-    ports.topologyDoubted?.();
+    ports.topologySuspected?.();
     return undefined;
   }
 

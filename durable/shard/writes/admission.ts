@@ -127,10 +127,10 @@ export class Admission {
     if (!this.#isRepeated(mutation)) {
       const limit = this.#limitRefusal(mutation);
       if (limit !== undefined) return limit;
-      const noRoom = this.#roomRefusal(growthsOf(mutation));
-      if (noRoom !== undefined) {
+      const noCapacity = this.#capacityRefusal(growthsOf(mutation));
+      if (noCapacity !== undefined) {
         this.hasRefusedForSpace = true;
-        return noRoom;
+        return noCapacity;
       }
     }
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
@@ -138,7 +138,7 @@ export class Admission {
 
   /** Whether the mutation has no room yet, but eviction may make some. */
   awaitsEviction(mutation: KeyMutation): boolean {
-    return this.#roomRefusal(growthsOf(mutation))?.status === "overloaded";
+    return this.#capacityRefusal(growthsOf(mutation))?.status === "overloaded";
   }
 
   /** Whether a write has found no room in the namespace's quota, and there is still none for it. */
@@ -308,7 +308,7 @@ export class Admission {
     return undefined;
   }
 
-  #roomRefusal(growths: readonly Growth[]): Refusal | undefined {
+  #capacityRefusal(growths: readonly Growth[]): Refusal | undefined {
     const { usage } = this.#context.store;
     const added = new Map<string, number>();
     let addedInAll = 0;

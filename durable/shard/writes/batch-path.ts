@@ -25,7 +25,7 @@ export const BATCH_REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOT_READ: BatchItem = { kind: "not_done", reason: "the leadership was lost, or the key stayed locked" };
 
-const NO_ROOM_IN_REPLY: BatchItem = { kind: "not_done", reason: "the reply has no room for the previous value" };
+const NO_CAPACITY_IN_REPLY: BatchItem = { kind: "not_done", reason: "the reply has no room for the previous value" };
 const OUTCOME_LEFT_OUT: BatchItem = { kind: "unknown", reason: "the reply has no room for the first outcome" };
 
 const AWAITS_EVICTION: BatchItem = { kind: "not_done", reason: "room is being made; try again a little later" };
@@ -245,7 +245,7 @@ export class BatchPath {
       // the refused operations makes progress.
       const bytes = mayReturnValues(mutation) ? this.#writes.estimates.of(mutation) : 0;
       if (bytes > 0 && returnedBytes > 0 && returnedBytes + bytes > replyBytesMax) {
-        items[at] = NO_ROOM_IN_REPLY;
+        items[at] = NO_CAPACITY_IN_REPLY;
         continue;
       }
       returnedBytes += bytes;
@@ -256,7 +256,7 @@ export class BatchPath {
         continue;
       }
       const answer = this.#context.admission.admit(filled.mutation);
-      if (answer.status === "full" || answer.status === "overloaded") this.#context.askForRoom();
+      if (answer.status === "full" || answer.status === "overloaded") this.#context.askForCapacity();
       if (answer.status === "admitted") releases.push(this.#context.admission.reserve(answer.mutation));
       if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
       else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };

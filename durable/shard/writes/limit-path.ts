@@ -148,13 +148,13 @@ export class LimitPath {
   }
 
   #mustClose(slot: number, nowMs: number): boolean {
-    const state = this.#context.store.marks.slots.stateOf(slot);
+    const state = this.#context.store.shardMetadata.slots.stateOf(slot);
     return nowMs < this.#closedUntilMs || (state !== undefined && state !== "owned");
   }
 
   #mayOpen({ slot, cost }: LimitMutation): boolean {
-    const hasRoom = this.#allowances.size + this.#logging.size < ALLOWANCES_MAX;
-    return cost > 0 && hasRoom && !this.#mustClose(slot, this.#context.ports.timers.now());
+    const hasCapacity = this.#allowances.size + this.#logging.size < ALLOWANCES_MAX;
+    return cost > 0 && hasCapacity && !this.#mustClose(slot, this.#context.ports.timers.now());
   }
 
   /**
@@ -164,7 +164,7 @@ export class LimitPath {
   #fromMemory(mutation: LimitMutation, key: string): Known | undefined {
     const { ports, store } = this.#context;
     // Race: the slot may have moved while the request waited.
-    if (!store.marks.slots.owns(mutation.slot)) return undefined;
+    if (!store.shardMetadata.slots.owns(mutation.slot)) return undefined;
     const clockMs = this.#context.clockAt(ports.timers.now());
     const row = store.read(mutation.slot, key, clockMs);
     const allowance = this.#allowances.get(key);

@@ -45,14 +45,14 @@ export class PurgePath {
     // the source, but not the target. If the slot has already left the source, the purge would miss its rows. If the
     // move begins after this purge, it comes later in the log and finds the rows purged.
     const { ownership } = ports;
-    const { marks } = this.#context.store;
-    const { slots } = marks;
-    const isOutdated = slots.isFounded ? request.epoch < slots.newestMove : request.epoch !== ownership.epoch;
+    const { shardMetadata } = this.#context.store;
+    const { slots } = shardMetadata;
+    const isOutdated = slots.isBootstrapped ? request.epoch < slots.newestMove : request.epoch !== ownership.epoch;
     if (isOutdated) return ownership.wrongOwner();
     // Checks the room for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
     // may still use up the room. A refusal here needs no log entry.
-    if (!marks.hasRoomForPurges(scopes, owner)) {
-      this.#context.askForRoom();
+    if (!shardMetadata.hasCapacityForPurges(scopes, owner)) {
+      this.#context.askForCapacity();
       return NO_MORE_PURGES;
     }
     const outcomes: Outcome[] = [];

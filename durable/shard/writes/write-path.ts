@@ -114,7 +114,8 @@ export class WritePath {
     const refusal = this.#context.headerRefusal(request, mutation.key);
     // The shard that gives a slot away sends its writers here as soon as the move is decided. This shard may learn of
     // the decision a moment later. So the write waits for that.
-    const isAwaited = refusal?.status === "unavailable" && this.#context.store.marks.slots.isSealed(mutation.slot);
+    const isAwaited =
+      refusal?.status === "unavailable" && this.#context.store.shardMetadata.slots.isSealed(mutation.slot);
     if (refusal !== undefined && !isAwaited) return refusal;
     const problem = !isClients(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
     if (problem !== undefined) return { status: "invalid", reason: problem };
@@ -131,7 +132,7 @@ export class WritePath {
     if ("outcome" in filled) return this.#replyOf({ status: "known", clockMs, ...filled }, request.epoch);
     this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
     const admitted = this.#context.admission.admit(filled.mutation);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForRoom();
+    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
     const mayWait = admitted.status === "overloaded" && !hasWaited;
     if (mayWait && (await this.evictionWait.wait([mutation], bytes, deadlineMs))) {
       // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
@@ -181,7 +182,8 @@ export class WritePath {
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
     const { locks, store } = this.#context;
-    const bytesElsewhere = this.#parkedBytes + this.#moving.bytes + locks.bytes + store.marks.transactions.bytes;
+    const bytesElsewhere =
+      this.#parkedBytes + this.#moving.bytes + locks.bytes + store.shardMetadata.transactions.bytes;
     const fill = this.#queue.fillFor(bytes, bytesElsewhere);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
@@ -275,7 +277,7 @@ export class WritePath {
    */
   settleMoved(): void {
     if (this.#moving.size === 0) return;
-    const { slots } = this.#context.store.marks;
+    const { slots } = this.#context.store.shardMetadata;
     for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
       const { mutation } = write;
       if (isClients(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
@@ -284,10 +286,10 @@ export class WritePath {
   }
 
   #mustWait(mutation: Mutation): boolean {
-    const { slots } = this.#context.store.marks;
+    const { slots } = this.#context.store.shardMetadata;
     if (mutation.kind === "purge") return slots.hasFrozen;
     if (!isClients(mutation)) return false;
-    const refusal = slotsRefusal(this.#context.store.marks, mutation);
+    const refusal = slotsRefusal(this.#context.store.shardMetadata, mutation);
     return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
   }
 

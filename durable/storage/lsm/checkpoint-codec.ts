@@ -5,7 +5,13 @@
 //   2  slot (2 bytes)    key  00  id          idempotency records
 
 import { compareKeys } from "../../../common/keys/keyspace.ts";
-import { decodeMark, encodeMark, extrasFromWire, extrasToWire, markKindNumber } from "../../store/codec/entry-codec.ts";
+import {
+  decodeMetadataRecord,
+  encodeMetadataRecord,
+  extrasFromWire,
+  extrasToWire,
+  recordKindNumber,
+} from "../../store/codec/entry-codec.ts";
 import {
   asArray,
   asBytesCopy,
@@ -18,7 +24,14 @@ import {
 } from "../../store/codec/framing.ts";
 import { rowChecksum } from "../../store/codec/row-checksum.ts";
 import { recordFromWire, recordToWire } from "../../store/codec/row-codec.ts";
-import type { CheckpointRows, Entry, EntryHead, IdempotencyRecord, Mark, StoredRow } from "../../store/entry.ts";
+import type {
+  CheckpointRows,
+  Entry,
+  EntryHead,
+  IdempotencyRecord,
+  MetadataRecord,
+  StoredRow,
+} from "../../store/entry.ts";
 import { compareBytes, type Row } from "./row.ts";
 import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./utf8.ts";
 
@@ -65,16 +78,19 @@ export function recordKey(slot: number, key: string, id: string): Uint8Array {
   return slotKey(RECORDS, slot, `${key.replaceAll("\u0000", "\u0000\u{10ffff}")}\u0000${id}`);
 }
 
-export function markKey({ kind, name }: Pick<Mark, "kind" | "name">): Uint8Array {
+export function metadataKey({ kind, name }: Pick<MetadataRecord, "kind" | "name">): Uint8Array {
   const bytes = new Uint8Array(2 + BYTES_PER_UNIT_MAX * name.length);
   bytes[0] = MARKS;
-  bytes[1] = markKindNumber(kind);
+  bytes[1] = recordKindNumber(kind);
   return bytes.slice(0, writeUtf8(name, bytes, 2));
 }
 
 /** Compares marks in the order of the tree. */
-export function compareMarks(left: Pick<Mark, "kind" | "name">, right: Pick<Mark, "kind" | "name">): number {
-  return markKindNumber(left.kind) - markKindNumber(right.kind) || compareKeys(left.name, right.name);
+export function compareRecords(
+  left: Pick<MetadataRecord, "kind" | "name">,
+  right: Pick<MetadataRecord, "kind" | "name">,
+): number {
+  return recordKindNumber(left.kind) - recordKindNumber(right.kind) || compareKeys(left.name, right.name);
 }
 
 function writePosition(bytes: Uint8Array, table: number, slot: number): void {
@@ -93,10 +109,13 @@ export function slotOfRow({ key }: Row): number {
 
 /** Encodes the rows in the order of the tree. `bodyBytes`: as BODY_BYTES_MIN. */
 export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): readonly Row[] {
-  const { upserts, removals, idempotencyUpserts, markUpserts, markRemovals } = rows;
+  const { upserts, removals, idempotencyUpserts, metadataUpserts, metadataRemovals } = rows;
   return [
-    ...markUpserts.map((mark) => ({ key: markKey(mark), value: encodeMark(mark) })),
-    ...markRemovals.map((mark) => ({ key: markKey(mark), value: undefined })),
+    ...metadataUpserts.map((metadataRecord) => ({
+      key: metadataKey(metadataRecord),
+      value: encodeMetadataRecord(metadataRecord),
+    })),
+    ...metadataRemovals.map((metadataRecord) => ({ key: metadataKey(metadataRecord), value: undefined })),
     ...upserts.map((entry) => entryToRow(entry, bodyBytes)),
     ...removals.map(({ slot, key }) => ({ key: slotKey(ENTRIES, slot, key), value: undefined })),
     ...idempotencyUpserts.map(recordToRow),
@@ -171,6 +190,6 @@ export function recordFromRow({ value }: Row): IdempotencyRecord {
   return recordFromWire(decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING));
 }
 
-export function markFromRow({ value }: Row): Mark {
-  return decodeMark(value ?? NOTHING);
+export function metadataFromRow({ value }: Row): MetadataRecord {
+  return decodeMetadataRecord(value ?? NOTHING);
 }

@@ -1,7 +1,7 @@
 // Pure. The rows of the tree: keys and values are bytes, and rows are sorted by the bytes of their keys.
 
 /** Where a block is: in which segment or blob, in which page, and at which bytes of the page. */
-export type Place = Readonly<Record<"id" | "page" | "start" | "length" | "checksum", number>>;
+export type BlockAddress = Readonly<Record<"id" | "page" | "start" | "length" | "checksum", number>>;
 
 export interface Row {
   readonly key: Uint8Array;
@@ -10,7 +10,7 @@ export interface Row {
   /** Reads the part of the value that has a block of its own, so that scans can skip it. Absent: there is none. */
   readonly body?: (() => Uint8Array) | undefined;
   /** Where the body is, if it is stored as a blob (segment.ts). */
-  readonly blob?: Place | undefined;
+  readonly blob?: BlockAddress | undefined;
 }
 
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {

@@ -10,7 +10,7 @@
 
 import { type BlockRow, blockChecksum, encodeBlock, rowBytes } from "./block.ts";
 import { filterHash, filterOf } from "./filter.ts";
-import { compareBytes, type Place, type Row } from "./row.ts";
+import { type BlockAddress, compareBytes, type Row } from "./row.ts";
 
 /** Stores segments, whose ids are positive, and blobs, whose ids are negative. A blob has one page. */
 export interface BlockStorage {
@@ -18,7 +18,7 @@ export interface BlockStorage {
   ids(): readonly number[];
   write(id: number, page: number, bytes: Uint8Array): void;
   /** Returns the block as it was written, in a buffer of its own. Throws if it is damaged or missing. */
-  read(place: Place): Uint8Array;
+  read(place: BlockAddress): Uint8Array;
   /** Deletes a blob, or a segment, which may have no pages yet. */
   drop(id: number): void;
 }
@@ -28,7 +28,7 @@ export interface Segment {
   readonly id: number;
   /** Its first key. */
   readonly first: Uint8Array;
-  readonly index: Place;
+  readonly index: BlockAddress;
   /** Ids of the blobs of its rows. */
   readonly blobs: readonly number[];
   /** Its size, blobs included. */
@@ -138,7 +138,7 @@ class SegmentWriter {
     return { id: this.id, first: this.#index[0]?.key ?? NOTHING, index, blobs: this.blobs, ...counts };
   }
 
-  #writeBody(body: Uint8Array): Place {
+  #writeBody(body: Uint8Array): BlockAddress {
     if (body.length < this.#limits.blobBytes) return this.#append(body);
     const id = -this.#nextId();
     this.#storage.write(id, id, body);
@@ -153,7 +153,7 @@ class SegmentWriter {
     this.#block = { rows: [], bytes: 0 };
   }
 
-  #append(block: Uint8Array): Place {
+  #append(block: Uint8Array): BlockAddress {
     if (this.#page.bytes >= this.#limits.pageBytes) this.#endPage();
     const { number: page, bytes: start } = this.#page;
     this.#page.blocks.push(block);
@@ -176,7 +176,7 @@ class SegmentWriter {
 }
 
 /** Puts a place in front of a value. */
-function withPlace({ id, page, start, length, checksum }: Place, value: Uint8Array = NOTHING): Uint8Array {
+function withPlace({ id, page, start, length, checksum }: BlockAddress, value: Uint8Array = NOTHING): Uint8Array {
   const bytes = new Uint8Array(PLACE_BYTES + value.length);
   const view = new DataView(bytes.buffer);
   for (const [at, number] of [id, page, start, length, checksum].entries()) view.setInt32(4 * at, number);
@@ -185,7 +185,7 @@ function withPlace({ id, page, start, length, checksum }: Place, value: Uint8Arr
 }
 
 /** The place in a row of an index, or in a row whose body is apart. */
-export function placeIn({ value = NOTHING }: BlockRow): Place {
+export function placeIn({ value = NOTHING }: BlockRow): BlockAddress {
   const view = new DataView(value.buffer, value.byteOffset);
   const at = (field: number) => view.getInt32(4 * field);
   return { id: at(0), page: at(1), start: at(2), length: at(3), checksum: at(4) };

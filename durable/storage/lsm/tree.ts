@@ -9,7 +9,7 @@
 import { LRUCache } from "lru-cache";
 import { Block } from "./block.ts";
 import { filterHash, mayContain } from "./filter.ts";
-import { compareBytes, mergeRows, type Place, type Row, successor } from "./row.ts";
+import { type BlockAddress, compareBytes, mergeRows, type Row, successor } from "./row.ts";
 import {
   type BlockStorage,
   FILTER_KEY,
@@ -106,7 +106,7 @@ export class Tree {
   readonly #limits: TreeLimits;
   readonly #content: TreeContent;
   readonly #blocks: LRUCache<string, Block>;
-  readonly #indexes: LRUCache<Place, Block>;
+  readonly #indexes: LRUCache<BlockAddress, Block>;
   #runs: readonly Run[];
   #merge: Merge | undefined;
   /** Segments and blobs that can be deleted. */
@@ -327,11 +327,11 @@ export class Tree {
     return this.#cached(this.#indexes, index, index);
   }
 
-  #block(place: Place): Block {
+  #block(place: BlockAddress): Block {
     return this.#cached(this.#blocks, `${place.id} ${place.page} ${place.start}`, place);
   }
 
-  #cached<Name extends Place | string>(cache: LRUCache<Name, Block>, name: Name, place: Place): Block {
+  #cached<Name extends BlockAddress | string>(cache: LRUCache<Name, Block>, name: Name, place: BlockAddress): Block {
     let block = cache.get(name);
     if (block === undefined) {
       block = new Block(this.#storage.read(place));

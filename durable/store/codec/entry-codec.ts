@@ -1,9 +1,9 @@
 // Pure. Encodes the extras of entries, and marks.
 
-import type { EntryExtras, Mark, PurgeKind } from "../entry.ts";
+import type { EntryExtras, MetadataRecord, PurgeKind } from "../entry.ts";
 import type { SlotState } from "../mutation.ts";
 import { isSlotBitmap } from "../slots/slots.ts";
-import { MARK_FIELDS } from "../transactions/mark-fields.ts";
+import { RECORD_FIELDS } from "../transactions/mark-fields.ts";
 import { optional } from "./fields.ts";
 import {
   asArray,
@@ -63,11 +63,11 @@ export function extrasFromWire(row: Wire): EntryExtras {
 }
 
 /** All kinds of marks. The index of a kind is its number in stored bytes, so only append to this list. */
-const MARK_KINDS: readonly Mark["kind"][] = [
+const RECORD_KINDS: readonly MetadataRecord["kind"][] = [
   "tag",
   "prefix",
   "namespace",
-  "founding",
+  "bootstrap",
   "slot",
   "past",
   "intent",
@@ -75,60 +75,66 @@ const MARK_KINDS: readonly Mark["kind"][] = [
   "aborts",
 ];
 
-export function markKindNumber(kind: Mark["kind"]): number {
-  return MARK_KINDS.indexOf(kind);
+export function recordKindNumber(kind: MetadataRecord["kind"]): number {
+  return RECORD_KINDS.indexOf(kind);
 }
 
-export function encodeMark(mark: Mark): Uint8Array {
-  return encodeFrame(ENTRY_CODEC_VERSION, markToWire(mark));
+export function encodeMetadataRecord(metadataRecord: MetadataRecord): Uint8Array {
+  return encodeFrame(ENTRY_CODEC_VERSION, metadataToWire(metadataRecord));
 }
 
 /** Decodes a mark. Throws UnknownCodecVersionError or MalformedBytesError. */
-export function decodeMark(bytes: Uint8Array): Mark {
-  return markFromWire(decodeFrame("mark", ENTRY_CODEC_VERSION, bytes));
+export function decodeMetadataRecord(bytes: Uint8Array): MetadataRecord {
+  return metadataFromWire(decodeFrame("metadataRecord", ENTRY_CODEC_VERSION, bytes));
 }
 
-export function markToWire(mark: Mark): Wire {
-  const start = [markKindNumber(mark.kind), mark.name];
-  switch (mark.kind) {
+export function metadataToWire(metadataRecord: MetadataRecord): Wire {
+  const start = [recordKindNumber(metadataRecord.kind), metadataRecord.name];
+  switch (metadataRecord.kind) {
     case "intent":
-      return [...start, MARK_FIELDS.intent.toWire(mark)];
+      return [...start, RECORD_FIELDS.intent.toWire(metadataRecord)];
     case "record":
-      return [...start, MARK_FIELDS.record.toWire(mark)];
+      return [...start, RECORD_FIELDS.record.toWire(metadataRecord)];
     case "aborts":
-      return [...start, MARK_FIELDS.aborts.toWire(mark)];
-    case "founding":
-      return [...start, mark.slots];
+      return [...start, RECORD_FIELDS.aborts.toWire(metadataRecord)];
+    case "bootstrap":
+      return [...start, metadataRecord.slots];
     case "past":
-      return [...start, mark.shard, mark.index, mark.move];
+      return [...start, metadataRecord.shard, metadataRecord.index, metadataRecord.move];
     case "slot": {
-      const { slot, state, since, move, attempt, peer, base, chunks, rows, digest, revision } = mark;
+      const { slot, state, since, move, attempt, peer, base, chunks, rows, digest, revision } = metadataRecord;
       const fields = [since, move, attempt, peer, base, chunks, rows, digest, revision];
       return [...start, slot, slotStateToWire(state), ...fields];
     }
     default:
-      return trimmed([...start, mark.hardRevision, mark.softRevision, mark.softMs, mark.owner]);
+      return trimmed([
+        ...start,
+        metadataRecord.hardRevision,
+        metadataRecord.softRevision,
+        metadataRecord.softMs,
+        metadataRecord.owner,
+      ]);
   }
 }
 
-export function markFromWire(wire: unknown): Mark {
-  const row = asArray("mark", wire);
-  const kind = typeof row[0] === "number" ? MARK_KINDS[row[0]] : undefined;
-  if (kind === undefined) throw unknownKind("mark", row[0]);
+export function metadataFromWire(wire: unknown): MetadataRecord {
+  const row = asArray("metadataRecord", wire);
+  const kind = typeof row[0] === "number" ? RECORD_KINDS[row[0]] : undefined;
+  if (kind === undefined) throw unknownKind("metadataRecord", row[0]);
   const name = asString("name", row[1]);
   switch (kind) {
     case "intent":
     case "record":
     case "aborts":
-      refuseNewerFields("mark", row, 3);
-      return MARK_FIELDS[kind].fromWire(kind, row[2]);
+      refuseNewerFields("metadataRecord", row, 3);
+      return RECORD_FIELDS[kind].fromWire(kind, row[2]);
     case "slot":
       return slotFromWire(name, row);
-    case "founding":
-      refuseNewerFields("mark", row, 3);
+    case "bootstrap":
+      refuseNewerFields("metadataRecord", row, 3);
       return { kind, name, slots: asSlotBitmap(row[2]) };
     case "past": {
-      refuseNewerFields("mark", row, 5);
+      refuseNewerFields("metadataRecord", row, 5);
       const [shard, index, move] = [asCount("shard", row[2]), asCount("index", row[3]), asCount("move", row[4])];
       return { kind, name, shard, index, move };
     }
@@ -156,8 +162,8 @@ export function asSlotBitmap(wire: unknown): Uint8Array {
   throw new MalformedBytesError("slots: expected a bitmap of all slots");
 }
 
-function slotFromWire(name: string, row: Wire): Mark {
-  refuseNewerFields("mark", row, 13);
+function slotFromWire(name: string, row: Wire): MetadataRecord {
+  refuseNewerFields("metadataRecord", row, 13);
   return {
     kind: "slot",
     name,
@@ -175,8 +181,8 @@ function slotFromWire(name: string, row: Wire): Mark {
   };
 }
 
-function purgeFromWire(kind: PurgeKind, name: string, row: Wire): Mark {
-  refuseNewerFields("mark", row, 6);
+function purgeFromWire(kind: PurgeKind, name: string, row: Wire): MetadataRecord {
+  refuseNewerFields("metadataRecord", row, 6);
   return {
     kind,
     name,

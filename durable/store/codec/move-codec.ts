@@ -1,21 +1,21 @@
 // Pure. Encodes the mutations that move slots. Their numbers must differ from those of the other mutations
 // (mutations.ts).
 //
-//   found_slots  [14, bitmap]
+//   bootstrap_slots  [14, bitmap]
 //   move         [15, step, slot, move, …fields of the step]    of own: attempt, revision, [shard, index, …], records
 //   import       [16, slot, move, attempt, chunk, rows, removals, records]
 
 import { COMMIT_RECORDS_MAX } from "../../../common/keys/limits.ts";
-import type { LogPlace } from "../mutation.ts";
+import type { ShardPosition } from "../mutation.ts";
 import type { ImportMutation, MoveMutation, SlotMutation } from "../slots/slot-mutation.ts";
-import { MARK_FIELDS, PAIR_BYTES } from "../transactions/mark-fields.ts";
+import { PAIR_BYTES, RECORD_FIELDS } from "../transactions/mark-fields.ts";
 import { asSlotBitmap } from "./entry-codec.ts";
 import { listOf } from "./fields.ts";
 import { asArray, asCount, asString, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";
 import { entryFromWire, entryToWire, recordFromWire, recordToWire } from "./row-codec.ts";
 
 /** Numbers of the kinds in the log, never reused. Other mutations have 0 to 13, and 17 to 21. */
-const KIND = { found_slots: 14, move: 15, import: 16 } as const satisfies Record<SlotMutation["kind"], number>;
+const KIND = { bootstrap_slots: 14, move: 15, import: 16 } as const satisfies Record<SlotMutation["kind"], number>;
 
 /** All steps of a move. The index of a step is its number in the log, so only append to this list. */
 const STEPS: readonly MoveMutation["step"][] = [
@@ -30,16 +30,16 @@ const STEPS: readonly MoveMutation["step"][] = [
   "drop",
 ];
 
-export const RECORDS = listOf(MARK_FIELDS.record, COMMIT_RECORDS_MAX, PAIR_BYTES);
+export const RECORDS = listOf(RECORD_FIELDS.record, COMMIT_RECORDS_MAX, PAIR_BYTES);
 
 export function isSlotKind(kind: unknown): boolean {
-  return kind === KIND.found_slots || kind === KIND.move || kind === KIND.import;
+  return kind === KIND.bootstrap_slots || kind === KIND.move || kind === KIND.import;
 }
 
 export function slotMutationToWire(mutation: SlotMutation): Wire {
   switch (mutation.kind) {
-    case "found_slots":
-      return [KIND.found_slots, mutation.slots];
+    case "bootstrap_slots":
+      return [KIND.bootstrap_slots, mutation.slots];
     case "move":
       return [KIND.move, STEPS.indexOf(mutation.step), mutation.slot, mutation.move, ...fieldsOf(mutation)];
     case "import": {
@@ -77,9 +77,9 @@ function fieldsOf(mutation: MoveMutation): Wire {
 
 export function slotMutationFromWire(row: Wire): SlotMutation {
   switch (row[0]) {
-    case KIND.found_slots:
-      refuseNewerFields("found_slots", row, 2);
-      return { kind: "found_slots", slots: asSlotBitmap(row[1]) };
+    case KIND.bootstrap_slots:
+      refuseNewerFields("bootstrap_slots", row, 2);
+      return { kind: "bootstrap_slots", slots: asSlotBitmap(row[1]) };
     case KIND.move:
       return moveFromWire(row);
     case KIND.import:
@@ -127,7 +127,7 @@ function moveFromWire(row: Wire): MoveMutation {
 }
 
 /** Decodes a flat list: shard, index, shard, index, and so on. */
-function pastFromWire(wire: unknown): readonly LogPlace[] {
+function pastFromWire(wire: unknown): readonly ShardPosition[] {
   const numbers = asArray("past", wire).map((number) => asCount("past", number));
   return numbers.flatMap((index, at) => (at % 2 === 0 ? [] : [{ shard: numbers[at - 1] ?? 0, index }]));
 }

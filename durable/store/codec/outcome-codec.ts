@@ -1,6 +1,6 @@
 // Pure. Encodes outcomes as `[number of the kind, …fields]`. Idempotency records store them.
 
-import type { LogPlace, Outcome, ReturnedValue, StepOutcome } from "../mutation.ts";
+import type { Outcome, ReturnedValue, ShardPosition, StepOutcome } from "../mutation.ts";
 import { PAIR_BYTES } from "../transactions/mark-fields.ts";
 import { slotStateFromWire, slotStateToWire } from "./entry-codec.ts";
 import { count, listOf, optional, Row } from "./fields.ts";
@@ -21,7 +21,11 @@ import {
 
 type Stored = Exclude<Outcome, StepOutcome>;
 
-export const PLACES = listOf(new Row<LogPlace>({ shard: count(), index: count() }), WIRE_ARRAY_LENGTH_MAX, PAIR_BYTES);
+export const PLACES = listOf(
+  new Row<ShardPosition>({ shard: count(), index: count() }),
+  WIRE_ARRAY_LENGTH_MAX,
+  PAIR_BYTES,
+);
 
 /** Numbers of the kinds in stored bytes, never reused. */
 const KIND = {
@@ -48,7 +52,7 @@ const KIND = {
   fill_released: 23,
   moving: 24,
   moved: 25,
-  slots_founded: 26,
+  slots_bootstrapped: 26,
   move: 27,
 } as const satisfies Record<Stored["kind"], number>;
 
@@ -108,7 +112,7 @@ function fieldsToWire(outcome: Stored): Wire {
     case "incomplete_upload":
     case "moving":
     case "moved":
-    case "slots_founded":
+    case "slots_bootstrapped":
       return [];
   }
 }
@@ -138,7 +142,7 @@ const FIELDS: Readonly<Record<Stored["kind"], number>> = {
   incomplete_upload: 0,
   moving: 0,
   moved: 0,
-  slots_founded: 0,
+  slots_bootstrapped: 0,
   move: 4,
 };
 
@@ -244,7 +248,7 @@ function plainOutcomeFromWire(
     case "incomplete_upload":
     case "moving":
     case "moved":
-    case "slots_founded":
+    case "slots_bootstrapped":
       return { kind };
   }
 }

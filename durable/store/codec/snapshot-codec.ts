@@ -1,8 +1,8 @@
 // Pure. Encodes a snapshot as a sequence of chunks. Each chunk has a part of the rows, and the counters of the state,
 // which are the same in all chunks. The sender's storage decides which rows are in a chunk.
 
-import type { Entry, IdempotencyRecord, Mark, OutcomeQueue, StoreState, Usage } from "../entry.ts";
-import { markFromWire, markToWire } from "./entry-codec.ts";
+import type { Entry, IdempotencyRecord, MetadataRecord, OutcomeQueue, StoreState, Usage } from "../entry.ts";
+import { metadataFromWire, metadataToWire } from "./entry-codec.ts";
 import {
   asArray,
   asCount,
@@ -40,7 +40,7 @@ export interface SnapshotChunk {
   readonly state: SnapshotState;
   readonly entries: readonly Entry[];
   readonly idempotency: readonly IdempotencyRecord[];
-  readonly marks: readonly Mark[];
+  readonly shardMetadata: readonly MetadataRecord[];
 }
 
 /** Encodes a chunk. Throws RangeError if the chunk is larger than receivers accept. */
@@ -49,7 +49,7 @@ export function encodeSnapshotChunk(chunk: SnapshotChunk): Uint8Array {
     stateToWire(chunk.state),
     chunk.entries.map(entryToWire),
     chunk.idempotency.map(recordToWire),
-    chunk.marks.map(markToWire),
+    chunk.shardMetadata.map(metadataToWire),
   ]);
   if (bytes.byteLength > SNAPSHOT_CHUNK_BYTES_MAX) throw new RangeError(oversized(bytes));
   return bytes;
@@ -66,7 +66,7 @@ export function decodeSnapshotChunk(bytes: Uint8Array): SnapshotChunk {
     state: stateFromWire(asArray("state", wire[0])),
     entries: asArray("entries", wire[1]).map(entryFromWire),
     idempotency: asArray("idempotency records", wire[2]).map(recordFromWire),
-    marks: asArray("marks", wire[3]).map(markFromWire),
+    shardMetadata: asArray("shardMetadata", wire[3]).map(metadataFromWire),
   };
 }
 

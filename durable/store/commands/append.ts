@@ -9,7 +9,7 @@ import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
-import { bytesOf, refusalOf, rewrite, roomRefusal, targetOf } from "./target.ts";
+import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
 
 export interface AppendMutation extends MutationHeader, Lifetime {
   readonly kind: "append";
@@ -40,8 +40,8 @@ function apply(work: Workspace, mutation: AppendMutation): Outcome {
   if (refusal !== undefined) return refusal;
   const bytes = bytesOf(current) + mutation.value.byteLength;
   if (bytes > VALUE_BYTES_MAX || current?.extras?.parts !== undefined) return { kind: "too_large", bytes };
-  const noRoom = roomRefusal(work, mutation.key, present);
-  if (noRoom !== undefined) return noRoom;
+  const noCapacity = capacityRefusal(work, mutation.key, present);
+  if (noCapacity !== undefined) return noCapacity;
   const before = current && work.load(current);
   const value = new Uint8Array(bytes);
   if (before !== undefined) value.set(before.value, 0);

@@ -1,7 +1,7 @@
 // Pure. What the store checks around every command: that its slots are here, and that its keys are not locked.
 
 import type { Mutation, Outcome } from "../command.ts";
-import type { Marks } from "../marks.ts";
+import type { ShardMetadata } from "../marks.ts";
 import { decide, prepare } from "../transactions/apply.ts";
 import type { DecideMutation, PrepareMutation } from "../transactions/steps.ts";
 import type { Workspace } from "../workspace.ts";
@@ -12,8 +12,8 @@ import { targetsOf } from "./transaction.ts";
 export type PartStep = PrepareMutation | DecideMutation;
 
 /** Why one of the mutation's slots cannot be changed. Undefined: all can. */
-export function slotsRefusal({ slots }: Marks, mutation: KeyMutation): "moving" | "moved" | undefined {
-  if (!slots.isFounded) return undefined;
+export function slotsRefusal({ slots }: ShardMetadata, mutation: KeyMutation): "moving" | "moved" | undefined {
+  if (!slots.isBootstrapped) return undefined;
   return targetsOf(mutation)
     .map(({ slot }) => slots.refusal(slot))
     .find((refusal) => refusal !== undefined);
@@ -21,7 +21,7 @@ export function slotsRefusal({ slots }: Marks, mutation: KeyMutation): "moving" 
 
 /** Applies the mutation, or the step that contains it, unless an intent locks one of its keys. */
 export function change(work: Workspace, mutation: KeyMutation, step: PartStep | undefined): Outcome {
-  const { locks } = work.marks.transactions;
+  const { locks } = work.shardMetadata.transactions;
   // Such a decision only reports the failed comparison of another shard, and uses no key.
   const isReport = step?.kind === "decide" && step.votes?.holds === false && step.transaction.onFailure.length === 0;
   if (locks.size > 0 && !isReport && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
@@ -32,7 +32,7 @@ export function change(work: Workspace, mutation: KeyMutation, step: PartStep | 
 }
 
 /** Id of the caller for whom the mutation is applied: see shares.ts. Undefined: an administrator. */
-export function callerOf({ transactions }: Marks, mutation: Mutation): string | undefined {
+export function callerOf({ transactions }: ShardMetadata, mutation: Mutation): string | undefined {
   if (mutation.kind === "finish") return transactions.intents.get(mutation.id)?.owner;
   if ("transaction" in mutation) return mutation.transaction.owner;
   return "owner" in mutation ? mutation.owner : undefined;

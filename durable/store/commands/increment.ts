@@ -9,7 +9,7 @@ import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
-import { bytesOf, refusalOf, rewrite, roomRefusal, targetOf } from "./target.ts";
+import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
 
 /** Adds `by` to the value. The lifetime is used only if the entry does not exist yet. */
 export interface IncrementMutation extends MutationHeader, Lifetime {
@@ -90,8 +90,8 @@ function apply(work: Workspace, mutation: IncrementMutation): Outcome {
     return { kind: "not_a_number", version: current?.version ?? 0 };
   const after = mutation.isFloat === true ? addFloats(before, mutation) : addIntegers(before, mutation);
   if (after === undefined) return { kind: "out_of_range", value: before };
-  const noRoom = roomRefusal(work, mutation.key, present);
-  if (noRoom !== undefined) return noRoom;
+  const noCapacity = capacityRefusal(work, mutation.key, present);
+  if (noCapacity !== undefined) return noCapacity;
   const { version, created, expiresMs } = rewrite(
     work,
     mutation,

@@ -25,7 +25,7 @@ import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, NO_PROBLEM, NONE } from "./command.ts";
-import { roomRefusal, targetOf } from "./target.ts";
+import { capacityRefusal, targetOf } from "./target.ts";
 
 export type LimitAlgorithm = "fixed_window" | "sliding_window";
 
@@ -132,8 +132,8 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
   const outcome: Outcome = { kind: "limited", isAllowed, remaining, resetMs };
   const hasTaken = isAllowed && cost > 0;
   if (!hasTaken && taken === undefined) return outcome;
-  const noRoom = roomRefusal(work, key, present);
-  if (noRoom !== undefined) return noRoom;
+  const noCapacity = capacityRefusal(work, key, present);
+  if (noCapacity !== undefined) return noCapacity;
   const { spanMs } = measuresOf(mutation);
   const ahead = hasTaken ? Math.min(mutation.ahead ?? 0, limit - sumOf(takes)) : 0;
   const untilMs = ahead === 0 ? 0 : allowanceEndMs(mutation, nowMs);

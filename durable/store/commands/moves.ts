@@ -6,7 +6,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import type { Entry, IdempotencyRecord, StoredRow } from "../entry.ts";
 import type { Outcome } from "../mutation.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slots/slot-mutation.ts";
-import type { SlotMark } from "../slots/slots.ts";
+import type { SlotRecord } from "../slots/slots.ts";
 import type { Workspace } from "../workspace.ts";
 
 /** Additional operations that only moves need. */
@@ -20,18 +20,18 @@ type OwnStep = Extract<MoveStep, { step: "own" }>;
 export function move(work: MoveWorkspace, mutation: MoveMutation): Outcome {
   const next = stepFrom(work, mutation);
   if (next === "refused" || next === "done") return outcomeOf(work, mutation.slot, next === "done");
-  work.marks.slots.set(next);
+  work.shardMetadata.slots.set(next);
   return outcomeOf(work, mutation.slot, true);
 }
 
 /** Returns the slot's new state. `done`: the step was applied before. */
-function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotMark | "refused" | "done" {
+function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotRecord | "refused" | "done" {
   switch (mutation.step) {
     case "begin":
       return begin(work, mutation.slot, mutation.move, mutation.to);
     case "freeze":
       // Intents do not move. The leader lets the freeze wait until the slot has none.
-      if (work.marks.transactions.locksAny((key) => slotOf(key) === mutation.slot)) return "refused";
+      if (work.shardMetadata.transactions.locksAny((key) => slotOf(key) === mutation.slot)) return "refused";
       return advance(work, mutation, ["copying"], "frozen");
     case "thaw":
       return thaw(work, mutation);
@@ -42,7 +42,7 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotMark | "refu
     case "import":
       return importBegin(work, mutation, mutation.from);
     case "seal": {
-      const known = work.marks.slots.record(mutation.slot);
+      const known = work.shardMetadata.slots.record(mutation.slot);
       const { chunks, rows, digest } = mutation;
       const isWhole = known?.chunks === chunks && known.rows === rows && known.digest === digest;
       return isWhole ? advance(work, mutation, ["importing"], "sealed") : "refused";
@@ -54,19 +54,19 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotMark | "refu
   }
 }
 
-function outcomeOf({ marks }: Workspace, slot: number, isDone: boolean): Outcome {
-  const { move = 0, attempt = 0 } = marks.slots.record(slot) ?? {};
-  return { kind: "move", isDone, state: marks.slots.stateOf(slot), move, attempt };
+function outcomeOf({ shardMetadata }: Workspace, slot: number, isDone: boolean): Outcome {
+  const { move = 0, attempt = 0 } = shardMetadata.slots.record(slot) ?? {};
+  return { kind: "move", isDone, state: shardMetadata.slots.stateOf(slot), move, attempt };
 }
 
 /** Changes the state from one of `from` to `to`, if `id` is the current attempt. */
 function advance(
-  { marks }: Workspace,
+  { shardMetadata }: Workspace,
   id: MoveId,
-  from: readonly SlotMark["state"][],
-  to: SlotMark["state"],
-): SlotMark | "refused" | "done" {
-  const known = marks.slots.record(id.slot);
+  from: readonly SlotRecord["state"][],
+  to: SlotRecord["state"],
+): SlotRecord | "refused" | "done" {
+  const known = shardMetadata.slots.record(id.slot);
   if (known === undefined || !isOf(known, id)) return "refused";
   if (known.state === to) return "done";
   return from.includes(known.state) ? { ...known, state: to } : "refused";
@@ -74,8 +74,8 @@ function advance(
 
 // --- source ---
 
-function begin(work: MoveWorkspace, slot: number, move: number, to: number): SlotMark | "refused" {
-  const { slots } = work.marks;
+function begin(work: MoveWorkspace, slot: number, move: number, to: number): SlotRecord | "refused" {
+  const { slots } = work.shardMetadata;
   const state = slots.stateOf(slot);
   const known = slots.record(slot);
   const mayBegin = state === "owned" ? move > (known?.move ?? 0) : state === "copying" && move >= (known?.move ?? 0);
@@ -84,24 +84,24 @@ function begin(work: MoveWorkspace, slot: number, move: number, to: number): Slo
   return { ...blankSlot(slot), state: "copying", since, base, revision, move, attempt: work.nextVersion(), peer: to };
 }
 
-function thaw({ marks }: Workspace, id: MoveId): SlotMark | "refused" {
-  const known = marks.slots.record(id.slot);
+function thaw({ shardMetadata }: Workspace, id: MoveId): SlotRecord | "refused" {
+  const known = shardMetadata.slots.record(id.slot);
   if (known === undefined || !isOf(known, id)) return "refused";
   const mayThaw = known.state === "copying" || known.state === "frozen";
   // Resets `move` to the move that brought the slot here, so that the interrupted move may begin again.
   return mayThaw ? { ...known, state: "owned", move: known.since } : "refused";
 }
 
-function out(work: MoveWorkspace, id: MoveId): SlotMark | "refused" | "done" {
+function out(work: MoveWorkspace, id: MoveId): SlotRecord | "refused" | "done" {
   const moved = advance(work, id, ["frozen"], "moved");
   return typeof moved === "string" ? moved : { ...moved, revision: work.revision };
 }
 
-function callOff({ marks }: Workspace, slot: number, move: number): SlotMark | "refused" | "done" {
-  const { slots } = marks;
+function callOff({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
+  const { slots } = shardMetadata;
   const known = slots.record(slot);
   if (known?.state === "moved" && known.move === move) return "refused";
-  const isOurs = slots.isFounded && slots.owns(slot);
+  const isOurs = slots.isBootstrapped && slots.owns(slot);
   if (!isOurs || (known !== undefined && known.state === "owned" && known.move >= move)) return "done";
   if (known !== undefined && known.move > move) return "done";
   const { since = 0, base = 0, revision = 0 } = known ?? {};
@@ -114,8 +114,8 @@ function importBegin(
   work: MoveWorkspace,
   { slot, move, attempt }: MoveId,
   from: number,
-): SlotMark | "refused" | "done" {
-  const { slots } = work.marks;
+): SlotRecord | "refused" | "done" {
+  const { slots } = work.shardMetadata;
   if (slots.owns(slot)) return "refused";
   const known = slots.record(slot);
   const isSame = known?.move === move && slots.isArriving(slot);
@@ -130,9 +130,9 @@ export function importRows(
   mutation: ImportMutation,
   remember: (record: IdempotencyRecord) => void,
 ): Outcome {
-  const { marks, revision } = work;
+  const { shardMetadata, revision } = work;
   const { slot, chunk, rows, removals } = mutation;
-  const known = marks.slots.record(slot);
+  const known = shardMetadata.slots.record(slot);
   if (known?.state !== "importing" || !isOf(known, mutation)) return outcomeOf(work, slot, false);
   // Race: a chunk that seemed lost was sent again, and both copies arrive. This chunk was applied before, and perhaps
   // newer chunks after it.
@@ -142,7 +142,7 @@ export function importRows(
   let digest = known.digest;
   const take = (key: string): StoredRow | undefined => {
     const present = work.peek(slot, key);
-    if (present === undefined || !marks.slots.isOfPresent(present)) return present;
+    if (present === undefined || !shardMetadata.slots.isOfPresent(present)) return present;
     count -= 1;
     digest = (digest - rowDigest(present)) >>> 0;
     return present;
@@ -160,7 +160,7 @@ export function importRows(
     if (present !== undefined) work.remove(present);
   }
   for (const record of mutation.records) remember(record);
-  marks.slots.set({ ...known, chunks: chunk, rows: count, digest });
+  shardMetadata.slots.set({ ...known, chunks: chunk, rows: count, digest });
   return outcomeOf(work, slot, true);
 }
 
@@ -168,23 +168,23 @@ function own(
   work: MoveWorkspace,
   id: MoveId,
   { revision, past, records = [] }: OwnStep,
-): SlotMark | "refused" | "done" {
-  const known = work.marks.slots.record(id.slot);
+): SlotRecord | "refused" | "done" {
+  const known = work.shardMetadata.slots.record(id.slot);
   // The step was applied before. The slot may have been given to another shard since.
   if (known !== undefined && (known.since >= id.move || known.move > id.move)) return "done";
   const owned = advance(work, id, ["sealed"], "owned");
   if (typeof owned === "string") return owned;
-  for (const record of records) work.marks.transactions.set(record);
+  for (const record of records) work.shardMetadata.transactions.set(record);
   work.raiseTo(revision);
-  work.marks.slots.notePast(past, id.move);
+  work.shardMetadata.slots.notePast(past, id.move);
   // Values that are being loaded under rights of the source are refused, because its purges are not known here. This
   // revision is above all those of the source.
   return { ...owned, since: id.move, revision: work.nextVersion() };
 }
 
-function drop({ marks }: Workspace, slot: number, move: number): SlotMark | "refused" | "done" {
-  const { slots } = marks;
-  if (!slots.isFounded || slots.owns(slot)) return "refused";
+function drop({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
+  const { slots } = shardMetadata;
+  if (!slots.isBootstrapped || slots.owns(slot)) return "refused";
   const known = slots.record(slot);
   if (
     known !== undefined &&
@@ -201,11 +201,11 @@ export function rowDigest({ key, version, expiresMs, extras }: Omit<Entry, "valu
   return hash32(`${version} ${expiresMs ?? ""} ${extras?.staleMs ?? ""} ${extras?.purgedMs ?? ""} ${key}`);
 }
 
-function isOf(known: SlotMark, { move, attempt }: MoveId): boolean {
+function isOf(known: SlotRecord, { move, attempt }: MoveId): boolean {
   return known.move === move && known.attempt === attempt;
 }
 
-export function blankSlot(slot: number): Omit<SlotMark, "state" | "move"> {
+export function blankSlot(slot: number): Omit<SlotRecord, "state" | "move"> {
   const nothing = { since: 0, attempt: 0, peer: 0, base: 0, chunks: 0, rows: 0, digest: 0, revision: 0 };
   return { kind: "slot", name: String(slot), slot, ...nothing };
 }

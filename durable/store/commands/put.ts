@@ -13,7 +13,7 @@ import type { MutationHeader, Outcome, Parts } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, ITS_KEY } from "./command.ts";
-import { bytesOf, refusalOf, returned, roomRefusal, targetOf } from "./target.ts";
+import { bytesOf, capacityRefusal, refusalOf, returned, targetOf } from "./target.ts";
 
 export interface PutMutation extends MutationHeader, Lifetime {
   readonly kind: "put";
@@ -77,7 +77,7 @@ function apply(work: Workspace, mutation: PutMutation): Outcome {
     refusalOf(work, mutation, current) ??
     fillRefusal(work, mutation, current) ??
     partsRefusal(work, mutation) ??
-    roomRefusal(work, key, present);
+    capacityRefusal(work, key, present);
   if (refusal !== undefined) return refusal;
   const previous = returned(work, mutation.returnPrevious, current);
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
@@ -105,7 +105,7 @@ function fillRefusal(work: Workspace, mutation: PutMutation, current: StoredRow 
   if (fillToken === undefined) return undefined;
   // Counts purges by tags of the old value, too: for the caller of the purge, they have purged this key.
   const allTags = replacedTags === undefined ? undefined : [...tags, ...replacedTags];
-  if (work.marks.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
+  if (work.shardMetadata.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
   return { kind: "fill_refused", version: current?.version };
 }
 

@@ -35,7 +35,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
     if (present?.version !== version) continue;
     const survivor = softens === true ? aliveAt(work, present, work.clockMs) : undefined;
     // A row of an arriving slot must stay as it came, because the target counts and hashes it.
-    const maySoften = survivor !== undefined && survivor !== present && !work.marks.slots.isArriving(slot);
+    const maySoften = survivor !== undefined && survivor !== present && !work.shardMetadata.slots.isArriving(slot);
     if (softens === true ? !maySoften : !mayReclaim(work, present, evicts === true)) continue;
     if (survivor === undefined) work.remove(present);
     else work.put(work.load(survivor), present);
@@ -49,17 +49,17 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
  * its parts.
  */
 function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
-  const { slots } = work.marks;
+  const { slots } = work.shardMetadata;
   if (!slots.isOfPresent(row)) return true;
   // The target counts the rows of an arriving slot until the move is decided, so they must stay.
   if (slots.isArriving(row.slot)) return false;
   if (!slots.owns(row.slot)) return true;
   // The target has a copy of every row of a frozen slot, even of expired ones, except of rows that a purge has deleted.
   // So these rows must stay here, too.
-  if (slots.stateOf(row.slot) === "frozen") return work.marks.survivor(row) === undefined;
+  if (slots.stateOf(row.slot) === "frozen") return work.shardMetadata.survivor(row) === undefined;
   const part = parsePartKey(row.key);
   // A transaction has read this value. It may extend its lifetime, and then needs the parts.
-  if (work.marks.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
+  if (work.shardMetadata.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
   if (part === undefined) return evicts || aliveAt(work, row, work.clockMs) === undefined;
   const owner = work.peek(row.slot, part.key);
   const living = owner === undefined ? undefined : aliveAt(work, owner, work.clockMs);

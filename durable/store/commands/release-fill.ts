@@ -25,7 +25,7 @@ export const releaseFill: Command<ReleaseFillMutation> = {
   apply,
 };
 
-function apply({ marks, revision }: Workspace, mutation: ReleaseFillMutation): Outcome {
+function apply({ shardMetadata, revision }: Workspace, mutation: ReleaseFillMutation): Outcome {
   const since = fillRevision(mutation.token, revision);
-  return { kind: "fill_released", existed: marks.isLoadedInTime(mutation, undefined, since) };
+  return { kind: "fill_released", existed: shardMetadata.isLoadedInTime(mutation, undefined, since) };
 }

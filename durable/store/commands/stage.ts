@@ -9,7 +9,7 @@ import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, NO_PROBLEM, NONE } from "./command.ts";
-import { roomRefusal } from "./target.ts";
+import { capacityRefusal } from "./target.ts";
 
 /**
  * Stores one part of a large value under a key of its own. A put that names the upload then makes the value visible.
@@ -46,8 +46,8 @@ function apply(work: Workspace, { slot, key, upload, part, value }: StageMutatio
   const nowMs = work.clockMs;
   // The part was sent and stored before.
   if (work.sizeOf(slot, stored) !== undefined) return { kind: "staged" };
-  const noRoom = roomRefusal(work, key, undefined);
-  if (noRoom !== undefined) return noRoom;
+  const noCapacity = capacityRefusal(work, key, undefined);
+  if (noCapacity !== undefined) return noCapacity;
   const entry: Entry = {
     slot,
     key: stored,

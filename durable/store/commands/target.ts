@@ -24,8 +24,12 @@ export function targetOf(work: Workspace, { slot, key }: { readonly slot: number
 }
 
 /** The entry as a reader at `nowMs` sees it. Undefined: it has expired or was purged. */
-export function aliveAt<T extends Omit<Entry, "value">>({ marks }: Workspace, entry: T, nowMs: number): T | undefined {
-  return exists(entry, nowMs) ? marks.survivor(entry) : undefined;
+export function aliveAt<T extends Omit<Entry, "value">>(
+  { shardMetadata }: Workspace,
+  entry: T,
+  nowMs: number,
+): T | undefined {
+  return exists(entry, nowMs) ? shardMetadata.survivor(entry) : undefined;
 }
 
 /** The outcome if the conditions do not hold. Undefined: they hold. */
@@ -39,8 +43,8 @@ export function refusalOf(
 }
 
 /** The outcome if there is no room for a new row. `present`: the row that the new one replaces. */
-export function roomRefusal(work: Workspace, key: string, present: StoredRow | undefined): Outcome | undefined {
-  return present !== undefined || work.hasRoomFor(key) ? undefined : { kind: "table_full" };
+export function capacityRefusal(work: Workspace, key: string, present: StoredRow | undefined): Outcome | undefined {
+  return present !== undefined || work.hasCapacityFor(key) ? undefined : { kind: "table_full" };
 }
 
 /**

@@ -13,7 +13,7 @@ import type { Store } from "../store.ts";
 /** A position before all rows. */
 const START: RowPosition = { slot: -1, key: "" };
 
-export class Sweep {
+export class EvictionScan {
   readonly #store: Store;
   readonly #reader: Pick<CheckpointReader, "headsAfter">;
   /**

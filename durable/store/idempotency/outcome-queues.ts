@@ -69,7 +69,7 @@ export class OutcomeQueues {
     const { key, group, expiresMs } = record;
     const own = chargedNamespaceOf(key);
     const bytes = accountedRecordBytes(record);
-    const namespace = this.#hasRoom(own, group, bytes) ? own : undefined;
+    const namespace = this.#hasCapacity(own, group, bytes) ? own : undefined;
     const queue = this.#queues.get(nameOf(namespace, group)) ?? {
       namespace,
       group,
@@ -118,7 +118,7 @@ export class OutcomeQueues {
   }
 
   /** Whether a record of this size may go into the queue of its namespace. */
-  #hasRoom(namespace: string | undefined, group: number, bytes: number): boolean {
+  #hasCapacity(namespace: string | undefined, group: number, bytes: number): boolean {
     if (!this.#queues.has(nameOf(namespace, group)) && this.#queues.size >= OUTCOME_QUEUES_MAX) return false;
     if (bytes <= LARGE_OUTCOME_BYTES) return true;
     const others = this.all().filter(

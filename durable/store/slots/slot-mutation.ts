@@ -1,12 +1,12 @@
 // Pure. The mutations that move slots from shard to shard. Only replicas propose them.
 
 import type { Entry, IdempotencyRecord } from "../entry.ts";
-import type { LogPlace } from "../mutation.ts";
+import type { ShardPosition } from "../mutation.ts";
 import type { CommitRecord } from "../transactions/marks.ts";
 
 /** Records the slots that the shard owns before its first move. Only the first such mutation has an effect. */
-export interface FoundSlotsMutation {
-  readonly kind: "found_slots";
+export interface BootstrapSlotsMutation {
+  readonly kind: "bootstrap_slots";
   /** The slots, as a bitmap: see slots.ts. */
   readonly slots: Uint8Array;
   readonly idempotency?: undefined;
@@ -51,7 +51,7 @@ export type MoveStep =
   | ({
       readonly step: "own";
       readonly revision: number;
-      readonly past: readonly LogPlace[];
+      readonly past: readonly ShardPosition[];
       readonly records?: readonly CommitRecord[] | undefined;
     } & MoveId)
   /** Target: rejects this move, and deletes what has arrived. */
@@ -72,4 +72,4 @@ export interface ImportMutation extends MoveId {
 }
 
 /** Mutations that move slots. */
-export type SlotMutation = FoundSlotsMutation | MoveMutation | ImportMutation;
+export type SlotMutation = BootstrapSlotsMutation | MoveMutation | ImportMutation;

@@ -15,20 +15,20 @@
 // earlier leader.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import type { Entry, Mark } from "../entry.ts";
-import type { LogPlace, SlotState } from "../mutation.ts";
+import type { Entry, MetadataRecord } from "../entry.ts";
+import type { ShardPosition, SlotState } from "../mutation.ts";
 
 /** State of a slot that has taken part in a move. */
-export type SlotMark = Extract<Mark, { kind: "slot" }>;
-export type FoundingMark = Extract<Mark, { kind: "founding" }>;
-export type PastMark = Extract<Mark, { kind: "past" }>;
+export type SlotRecord = Extract<MetadataRecord, { kind: "slot" }>;
+export type BootstrapRecord = Extract<MetadataRecord, { kind: "bootstrap" }>;
+export type SlotHistoryRecord = Extract<MetadataRecord, { kind: "past" }>;
 
 /**
  * Maximum number of shards for which a log position is remembered. If more shards gave slots to this one, the positions
  * of the oldest moves are forgotten.
  */
 export const PAST_SHARDS_MAX = 64;
-const NO_PAST: readonly LogPlace[] = [];
+const NO_PAST: readonly ShardPosition[] = [];
 
 const BITMAP_BYTES = SLOT_COUNT / 8;
 
@@ -40,21 +40,21 @@ export class SlotTable {
    * The slots that the shard owned before its first move, as a bitmap. Undefined: no slot ever moved, and ownership is
    * not checked.
    */
-  #founding: Uint8Array | undefined;
-  readonly #records = new Map<number, SlotMark>();
+  #bootstrap: Uint8Array | undefined;
+  readonly #records = new Map<number, SlotRecord>();
   /** Positions in other shards' logs, by name of the mark. */
-  readonly #past = new Map<string, PastMark>();
+  readonly #past = new Map<string, SlotHistoryRecord>();
   #pastPlaces = NO_PAST;
-  readonly #dirty = new Map<string, FoundingMark | SlotMark | PastMark>();
+  readonly #dirty = new Map<string, BootstrapRecord | SlotRecord | SlotHistoryRecord>();
   #frozen = 0;
   /** Number of changed records since this table was created. */
   changes = 0;
 
-  constructor(marks: readonly Mark[]) {
-    for (const mark of marks) {
-      if (mark.kind === "founding") this.#founding = mark.slots;
-      if (mark.kind === "slot") this.#keep(mark);
-      if (mark.kind === "past") this.#past.set(mark.name, mark);
+  constructor(shardMetadata: readonly MetadataRecord[]) {
+    for (const metadataRecord of shardMetadata) {
+      if (metadataRecord.kind === "bootstrap") this.#bootstrap = metadataRecord.slots;
+      if (metadataRecord.kind === "slot") this.#keep(metadataRecord);
+      if (metadataRecord.kind === "past") this.#past.set(metadataRecord.name, metadataRecord);
     }
     this.#pastPlaces = [...this.#past.values()];
   }
@@ -63,8 +63,8 @@ export class SlotTable {
    * Whether the log records which slots this shard owns. It does so from the first move of a slot on. Before that, the
    * store does not check who owns a slot.
    */
-  get isFounded(): boolean {
-    return this.#founding !== undefined;
+  get isBootstrapped(): boolean {
+    return this.#bootstrap !== undefined;
   }
 
   get dirty(): number {
@@ -80,23 +80,23 @@ export class SlotTable {
   }
 
   /** Records the slots that the shard owned before its first move. Only the first call has an effect. */
-  recordFounding(slots: Uint8Array): void {
-    if (this.#founding !== undefined) return;
-    this.#founding = slots;
-    this.#dirty.set("founding", { kind: "founding", name: "", slots });
+  recordBootstrap(slots: Uint8Array): void {
+    if (this.#bootstrap !== undefined) return;
+    this.#bootstrap = slots;
+    this.#dirty.set("bootstrap", { kind: "bootstrap", name: "", slots });
   }
 
-  record(slot: number): SlotMark | undefined {
+  record(slot: number): SlotRecord | undefined {
     return this.#records.get(slot);
   }
 
-  records(): Iterable<SlotMark> {
+  records(): Iterable<SlotRecord> {
     return this.#records.values();
   }
 
   /** State of a slot. Undefined: the slot belongs to another shard, or the log does not record slots. */
   stateOf(slot: number): SlotState | undefined {
-    return this.#records.get(slot)?.state ?? (this.#isFounding(slot) ? "owned" : undefined);
+    return this.#records.get(slot)?.state ?? (this.#isBootstrap(slot) ? "owned" : undefined);
   }
 
   /**
@@ -104,12 +104,12 @@ export class SlotTable {
    * decides.
    */
   owns(slot: number): boolean {
-    return this.#founding === undefined || OWNED.has(this.stateOf(slot));
+    return this.#bootstrap === undefined || OWNED.has(this.stateOf(slot));
   }
 
   /** Why mutations of the slot are refused. Undefined: they are allowed. */
   refusal(slot: number): "moving" | "moved" | undefined {
-    if (this.#founding === undefined) return undefined;
+    if (this.#bootstrap === undefined) return undefined;
     const state = this.stateOf(slot);
     if (state === "frozen") return "moving";
     return OWNED.has(state) ? undefined : "moved";
@@ -168,37 +168,39 @@ export class SlotTable {
    * latest. A client that has seen this log has also seen those logs up to these positions. Returns the same array
    * until another slot arrives.
    */
-  get past(): readonly LogPlace[] {
+  get past(): readonly ShardPosition[] {
     return this.#pastPlaces;
   }
 
   /** Notes the positions that came with a slot. `move`: epoch of its move. */
-  notePast(past: readonly LogPlace[], move: number): void {
+  notePast(past: readonly ShardPosition[], move: number): void {
     for (const { shard, index } of past) {
-      const marks = [...this.#past.values()];
-      const known = marks.find((mark) => mark.shard === shard);
+      const shardMetadata = [...this.#past.values()];
+      const known = shardMetadata.find((metadataRecord) => metadataRecord.shard === shard);
       if (known !== undefined && known.index >= index) continue;
-      const name = known?.name ?? this.#pastName(marks);
-      const mark: PastMark = { kind: "past", name, shard, index, move };
-      this.#past.set(name, mark);
-      this.#dirty.set(`past ${name}`, mark);
+      const name = known?.name ?? this.#pastName(shardMetadata);
+      const metadataRecord: SlotHistoryRecord = { kind: "past", name, shard, index, move };
+      this.#past.set(name, metadataRecord);
+      this.#dirty.set(`past ${name}`, metadataRecord);
     }
     this.#pastPlaces = [...this.#past.values()];
   }
 
-  #pastName(marks: readonly PastMark[]): string {
-    if (marks.length < PAST_SHARDS_MAX) return String(marks.length);
+  #pastName(shardMetadata: readonly SlotHistoryRecord[]): string {
+    if (shardMetadata.length < PAST_SHARDS_MAX) return String(shardMetadata.length);
     // Replaces the position of the oldest move. The choice depends only on data that is equal on all replicas, so that
     // all of them forget the same position.
-    return marks.reduce((oldest, mark) =>
-      mark.move < oldest.move || (mark.move === oldest.move && mark.shard < oldest.shard) ? mark : oldest,
+    return shardMetadata.reduce((oldest, metadataRecord) =>
+      metadataRecord.move < oldest.move || (metadataRecord.move === oldest.move && metadataRecord.shard < oldest.shard)
+        ? metadataRecord
+        : oldest,
     ).name;
   }
 
-  set(mark: SlotMark): void {
+  set(metadataRecord: SlotRecord): void {
     this.changes += 1;
-    this.#keep(mark);
-    this.#dirty.set(mark.name, mark);
+    this.#keep(metadataRecord);
+    this.#dirty.set(metadataRecord.name, metadataRecord);
   }
 
   /** Epoch of the latest move in which this shard took part. A topology with a lower epoch is outdated. */
@@ -208,34 +210,36 @@ export class SlotTable {
     return newest;
   }
 
-  all(): readonly Mark[] {
-    const founding: readonly Mark[] =
-      this.#founding === undefined ? [] : [{ kind: "founding", name: "", slots: this.#founding }];
-    return [...founding, ...this.#records.values(), ...this.#past.values()];
+  all(): readonly MetadataRecord[] {
+    const bootstrap: readonly MetadataRecord[] =
+      this.#bootstrap === undefined ? [] : [{ kind: "bootstrap", name: "", slots: this.#bootstrap }];
+    return [...bootstrap, ...this.#records.values(), ...this.#past.values()];
   }
 
-  delta(): readonly Mark[] {
+  delta(): readonly MetadataRecord[] {
     return [...this.#dirty.values()];
   }
 
-  markClean(written: ReadonlySet<Mark>): void {
-    for (const [id, mark] of this.#dirty) if (written.has(mark)) this.#dirty.delete(id);
+  markClean(written: ReadonlySet<MetadataRecord>): void {
+    for (const [id, metadataRecord] of this.#dirty) if (written.has(metadataRecord)) this.#dirty.delete(id);
   }
 
-  #keep(mark: SlotMark): void {
-    if (this.#records.get(mark.slot)?.state === "frozen") this.#frozen -= 1;
-    if (mark.state === "frozen") this.#frozen += 1;
-    this.#records.set(mark.slot, mark);
+  #keep(metadataRecord: SlotRecord): void {
+    if (this.#records.get(metadataRecord.slot)?.state === "frozen") this.#frozen -= 1;
+    if (metadataRecord.state === "frozen") this.#frozen += 1;
+    this.#records.set(metadataRecord.slot, metadataRecord);
   }
 
-  #isFounding(slot: number): boolean {
-    return this.#founding !== undefined && hasSlot(this.#founding, slot);
+  #isBootstrap(slot: number): boolean {
+    return this.#bootstrap !== undefined && hasSlot(this.#bootstrap, slot);
   }
 }
 
 /** Whether the slot table keeps this mark. */
-export function isOfSlots(mark: Mark): mark is FoundingMark | SlotMark | PastMark {
-  return mark.kind === "founding" || mark.kind === "slot" || mark.kind === "past";
+export function isOfSlots(
+  metadataRecord: MetadataRecord,
+): metadataRecord is BootstrapRecord | SlotRecord | SlotHistoryRecord {
+  return metadataRecord.kind === "bootstrap" || metadataRecord.kind === "slot" || metadataRecord.kind === "past";
 }
 
 /**

@@ -31,15 +31,15 @@ export const VOTE_NO: Outcome = { kind: "vote", holds: false, onSuccess: [], onF
 
 /** The caller has checked that the keys are here, and not locked. */
 export function prepare(work: Workspace, { attempt, transaction, hasElse }: PrepareMutation): Outcome {
-  const { transactions } = work.marks;
+  const { transactions } = work.shardMetadata;
   // Race: a slot of another part may have moved here, so that two parts of one attempt reach this shard.
   if (transactions.intents.has(attempt.id)) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
   if (!holds && !hasElse) return VOTE_NO;
   const keys = keysOf(transaction);
-  const roomBytes = keys.reduce((left, key) => left - utf8Length(key), INTENT_BYTES_MAX);
-  const success = tryBranch(work, holds ? transaction.onSuccess : [], roomBytes);
-  const failure = tryBranch(work, transaction.onFailure, roomBytes - (success.changes?.byteLength ?? 0));
+  const capacityBytes = keys.reduce((left, key) => left - utf8Length(key), INTENT_BYTES_MAX);
+  const success = tryBranch(work, holds ? transaction.onSuccess : [], capacityBytes);
+  const failure = tryBranch(work, transaction.onFailure, capacityBytes - (success.changes?.byteLength ?? 0));
   const intent: Intent = {
     kind: "intent",
     name: attempt.id,
@@ -52,7 +52,7 @@ export function prepare(work: Workspace, { attempt, transaction, hasElse }: Prep
     onFailure: failure.changes,
     owner: transaction.owner,
   };
-  if (!transactions.hasRoom(intent.owner, intentBytes(intent))) return CONFLICT;
+  if (!transactions.hasCapacity(intent.owner, intentBytes(intent))) return CONFLICT;
   transactions.set(intent);
   return { kind: "vote", holds, onSuccess: success.results, onFailure: failure.results, stamp: intent.stamp };
 }
@@ -61,19 +61,19 @@ export function prepare(work: Workspace, { attempt, transaction, hasElse }: Prep
 function tryBranch(
   work: Workspace,
   operations: readonly TransactionOperation[],
-  roomBytes: number,
+  capacityBytes: number,
 ): { readonly results: readonly Outcome[]; readonly changes?: Uint8Array } {
   const draft = new Draft(work);
-  const results = runBranch(draft, operations, [], roomBytes);
+  const results = runBranch(draft, operations, [], capacityBytes);
   if (results.length === 0 || results.some(isFailure)) return { results };
   const changes = encodeChanges(draft.changes);
-  if (changes.byteLength <= roomBytes) return { results, changes };
+  if (changes.byteLength <= capacityBytes) return { results, changes };
   return { results: results.with(-1, { kind: "too_large", bytes: changes.byteLength }) };
 }
 
 /** The caller has checked the keys as for `prepare`, and that no outcome is remembered for the idempotency key. */
 export function decide(work: Workspace, { attempt, transaction, votes }: DecideMutation): Outcome {
-  const { slots, transactions } = work.marks;
+  const { slots, transactions } = work.shardMetadata;
   // Race: the slot may have left and come back, and its other owner may have aborted the attempt.
   if (attempt.since < Math.max(transactions.abortedBefore, slots.arrivedAt(attempt.slot))) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
@@ -89,7 +89,7 @@ export function decide(work: Workspace, { attempt, transaction, votes }: DecideM
 }
 
 export function finish(work: Workspace, { id, slot, commit }: FinishMutation): Outcome {
-  const { slots, transactions } = work.marks;
+  const { slots, transactions } = work.shardMetadata;
   // A former owner of the slot must not confirm the end of an intent that the present owner has.
   if (!slots.owns(slot)) return { kind: "moved" };
   const intent = transactions.intents.get(id);
@@ -118,7 +118,7 @@ export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Cha
 
 /** One number stands for all aborts, so none has to be deleted. Older attempts are aborted too, and begin again. */
 export function abort(work: Workspace, { attempt }: AbortMutation): Outcome {
-  const { slots, transactions } = work.marks;
+  const { slots, transactions } = work.shardMetadata;
   if (!slots.owns(attempt.slot)) return { kind: "moved" };
   const record = transactions.records.get(attempt.id);
   if (record === undefined && attempt.since >= transactions.abortedBefore) {
@@ -128,8 +128,8 @@ export function abort(work: Workspace, { attempt }: AbortMutation): Outcome {
   return { kind: "decision", record };
 }
 
-export function forget({ marks }: Workspace, { ids }: ForgetMutation): Outcome {
-  for (const id of ids) marks.transactions.deleteRecord(id);
+export function forget({ shardMetadata }: Workspace, { ids }: ForgetMutation): Outcome {
+  for (const id of ids) shardMetadata.transactions.deleteRecord(id);
   return { kind: "finished", keys: [] };
 }
 

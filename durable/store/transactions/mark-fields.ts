@@ -3,7 +3,7 @@
 import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
 import { boolean, bytes, count, listOf, oneOf, optional, Row } from "../codec/fields.ts";
 import { owner, requestId, storedKeyField } from "../codec/header.ts";
-import type { AbortMark, Attempt, CommitRecord, Intent, Participant } from "./marks.ts";
+import type { AbortRecord, Attempt, CommitRecord, Intent, Participant } from "./marks.ts";
 
 /** Maximum number of bytes of a row of two numbers. */
 export const PAIR_BYTES = 20;
@@ -15,7 +15,7 @@ export const ATTEMPT = new Row<Attempt>({ id: requestId, slot: count(), since: c
 const participant = new Row<Participant>({ slot: count(), stamp: count() });
 export const PARTICIPANTS = listOf(participant, TRANSACTION_SHARDS_MAX, PAIR_BYTES);
 
-export const MARK_FIELDS = {
+export const RECORD_FIELDS = {
   intent: new Row<Intent>({
     kind: oneOf("intent"),
     name: requestId,
@@ -35,5 +35,5 @@ export const MARK_FIELDS = {
     succeeded: boolean,
     participants: PARTICIPANTS,
   }),
-  aborts: new Row<AbortMark>({ kind: oneOf("aborts"), name: requestId, revision: count() }),
+  aborts: new Row<AbortRecord>({ kind: oneOf("aborts"), name: requestId, revision: count() }),
 };

@@ -47,10 +47,10 @@ export interface CommitRecord {
 }
 
 /** Says that all attempts are aborted which began before `revision` and have no record. */
-export interface AbortMark {
+export interface AbortRecord {
   readonly kind: "aborts";
   readonly name: string;
   readonly revision: number;
 }
 
-export type TransactionMark = Intent | CommitRecord | AbortMark;
+export type TransactionRecord = Intent | CommitRecord | AbortRecord;

@@ -10,7 +10,7 @@ import { requestId } from "../codec/header.ts";
 import { outcomeFromWire, outcomeToWire, PLACES } from "../codec/outcome-codec.ts";
 import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "../commands/command.ts";
 import { type PlacedOutcome, type TransactionMutation, transaction } from "../commands/transaction.ts";
-import type { LogPlace, Outcome } from "../mutation.ts";
+import type { Outcome, ShardPosition } from "../mutation.ts";
 import { outcomeBytes } from "../sizes.ts";
 import { ATTEMPT, PAIR_BYTES, PARTICIPANTS } from "./mark-fields.ts";
 import type { Attempt, Participant } from "./marks.ts";
@@ -36,7 +36,7 @@ export interface Votes {
   readonly onFailure: readonly PlacedOutcome[];
   readonly participants: readonly Participant[];
   /** Where the participants' logs have the intents. */
-  readonly places: readonly LogPlace[];
+  readonly places: readonly ShardPosition[];
 }
 
 /** Applies the coordinator's own part, and writes the record. This is the commit. The outcome is that of the whole. */

@@ -1,17 +1,17 @@
 // Pure. The intents and commit records of one shard, all in memory. Only mutations change them (apply.ts).
 
 import { INTENTS_BYTES_MAX, INTENTS_MAX } from "../../../common/keys/limits.ts";
-import type { Mark } from "../entry.ts";
+import type { MetadataRecord } from "../entry.ts";
 import { Shares } from "../shares.ts";
 import { intentBytes } from "../sizes.ts";
-import type { AbortMark, CommitRecord, Intent, TransactionMark } from "./marks.ts";
+import type { AbortRecord, CommitRecord, Intent, TransactionRecord } from "./marks.ts";
 
-type MarkName = Pick<TransactionMark, "kind" | "name">;
+type RecordName = Pick<TransactionRecord, "kind" | "name">;
 
 export class TransactionTable {
   readonly #intents = new Map<string, Intent>();
   readonly #records = new Map<string, CommitRecord>();
-  #aborts: AbortMark | undefined;
+  #aborts: AbortRecord | undefined;
   /** By key: the intent that locks it. */
   readonly #locks = new Map<string, Intent>();
   readonly #shares = new Shares(INTENTS_MAX, INTENTS_BYTES_MAX);
@@ -19,12 +19,12 @@ export class TransactionTable {
    * The marks that the last checkpoint has, by kind and name. Most marks come and go between two checkpoints, and are
    * never written.
    */
-  readonly #written = new Map<string, TransactionMark>();
+  readonly #written = new Map<string, TransactionRecord>();
 
-  constructor(marks: readonly Mark[]) {
-    for (const mark of marks.filter(isOfTransactions)) {
-      this.set(mark);
-      this.#written.set(idOf(mark), mark);
+  constructor(shardMetadata: readonly MetadataRecord[]) {
+    for (const record of shardMetadata.filter(isOfTransactions)) {
+      this.set(record);
+      this.#written.set(idOf(record), record);
     }
   }
 
@@ -67,17 +67,17 @@ export class TransactionTable {
     return false;
   }
 
-  hasRoom(owner: string | undefined, bytes: number): boolean {
-    return this.#shares.hasRoom(owner, bytes);
+  hasCapacity(owner: string | undefined, bytes: number): boolean {
+    return this.#shares.hasCapacity(owner, bytes);
   }
 
-  set(mark: TransactionMark): void {
-    if (mark.kind === "aborts") this.#aborts = mark;
-    else if (mark.kind === "record") this.#records.set(mark.name, mark);
+  set(record: TransactionRecord): void {
+    if (record.kind === "aborts") this.#aborts = record;
+    else if (record.kind === "record") this.#records.set(record.name, record);
     else {
-      this.#intents.set(mark.name, mark);
-      this.#shares.take(mark.owner, intentBytes(mark));
-      for (const key of mark.keys) this.#locks.set(key, mark);
+      this.#intents.set(record.name, record);
+      this.#shares.take(record.owner, intentBytes(record));
+      for (const key of record.keys) this.#locks.set(key, record);
     }
   }
 
@@ -93,31 +93,31 @@ export class TransactionTable {
 
   // --- checkpoints ---
 
-  all(): readonly TransactionMark[] {
+  all(): readonly TransactionRecord[] {
     return [...this.#intents.values(), ...this.#records.values(), ...(this.#aborts ? [this.#aborts] : [])];
   }
 
-  delta(): { readonly upserts: readonly Mark[]; readonly removals: readonly MarkName[] } {
+  delta(): { readonly upserts: readonly MetadataRecord[]; readonly removals: readonly RecordName[] } {
     const all = this.all();
     const present = new Set(all.map(idOf));
-    const gone = [...this.#written.values()].filter((mark) => !present.has(idOf(mark)));
+    const gone = [...this.#written.values()].filter((record) => !present.has(idOf(record)));
     return {
-      upserts: all.filter((mark) => this.#written.get(idOf(mark)) !== mark),
+      upserts: all.filter((record) => this.#written.get(idOf(record)) !== record),
       removals: gone.map(({ kind, name }) => ({ kind, name })),
     };
   }
 
   /** Called when a checkpoint has written these changes. */
-  markWritten(upserts: readonly Mark[], removals: readonly Pick<Mark, "kind" | "name">[]): void {
-    for (const mark of removals) this.#written.delete(idOf(mark));
-    for (const mark of upserts.filter(isOfTransactions)) this.#written.set(idOf(mark), mark);
+  markWritten(upserts: readonly MetadataRecord[], removals: readonly Pick<MetadataRecord, "kind" | "name">[]): void {
+    for (const record of removals) this.#written.delete(idOf(record));
+    for (const record of upserts.filter(isOfTransactions)) this.#written.set(idOf(record), record);
   }
 }
 
-export function isOfTransactions(mark: Mark): mark is TransactionMark {
-  return mark.kind === "intent" || mark.kind === "record" || mark.kind === "aborts";
+export function isOfTransactions(record: MetadataRecord): record is TransactionRecord {
+  return record.kind === "intent" || record.kind === "record" || record.kind === "aborts";
 }
 
-function idOf({ kind, name }: Pick<Mark, "kind" | "name">): string {
+function idOf({ kind, name }: Pick<MetadataRecord, "kind" | "name">): string {
   return `${kind} ${name}`;
 }

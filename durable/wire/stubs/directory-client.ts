@@ -1,13 +1,13 @@
 // A typed client of the Directory, the object that stores the cluster's topology document. It serves operators'
 // requests, and edges and replicas that need a newer topology. Reads and writes of values never use it.
 
-import type { Foundation } from "../../../routing/topology/bootstrap-config.ts";
-import type { Era } from "../../../routing/topology/incarnation.ts";
+import type { BootstrapConfig } from "../../../routing/topology/bootstrap-config.ts";
+import type { Incarnation } from "../../../routing/topology/incarnation.ts";
 import type { RetiredReplica } from "../../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { readSetting, type Variables } from "../../../settings/read.ts";
 import type { MoveRecord, MovesReply } from "../../shard/ports.ts";
-import type { HealthReport, HealthView, SweepRecord } from "../health-protocol.ts";
+import type { HealthCheckRecord, HealthReport, HealthView } from "../health-protocol.ts";
 import type { PublishReply } from "../topology-replies.ts";
 import { directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
@@ -22,11 +22,11 @@ export interface DirectoryClient extends MoveRecord {
   /**
    * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
    */
-  bootstrap(foundation: Foundation): Promise<Foundation>;
+  bootstrap(bootstrapConfig: BootstrapConfig): Promise<BootstrapConfig>;
   /** Reports which replicas an edge considers suspect or dead. Returns false if the report is malformed. */
   reportHealth(report: HealthReport): Promise<boolean>;
   health(): Promise<HealthView>;
-  noteSweep(record: SweepRecord): Promise<void>;
+  noteHealthCheck(record: HealthCheckRecord): Promise<void>;
   /** Records that these objects of removed shards were wiped. May be repeated. */
   settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply>;
   /** Records that background work is paused for `forMs`. Returns the time at which the pause ends. */
@@ -35,12 +35,12 @@ export interface DirectoryClient extends MoveRecord {
 
 /** Makes a new stub for each call, because a stub belongs to the request that created it. */
 export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryClient {
-  const stub = () => directoryNamespace(env).getByName(directoryName(cluster, eraIn(env)));
+  const stub = () => directoryNamespace(env).getByName(directoryName(cluster, incarnationIn(env)));
   return {
     read: async () => stub().read(),
     publish: async (topology, expectedEpoch) => stub().publish(topology, expectedEpoch),
-    bootstrap: async (foundation) => (await stub().bootstrap(foundation)) as Foundation,
-    noteSweep: async (record) => stub().noteSweep(record),
+    bootstrap: async (bootstrapConfig) => (await stub().bootstrap(bootstrapConfig)) as BootstrapConfig,
+    noteHealthCheck: async (record) => stub().noteHealthCheck(record),
     pauseBackground: async (forMs) => stub().pauseBackground(forMs),
     reportHealth: async (report) => stub().reportHealth(report),
     // The cast restores plain data: the platform's own type wraps every field in promises.
@@ -52,12 +52,12 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
 }
 
 /** Each cluster has its own Directory, and a new one in each era, because the old one may be lost with the home. */
-export function directoryName(cluster: string, era = 1): string {
-  return `halo:${cluster}:directory${era === 1 ? "" : `:${era}`}`;
+export function directoryName(cluster: string, incarnation = 1): string {
+  return `halo:${cluster}:directory${incarnation === 1 ? "" : `:${incarnation}`}`;
 }
 
 /** Number of the era in the Worker's variables, which are checked elsewhere. */
-function eraIn(env: HaloEnv): number {
-  const read = readSetting("HALO_ERA", (env as Variables).HALO_ERA);
-  return read.ok ? (read.value as Era).number : 1;
+function incarnationIn(env: HaloEnv): number {
+  const read = readSetting("HALO_INCARNATION", (env as Variables).HALO_INCARNATION);
+  return read.ok ? (read.value as Incarnation).number : 1;
 }

@@ -1,20 +1,20 @@
 // The methods of the Directory (directory.ts), which documents them.
 
-import type { Foundation } from "../../../routing/topology/bootstrap-config.ts";
+import type { BootstrapConfig } from "../../../routing/topology/bootstrap-config.ts";
 import type { RetiredReplica } from "../../../routing/topology/retired-shards.ts";
 import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
 import type { MovesReply } from "../../shard/ports.ts";
-import type { HealthView, SweepRecord } from "../health-protocol.ts";
+import type { HealthCheckRecord, HealthView } from "../health-protocol.ts";
 import type { PublishReply } from "../topology-replies.ts";
 
 export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
-  bootstrap(foundation: unknown): Promise<Foundation>;
+  bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
   reportHealth(report: unknown): Promise<boolean>;
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;
-  noteSweep(record: SweepRecord): Promise<void>;
+  noteHealthCheck(record: HealthCheckRecord): Promise<void>;
   completeMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply>;

@@ -4,7 +4,7 @@
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
 import type { Message } from "../../raft/message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../../shard/ports.ts";
-import type { CopyPart } from "../../shard/read-replicas/takeover.ts";
+import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
 import type { EdgeReport } from "../edge-report.ts";
 import type {
@@ -16,7 +16,7 @@ import type {
   StatusRequest,
   SuspectRequest,
 } from "../protocol.ts";
-import type { CopyStatus } from "../status.ts";
+import type { StoredStandby } from "../status.ts";
 
 /**
  * The reply to `retire`. `wiped`: the object holds no data any more. `ending`: the object is about to restart; ask
@@ -25,7 +25,7 @@ import type { CopyStatus } from "../status.ts";
 export type RetireReply = "wiped" | "ending" | "refused";
 
 /** A part of the copy. `ending`: the object is about to restart; ask again. */
-export type HandOverReply = ({ readonly status: "ok" } & CopyPart) | { readonly status: "ending" };
+export type HandOverReply = ({ readonly status: "ok" } & StandbyPart) | { readonly status: "ending" };
 
 export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   /** Answers one call of an edge. If HALO_SERVER_TIMING is on, the reply to a read says how long it took. */
@@ -69,7 +69,7 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    */
   retire(name: string, epoch: number): Promise<RetireReply>;
   /** What this read replica has stored. */
-  copyStatus(name: string): Promise<CopyStatus>;
+  storedStandby(name: string): Promise<StoredStandby>;
   /**
    * Gives a part of this read replica's copy to the first replica of a new era. From the first call on, the copy never
    * changes again, and this object answers nothing else.

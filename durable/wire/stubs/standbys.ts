@@ -3,9 +3,9 @@
 
 import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
-import { eraStartOf } from "../../../routing/topology/incarnation.ts";
+import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
-import type { Copies, CopyStatus } from "../status.ts";
+import type { Standbys, StoredStandby } from "../status.ts";
 import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
@@ -14,12 +14,12 @@ export function copyIn(env: HaloEnv, region: Region, shard: { cluster: string; s
   const placed = readReplicaIn(region, shard);
   const namespace = replicaNamespace(env, placed);
   const stub = namespace.get(namespace.idFromName(placed.name), { locationHint: region });
-  return { name: placed.name, stub: stub as unknown as Pick<ReplicaRpc, "copyStatus" | "handOver"> };
+  return { name: placed.name, stub: stub as unknown as Pick<ReplicaRpc, "storedStandby" | "handOver"> };
 }
 
 /** Asks for the copies of all shards in `region`. Rejects if one does not answer. */
-export async function readCopies(env: HaloEnv, known: Topology, region: Region): Promise<Copies> {
-  const copies = new Map<number, CopyStatus>();
+export async function readStandbys(env: HaloEnv, known: Topology, region: Region): Promise<Standbys> {
+  const copies = new Map<number, StoredStandby>();
   let topology = known;
   // A newer topology may list more shards.
   for (let isNew = true; isNew; ) {
@@ -29,12 +29,13 @@ export async function readCopies(env: HaloEnv, known: Topology, region: Region):
     await Promise.all(
       asked.map(async ({ shard }) => {
         const { name, stub } = copyIn(env, region, { cluster, shard, epoch });
-        copies.set(shard, await stub.copyStatus(name));
+        copies.set(shard, await stub.storedStandby(name));
       }),
     );
     for (const copy of copies.values()) {
-      const isOfEra = copy.topology !== null && eraStartOf(copy.topology.epoch) === eraStartOf(epoch);
-      if (isOfEra && copy.topology.epoch > topology.epoch) topology = copy.topology;
+      const isOfIncarnation =
+        copy.topology !== null && incarnationStartOf(copy.topology.epoch) === incarnationStartOf(epoch);
+      if (isOfIncarnation && copy.topology.epoch > topology.epoch) topology = copy.topology;
     }
   }
   return { topology, copies };

@@ -40,7 +40,7 @@ export function changeTopology(
   return publishChange(ports, change, expectedEpoch, conditions);
 }
 
-export function rouseSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {
+export function wakeSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {
   return tellSources(tellOn(env, createTimers()), topology, others);
 }
 

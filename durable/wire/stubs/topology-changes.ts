@@ -106,7 +106,7 @@ async function isAliveUnlisted(
  *
  * The first is a majority of the current group (`isAlive`), because this group has to adopt the change. Voters that are
  * no longer listed count too. If the shard is unused, the calls that check its replicas bootstrap its group. After the
- * change that would be impossible (`foundingMembership`).
+ * change that would be impossible (`bootstrapMembership`).
  *
  * The second is a majority of the replicas that the new document would list. New replicas count as alive. Without this
  * majority, the group could never adopt the change, edges would ask only dead replicas, and every later change would be

@@ -21,7 +21,7 @@ const ACCOUNTS = 4;
 const OPENING_BALANCE = 100;
 /** The transfers that must succeed before the first fault, and after the last. */
 const STEADY_TRANSFERS = 20;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 export interface BankFigures {
   readonly seed: number;
@@ -61,7 +61,7 @@ export async function runBank(cluster: RegionCluster, network: FaultNetwork, opt
   }
   const auditor = hire(clients);
   const sums = await Promise.all(
-    ledgers.map((ledger) => until("the last audit", () => auditor.audit(ledger), PATIENCE)),
+    ledgers.map((ledger) => until("the last audit", () => auditor.audit(ledger), TIMEOUT)),
   );
   await Promise.all(ledgers.map((ledger) => auditor.readTwice(ledger)));
   const intents = await intentsLeft(cluster);
@@ -96,7 +96,7 @@ async function openBanks({ url, token }: RegionCluster): Promise<readonly Ledger
     return { accounts, openingBalance: OPENING_BALANCE, transfers: [], statements: [] };
   });
   const keys = ledgers.flatMap(({ accounts }) => accounts);
-  await new Halo({ url, token, deadlineMs: PATIENCE.timeoutMs }).setMany(keys.map((key) => [key, OPENING_BALANCE]));
+  await new Halo({ url, token, deadlineMs: TIMEOUT.timeoutMs }).setMany(keys.map((key) => [key, OPENING_BALANCE]));
   return ledgers;
 }
 
@@ -106,7 +106,7 @@ function countTransfers(ledgers: readonly Ledger[], wanted: string): number {
 
 async function untilSteady(ledgers: readonly Ledger[], signal: AbortSignal): Promise<void> {
   const wanted = countTransfers(ledgers, "ok") + STEADY_TRANSFERS;
-  await until("transfers get through", () => signal.aborted || countTransfers(ledgers, "ok") >= wanted, PATIENCE);
+  await until("transfers get through", () => signal.aborted || countTransfers(ledgers, "ok") >= wanted, TIMEOUT);
   signal.throwIfAborted();
 }
 
@@ -116,11 +116,11 @@ async function untilSteady(ledgers: readonly Ledger[], signal: AbortSignal): Pro
  */
 async function intentsLeft(cluster: RegionCluster): Promise<number> {
   const count = async (): Promise<number> => {
-    const status = await untilAllAnswer(cluster, PATIENCE.timeoutMs);
+    const status = await untilAllAnswer(cluster, TIMEOUT.timeoutMs);
     const newest = status.shards.map(({ shard }) =>
       answeringReplicas(status, shard).reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one)),
     );
     return sum(newest.map(({ transactions }) => transactions?.intents ?? Number.NaN));
   };
-  return await until("no intent is left", async () => (await count()) === 0, PATIENCE).then(() => 0, count);
+  return await until("no intent is left", async () => (await count()) === 0, TIMEOUT).then(() => 0, count);
 }

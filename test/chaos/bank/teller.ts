@@ -20,7 +20,7 @@ const THINK_MS = 30;
 /** After this time, a transfer with its own idempotency key tries another edge. */
 const ATTEMPT_MS = 2_000;
 /** Outlasts a restart of all machines. Each unknown outcome makes the checker more lenient. */
-const PATIENCE = { deadlineMs: 60_000, retry: { attemptsMax: 20 } };
+const TIMEOUT = { deadlineMs: 60_000, retry: { attemptsMax: 20 } };
 /** Problems that faults, conflicts or an empty account explain. */
 const EXPECTED = /^(unavailable|overloaded|unknown-outcome|timeout|deadline|transaction-(conflict|failed|too-long))$/;
 
@@ -116,7 +116,7 @@ export class Teller {
   async #ask<T>(request: (halo: Halo) => Promise<T>): Promise<T | HaloError> {
     const { url, token } = this.#dice.pick(this.#edges);
     // Each request gets a new client, because an outage uses up a client's budget of retries.
-    const reply = await settled(request(new Halo({ url, token, consistency: "strong", ...PATIENCE })));
+    const reply = await settled(request(new Halo({ url, token, consistency: "strong", ...TIMEOUT })));
     if (reply instanceof HaloError && !EXPECTED.test(reply.slug)) this.#recorder.recordUnexpected(reply.message);
     return reply;
   }

@@ -55,7 +55,7 @@ const NOTHING_STORED: CheckpointReader = {
   records: () => [],
   heads: () => [],
   headsAfter: () => [],
-  marks: () => [],
+  shardMetadata: () => [],
 };
 
 export class GroundTruth {
@@ -103,12 +103,12 @@ export class GroundTruth {
 
   /** What the log says of slots. */
   get slots(): SlotTable {
-    return this.#store.marks.slots;
+    return this.#store.shardMetadata.slots;
   }
 
   /** What the log holds of transactions that have not ended. */
   get transactions(): { readonly intents: number; readonly records: number } {
-    return this.#store.marks.transactions.counts;
+    return this.#store.shardMetadata.transactions.counts;
   }
 
   get lastIndex(): number {
@@ -169,7 +169,7 @@ export class GroundTruth {
 
   #noteSpan(index: number, slot: number): void {
     const spans = this.#spans.get(slot);
-    if (spans === undefined || !this.slots.isFounded) return;
+    if (spans === undefined || !this.slots.isBootstrapped) return;
     const last = spans.at(-1);
     const isOwner = last?.toIndex === Number.POSITIVE_INFINITY;
     if (this.slots.owns(slot) === isOwner) return;

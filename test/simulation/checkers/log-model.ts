@@ -90,8 +90,8 @@ export class LogModel {
 
   /** False: certainly not in the log, so it never took effect. */
   mayBeLogged(command: GetOperation | KeyMutation): boolean {
-    const marks = command.kind === "get" ? [] : marksOf(command);
-    return marks.every((mark) => this.#logged.has(mark));
+    const shardMetadata = command.kind === "get" ? [] : marksOf(command);
+    return shardMetadata.every((mark) => this.#logged.has(mark));
   }
 
   /** Keys of rows that no read can return any more: expired, purged, or parts that belong to no value. */

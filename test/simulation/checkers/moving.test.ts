@@ -38,7 +38,7 @@ function logs({ ttlMs, outMs = 0 }: { readonly ttlMs?: number; readonly outMs?: 
     const data = encodeBatch({ stampMs, mutations });
     truth.append(withChecksum({ index: truth.lastIndex + 1, term: 1, kind: "batch", data }), 1);
   };
-  const found = (slots: readonly number[]): Mutation => ({ kind: "found_slots", slots: slotBitmap(slots) });
+  const found = (slots: readonly number[]): Mutation => ({ kind: "bootstrap_slots", slots: slotBitmap(slots) });
   append(source, 0, put("v1"));
   append(source, 0, put("v2", ttlMs));
   append(source, 0, found([SLOT]), { kind: "move", step: "begin", slot: SLOT, move: MOVE, to: 1 });

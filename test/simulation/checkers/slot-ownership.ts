@@ -24,7 +24,7 @@ export class SlotOwnershipChecker {
 
   /** An object of the shard is about to be wiped. */
   checkWiped(shard: number, slots: readonly number[], table: SlotTable): void {
-    const owned = slots.filter((slot) => table.isFounded && table.owns(slot));
+    const owned = slots.filter((slot) => table.isBootstrapped && table.owns(slot));
     if (owned.length > 0) this.#report(`shard ${shard} is wiped, and owns slots ${owned.join(", ")}`);
   }
 
@@ -32,7 +32,7 @@ export class SlotOwnershipChecker {
   check(slots: readonly number[], tables: ReadonlyMap<number, SlotTable>, first: readonly number[]): void {
     for (const slot of slots) {
       const owners = [...tables].filter(([shard, table]) =>
-        table.isFounded ? table.owns(slot) : first[slot] === shard,
+        table.isBootstrapped ? table.owns(slot) : first[slot] === shard,
       );
       if (owners.length < 2) continue;
       this.#report(`slot ${slot} is owned by ${owners.map(([shard]) => `shard ${shard}`).join(" and ")}`);

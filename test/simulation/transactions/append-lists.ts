@@ -1,6 +1,6 @@
 // Lists on all shards, to which transactions and single writes append: the history that Elle's method needs.
 
-import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import type { Comparison, TransactionOperation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import {
@@ -67,7 +67,7 @@ export class AppendLists implements WorkloadObject {
     const readBack = () => this.#readBack(actor, sent, random.pick(written), element);
     // Also while a replica that has missed the transaction's end recovers its intent.
     actor
-      .sleep(random.between(0.8, 1) * INTENT_PATIENCE_MS)
+      .sleep(random.between(0.8, 1) * INTENT_TIMEOUT_MS)
       .then(readBack)
       .catch(actor.world.checks.failed);
     if (random.chance(0.7)) await readBack();

@@ -1,7 +1,7 @@
 // Faults between two steps of a transaction. A transaction takes milliseconds, so faults at random times would seldom
 // meet one. These follow a message instead: a client's transaction, a call between two shards, or the reply to either.
 
-import { INTENT_PATIENCE_MS } from "../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import type { Edge } from "../edge.ts";
 import type { CutMode } from "../network.ts";
 import type { SeededRandom } from "../random.ts";
@@ -89,10 +89,10 @@ export class Strikes {
   /** The partner continues with a successor. The victim still believes that it leads, and clients still reach it. */
   #depose(victim: ReplicaHost, partner: string, lastsMs: number): void {
     const { loop, network } = this.#world;
-    loop.after(Math.min(lastsMs, INTENT_PATIENCE_MS), network.cut(partner, victim.name, "refusing"));
+    loop.after(Math.min(lastsMs, INTENT_TIMEOUT_MS), network.cut(partner, victim.name, "refusing"));
     this.#deafen(victim, lastsMs);
     for (const { name } of this.#world.hostsOf(victim.options.shard)) {
-      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(victim.name, name, "silent"));
+      loop.after(INTENT_TIMEOUT_MS + lastsMs, network.cut(victim.name, name, "silent"));
     }
   }
 
@@ -100,7 +100,7 @@ export class Strikes {
   #deafen(victim: ReplicaHost, lastsMs: number): void {
     const { loop, network } = this.#world;
     for (const { name } of this.#world.hostsOf(victim.options.shard)) {
-      loop.after(INTENT_PATIENCE_MS + lastsMs, network.cut(name, victim.name, "silent"));
+      loop.after(INTENT_TIMEOUT_MS + lastsMs, network.cut(name, victim.name, "silent"));
     }
   }
 

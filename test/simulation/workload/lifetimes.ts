@@ -18,7 +18,7 @@ const WINDOWS_MS = [200, 1_000];
 
 export class Lifetimes implements WorkloadObject {
   readonly name = BRIEF_NAMESPACE;
-  readonly keys: readonly string[] = ["l1", "l2", "l3"].map((key) => storedKey(BRIEF_NAMESPACE, key));
+  readonly keys: readonly string[] = ["nearCache", "l2", "l3"].map((key) => storedKey(BRIEF_NAMESPACE, key));
   readonly #ttlsMs: readonly number[];
 
   constructor(ttlsMs: readonly number[] = TTLS_MS) {

@@ -5,7 +5,7 @@ import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/prot
 import type { Region } from "../../../routing/regions/region.ts";
 import { Admin, type ChangeRequest } from "../../../tools/cli/admin.ts";
 import { variablesFor } from "../../../tools/cli/recover.ts";
-import { copiesSchema, type ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { type ShardView, standbysSchema } from "../../../worker/admin/admin-schemas.ts";
 import { type Deployment, ORIGIN, TOKEN } from "./deployment.ts";
 import type { ObjectHost } from "./object-host.ts";
 
@@ -104,8 +104,8 @@ export class Operator {
   /** Makes every object outside `region` unreachable, and deploys the variables that `halo recover` would set. */
   async loseHomeAndRecover(region: Region): Promise<void> {
     for (const object of this.#deployment.objects.values()) if (object.region !== region) object.stop();
-    const { era } = await this.admin.read(`/admin/v1/copies?region=${region}`, copiesSchema);
-    this.#deployment.deploy(variablesFor(era + 1, region));
+    const { incarnation } = await this.admin.read(`/admin/v1/standbys?region=${region}`, standbysSchema);
+    this.#deployment.deploy(variablesFor(incarnation + 1, region));
   }
 
   /** Returns the body of the reply. Throws unless its status is 200. */

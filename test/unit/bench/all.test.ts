@@ -49,7 +49,7 @@ describe("the bars", () => {
     expect(states({ put_vs_naive: { value: single(4) }, bundle_kb: { value: single(300) } })).toMatchObject({
       put_vs_naive: "met",
       bundle_kb: "met",
-      l1_hit_vs_constant: "not measured",
+      near_cache_hit_vs_constant: "not measured",
     });
     expect(states({ put_vs_naive: { value: single(3.9) }, bundle_kb: { value: single(300.1) } })).toMatchObject({
       put_vs_naive: "missed",
@@ -65,15 +65,15 @@ describe("the bars", () => {
 
   it("print the figure and the bound, or the reason for a missing figure", () => {
     const [met] = judge(BARS, {
-      l1_hit_vs_constant: { value: { median: 0.95, min: 0.9, max: 1 }, note: "99 % from L1" },
+      near_cache_hit_vs_constant: { value: { median: 0.95, min: 0.9, max: 1 }, note: "99 % from NearCache" },
     });
     if (met === undefined) throw new Error("no bar");
     expect(verdictLine(met)).toEqual([
       "met",
-      "L1 hit ÷ constant Worker",
+      "NearCache hit ÷ constant Worker",
       "0.95 (0.90–1) ×",
       "at least 0.9",
-      "99 % from L1",
+      "99 % from NearCache",
     ]);
     expect(verdictLine({ ...met, state: "not measured", finding: { reason: "no time" } }).at(-1)).toBe("no time");
   });

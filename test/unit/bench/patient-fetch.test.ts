@@ -1,7 +1,7 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { patientFetch } from "../../../bench/harness/patient-fetch.ts";
+import { retryingFetch } from "../../../bench/harness/patient-fetch.ts";
 
 const SHED = { status: 503, type: "/problems/overloaded" };
 
@@ -15,7 +15,7 @@ async function askedOf(replies: readonly { status: number; type?: string }[]) {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   try {
     const { port } = server.address() as AddressInfo;
-    const { status } = await patientFetch(`http://127.0.0.1:${port}/`, { method: "PUT", body: "v" });
+    const { status } = await retryingFetch(`http://127.0.0.1:${port}/`, { method: "PUT", body: "v" });
     return { status, requests };
   } finally {
     server.closeAllConnections();
@@ -23,14 +23,14 @@ async function askedOf(replies: readonly { status: number; type?: string }[]) {
   }
 }
 
-test("patientFetch repeats a request that was shed", async () => {
+test("retryingFetch repeats a request that was shed", async () => {
   expect(await askedOf([SHED, SHED, { status: 201 }])).toEqual({ status: 201, requests: 3 });
 });
 
-test("patientFetch returns every other reply", async () => {
+test("retryingFetch returns every other reply", async () => {
   expect(await askedOf([{ status: 503, type: "/problems/unknown-outcome" }])).toEqual({ status: 503, requests: 1 });
 });
 
-test("patientFetch stops after ten attempts", async () => {
+test("retryingFetch stops after ten attempts", async () => {
   expect(await askedOf(Array(20).fill(SHED))).toEqual({ status: 503, requests: 10 });
 });

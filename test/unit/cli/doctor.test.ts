@@ -21,11 +21,11 @@ function findings(view: Partial<ClusterView> = {}, changed: Partial<ClusterFindi
     view: whole,
     askedMs: whole.atMs - 50,
     answeredMs: whole.atMs + 50,
-    sweep: { atMs: whole.atMs - 5 * MINUTE_MS },
+    healthCheck: { atMs: whole.atMs - 5 * MINUTE_MS },
     local: {
       cluster: { cluster: "halo", replicas: 3, regions: ["weur", "enam", "apac"], weights: [1, 1] },
       placement: { HALO_HOME: "weur", HALO_PLACEMENT: "home", HALO_REGIONS: ["weur", "enam", "apac"] },
-      hasSweep: true,
+      hasHealthCheck: true,
       storageBytesMax: 1_000,
     },
     localVersion: "0.1.0",
@@ -108,10 +108,10 @@ describe("what is wrong", () => {
       /^owned by another shard: 0-1$/,
     ],
     ["background", { background: { paused: true, untilMs: null } }, {}, "warn", /paused/],
-    ["last sweep", {}, { sweep: { atMs: 0 } }, "warn", /ago/],
-    ["last sweep", {}, { sweep: undefined }, "warn", /none yet/],
-    ["last sweep", {}, { sweep: null }, "warn", /did not say/],
-    ["room", { shards: [shardView({ bytes: 901 }), shardView({ shard: 1 })] }, {}, "warn", /901 B of 1000 B/],
+    ["last sweep", {}, { healthCheck: { atMs: 0 } }, "warn", /ago/],
+    ["last sweep", {}, { healthCheck: undefined }, "warn", /none yet/],
+    ["last sweep", {}, { healthCheck: null }, "warn", /did not say/],
+    ["capacity", { shards: [shardView({ bytes: 901 }), shardView({ shard: 1 })] }, {}, "warn", /901 B of 1000 B/],
     ["clock", {}, { askedMs: clusterView().atMs + 2_001 }, "warn", /2s apart/],
     ["clock", {}, { answeredMs: clusterView().atMs - 31_000 }, "fail", /31s apart/],
   ];
@@ -207,7 +207,7 @@ main = "index.ts"
 compatibility_date = "2026-11-01"
 migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"] }]
 `;
-  const SWEEP = '[triggers]\ncrons = ["*/10 * * * *"]\n';
+  const HEALTH_CHECK = '[triggers]\ncrons = ["*/10 * * * *"]\n';
   const ENTRY = 'export { default, HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";';
   let directory: string;
   let file: string;
@@ -227,7 +227,7 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     return found === undefined ? [] : (await checkConfiguration(found)).checks;
   }
 
-  async function verdicts(variables: string, rest = SWEEP): Promise<Record<string, string>> {
+  async function verdicts(variables: string, rest = HEALTH_CHECK): Promise<Record<string, string>> {
     await writeFile(file, `${HEAD}${rest}[vars]\nHALO_CLUSTER = "halo"\n${variables}`);
     return Object.fromEntries((await check()).map(({ name, verdict, text }) => [name, `${verdict}: ${text}`]));
   }
@@ -239,14 +239,14 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
       configuration: "pass: 2 shards × 3 replicas in weur, enam, apac",
       classes: "pass: HaloReplica and HaloDirectory are declared",
       entry: "pass: index.ts exports Halo's classes",
-      sweep: "pass: planned: */10 * * * *",
+      healthCheck: "pass: planned: */10 * * * *",
     });
   });
 
   test("warns if no sweep comes", async () => {
-    expect((await verdicts(SHAPE, "")).sweep).toMatch(/^warn: no cron trigger/);
+    expect((await verdicts(SHAPE, "")).healthCheck).toMatch(/^warn: no cron trigger/);
     await writeFile(path.join(directory, "index.ts"), ENTRY.replace("default, ", ""));
-    expect((await verdicts(SHAPE)).sweep).toMatch(/^warn: the handler `scheduled` in index.ts does not start it/);
+    expect((await verdicts(SHAPE)).healthCheck).toMatch(/^warn: the handler `scheduled` in index.ts does not start it/);
   });
 
   test("fails with the line to add if the entry or the configuration lacks the classes, or the date is too old", async () => {

@@ -168,8 +168,8 @@ describe("the tokens", () => {
     expect(stdout).toContain('const http = createHandler({ basePath: "/cache" });');
     expect(stdout).toContain(".workers.dev/cache --token-from");
     const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";';
-    const sweep = 'import halo from "halo-cache/worker";\nexport default { scheduled: halo.scheduled };';
-    await write("src/index.ts", `${classes}\n${sweep}`);
+    const healthCheck = 'import halo from "halo-cache/worker";\nexport default { scheduled: halo.scheduled };';
+    await write("src/index.ts", `${classes}\n${healthCheck}`);
     expect((await init("wrangler.jsonc", ["--http"])).stdout).toMatch(/Add to .*:\n\n {2}\/\/ The HTTP API/);
     await write("src/index.ts", 'const http = createHandler({ basePath: "/halo" });');
     const again = (await init("wrangler.jsonc", ["--http"])).stdout;

@@ -20,8 +20,8 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
   const view = clusterView({ shards, moves });
   const cluster = { cluster: "halo", replicas: 3, regions: ["weur"], weights: [1, 1] } as const;
   const placement = { HALO_HOME: "weur", HALO_PLACEMENT: "home", HALO_REGIONS: [] } as const;
-  const local = { cluster, placement, hasSweep: true, storageBytesMax: 1_000 };
-  const findings = { view, askedMs: 0, answeredMs: 0, sweep: { atMs: 0 }, local, localVersion: "0.1.0" };
+  const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
+  const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };
   const moment = { view, rates: undefined, changes: [], stale: undefined };
   const paints = { title: String, bad: String, soso: String };
   return [

@@ -5,14 +5,14 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { ERAS_MAX, firstEpochOf } from "../../../routing/topology/incarnation.ts";
+import { firstEpochOf, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
-import { checkEra, checkStandby } from "../../../tools/cli/doctor/standby.ts";
+import { checkIncarnation, checkStandby } from "../../../tools/cli/doctor/standby.ts";
 import { editedText } from "../../../tools/cli/project/configuration.ts";
 import { parseToml } from "../../../tools/cli/project/toml.ts";
 import { deployWithWrangler } from "../../../tools/cli/project/wrangler.ts";
-import { changesFor, lossText, recover, refuseWithoutCopies, variablesFor } from "../../../tools/cli/recover.ts";
+import { changesFor, lossText, recover, refuseWithoutStandbys, variablesFor } from "../../../tools/cli/recover.ts";
 import { parseNumber } from "../../../tools/cli/shard-arguments.ts";
 import { Output } from "../../../tools/cli/terminal/output.ts";
 
@@ -37,7 +37,7 @@ test("it says which shards have no copy at all", () => {
 test("it names the slots that may have lost data, by the shard that keeps them", async () => {
   const printed = async (slotsAtRisk: readonly object[]) => {
     const stream = new PassThrough();
-    const view = { atMs: NOW_MS, era: 1, epoch: 2, copies: [copy(0, 7, 12_000)], slotsAtRisk };
+    const view = { atMs: NOW_MS, incarnation: 1, epoch: 2, copies: [copy(0, 7, 12_000)], slotsAtRisk };
     const session = {
       out: new Output({ stdout: stream as never, stderr: stream as never, isJson: false }),
       target: async () => ({ url: "http://127.0.0.1" }),
@@ -53,22 +53,22 @@ test("it names the slots that may have lost data, by the shard that keeps them",
 });
 
 test("it refuses a region that has no data at all", () => {
-  expect(() => refuseWithoutCopies({ copies: [copy(0, 0, 0), copy(1, 0, 0)] }, "oc")).toThrow("oc has no copy");
-  expect(() => refuseWithoutCopies({ copies: [copy(0, 0, 0), copy(1, 3, 9)] }, "oc")).not.toThrow();
+  expect(() => refuseWithoutStandbys({ copies: [copy(0, 0, 0), copy(1, 0, 0)] }, "oc")).toThrow("oc has no copy");
+  expect(() => refuseWithoutStandbys({ copies: [copy(0, 0, 0), copy(1, 3, 9)] }, "oc")).not.toThrow();
 });
 
 test("its variables are valid settings of a cluster that lives in the new home", () => {
   const read = readSettings({ HALO_REPLICAS: "3", ...variablesFor(2, "enam") });
-  expect(read.ok && clusterOf(read.settings)).toMatchObject({ era: 2, regions: ["enam", "enam", "enam"] });
+  expect(read.ok && clusterOf(read.settings)).toMatchObject({ incarnation: 2, regions: ["enam", "enam", "enam"] });
 });
 
 test("it never deploys an era that the settings refuse", () => {
-  expect(readSettings(variablesFor(ERAS_MAX, "enam")).ok).toBe(true);
-  expect(() => variablesFor(ERAS_MAX + 1, "enam")).toThrow("at most 199 times");
+  expect(readSettings(variablesFor(INCARNATIONS_MAX, "enam")).ok).toBe(true);
+  expect(() => variablesFor(INCARNATIONS_MAX + 1, "enam")).toThrow("at most 199 times");
 });
 
 test("--epoch accepts the epochs of the last era", () => {
-  const last = firstEpochOf(ERAS_MAX + 1) - 1;
+  const last = firstEpochOf(INCARNATIONS_MAX + 1) - 1;
   expect(parseNumber(String(last))).toBe(last);
 });
 
@@ -78,7 +78,7 @@ test("it changes those variables of the configuration that would keep the old ho
   const changes = changesFor(config ?? {}, undefined, variablesFor(3, "enam"));
   const after = editedText({ file: "wrangler.toml", text, config }, changes);
   expect(parseToml(after ?? "")).toEqual({
-    vars: { HALO_SHARDS: "4", HALO_HOME: "enam", HALO_REGIONS: "", HALO_ERA: "3:enam" },
+    vars: { HALO_SHARDS: "4", HALO_HOME: "enam", HALO_REGIONS: "", HALO_INCARNATION: "3:enam" },
   });
   expect(after).toContain("# near us");
 });
@@ -106,9 +106,9 @@ test("it deploys with the project's own Wrangler, and fails if that does", async
 test("doctor fails if the next deployment would return to the lost home", () => {
   const view = { epoch: firstEpochOf(2) + 3 };
   const local = { cluster: "halo", replicas: 3, regions: ["enam"], weights: [1] } as const;
-  expect(checkEra(view, local)).toMatchObject([{ verdict: "fail", text: expect.stringContaining("era 2") }]);
-  expect(checkEra(view, { ...local, era: 2 })).toEqual([]);
-  expect(checkEra(view, undefined)).toEqual([]);
+  expect(checkIncarnation(view, local)).toMatchObject([{ verdict: "fail", text: expect.stringContaining("era 2") }]);
+  expect(checkIncarnation(view, { ...local, incarnation: 2 })).toEqual([]);
+  expect(checkIncarnation(view, undefined)).toEqual([]);
 });
 
 test("doctor warns of a standby that is further behind than it may be", () => {

@@ -32,7 +32,7 @@ function makeDiffer(host: Host, key: string, text: string): void {
   const ranges = new RangeHashes(content.checkpointState.ranges);
   ranges.removed(row);
   ranges.added(other);
-  content.tables.insert({ entries: [other], idempotency: [], marks: [] });
+  content.tables.insert({ entries: [other], idempotency: [], shardMetadata: [] });
   content.checkpointState = { ...content.checkpointState, ranges: ranges.all() };
   host.crash();
   host.restart();

@@ -17,7 +17,7 @@ const SLOT = 3;
 const LIMITS = { ...DEFAULT_CHECKPOINT_LIMITS, sliceRows: 2 };
 const NAMES = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const MEMBERS = { voters: ["0.1"], learners: [] };
-const NO_ROWS = { markUpserts: [], markRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
+const NO_ROWS = { metadataUpserts: [], metadataRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
 
 function open(content: DiskContent): SimStorage {
   return new SimStorage(

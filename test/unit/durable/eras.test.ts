@@ -1,19 +1,19 @@
 // A shard after recoveries: versions, fill tokens, log positions and epochs at the largest values that they can have.
 
 import { expect, test } from "vitest";
-import { completeCopy, copyPart, takeOver } from "../../../durable/shard/read-replicas/takeover.ts";
+import { completeCopy, standbyPart, takeOver } from "../../../durable/shard/read-replicas/takeover.ts";
 import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { continuedIn, ERAS_MAX } from "../../../routing/topology/incarnation.ts";
+import { continuedIn, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
 import { advanceFrom, decodeBookmark, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { parseFillToken } from "../../../worker/v1/kv/kv-fill.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
 /** The first and the last recoveries. A skipped era still raises all numbers, so the last one has the largest. */
-const ERAS = [2, 3, 4, ERAS_MAX - 1, ERAS_MAX];
+const INCARNATIONS = [2, 3, 4, INCARNATIONS_MAX - 1, INCARNATIONS_MAX];
 
-const groupIn = (era: number) => new ShardGroup(1, undefined, undefined, 1, undefined, ["weur"], era);
+const groupIn = (incarnation: number) => new ShardGroup(1, undefined, undefined, 1, undefined, ["weur"], incarnation);
 
 /** The shard's state as a standby would have it now. */
 function copyOf(host: Host) {
@@ -21,12 +21,12 @@ function copyOf(host: Host) {
   return completeCopy(restarted(host).storage);
 }
 
-/** Starts `era` with the copy, and returns the leader. Default: the copy of a shard that never reached its standby. */
-async function recovered(era: number, copy = groupIn(1).host(0).storage): Promise<Host> {
-  const group = groupIn(era);
+/** Starts `incarnation` with the copy, and returns the leader. Default: the copy of a shard that never reached its standby. */
+async function recovered(incarnation: number, copy = groupIn(1).host(0).storage): Promise<Host> {
+  const group = groupIn(incarnation);
   const first = group.host(0);
   await takeOver(first.storage, { member: first.member, shard: 0, topology: group.topology }, async (after) =>
-    copyPart(copy, after),
+    standbyPart(copy, after),
   );
   restarted(first);
   return group.lead(0);
@@ -50,11 +50,11 @@ async function put(host: Host, key: string, token?: number) {
 test("after recoveries up to the last, fills are stored, and versions and bookmarks grow and stay exact", async () => {
   let leader = await groupIn(1).lead(0);
   let last = await put(leader, "first");
-  for (const era of ERAS) {
-    leader = await recovered(era, copyOf(leader));
-    const token = await fillTokenOf(leader, `key-${era}`);
+  for (const incarnation of INCARNATIONS) {
+    leader = await recovered(incarnation, copyOf(leader));
+    const token = await fillTokenOf(leader, `key-${incarnation}`);
     expect(parseFillToken(String(token))).toEqual({ ok: true, value: token });
-    const stored = await put(leader, `key-${era}`, token);
+    const stored = await put(leader, `key-${incarnation}`, token);
     expect(stored.version).toBeGreaterThan(last.version);
     expect(stored.from.index).toBeGreaterThan(last.from.index);
     const bookmark = advanceFrom(new Map(), stored.from);
@@ -70,8 +70,8 @@ test("a fill token of a lost home is refused in later eras, because a purge may 
   let leader = await groupIn(1).lead(0);
   await put(leader, "first");
   const token = await fillTokenOf(leader, "page");
-  for (const era of ERAS) {
-    leader = await recovered(era, copyOf(leader));
+  for (const incarnation of INCARNATIONS) {
+    leader = await recovered(incarnation, copyOf(leader));
     await put(leader, "other");
     expect((await put(leader, "page", token)).outcome.kind).toBe("fill_refused");
   }
@@ -79,8 +79,8 @@ test("a fill token of a lost home is refused in later eras, because a purge may 
 
 test("in no era does a fill token of the first one look recent", () => {
   const token = fillToken({ revision: 5, term: 1 }, 0);
-  for (let era = 2, first = 5; era <= ERAS_MAX; era++) {
-    first = continuedIn(era, first);
+  for (let incarnation = 2, first = 5; incarnation <= INCARNATIONS_MAX; incarnation++) {
+    first = continuedIn(incarnation, first);
     expect(fillRevision(token, first + 1e9)).toBeLessThan(first);
   }
 });

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import {
+  FILL_LEASES_MAX,
   FILL_NAMES_CHARS_MAX,
-  FILL_RIGHTS_MAX,
-  type FillRight,
-  FillRights,
+  type FillLease,
+  FillLeases,
 } from "../../../durable/shard/reads/fill-leases.ts";
 import { OneShard, prefix, purge, put, releaseFill, SLOT, START_MS, tag } from "../store/one-shard.ts";
 
@@ -11,19 +11,19 @@ const UNTIL_MS = START_MS + 100;
 
 let shard: OneShard;
 let core: { term: number };
-let rights: FillRights;
+let rights: FillLeases;
 
 beforeEach(() => {
   shard = new OneShard();
   core = { term: 1 };
-  rights = new FillRights({ core, store: shard.store });
+  rights = new FillLeases({ core, store: shard.store });
 });
 
-function grant(key: string, more: Partial<FillRight> = {}): FillRight | undefined {
+function grant(key: string, more: Partial<FillLease> = {}): FillLease | undefined {
   return rights.grant({ slot: SLOT, key, holder: "h", tags: [], untilMs: UNTIL_MS, ...more }, START_MS);
 }
 
-function tokenOf(key: string, more: Partial<FillRight> = {}): number {
+function tokenOf(key: string, more: Partial<FillLease> = {}): number {
   return grant(key, more)?.token ?? 0;
 }
 
@@ -94,9 +94,9 @@ describe("a loaded value", () => {
   });
 });
 
-describe("room", () => {
+describe("capacity", () => {
   test("is limited, and rights that are not in force make room", () => {
-    for (let index = 0; index < FILL_RIGHTS_MAX; index++) expect(grant(`k${index}`)).toBeDefined();
+    for (let index = 0; index < FILL_LEASES_MAX; index++) expect(grant(`k${index}`)).toBeDefined();
     expect(grant("one more")).toBeUndefined();
     shard.do(put("k0", "1"));
     expect(grant("one more")).toBeDefined();
@@ -108,7 +108,7 @@ describe("room", () => {
       const ask = (name: string, owner?: string) => grant(name.padStart(pad, "k"), { owner }) !== undefined;
       let held = 0;
       while (ask(`a${held}`, "token:a")) held += 1;
-      expect(held).toBeLessThanOrEqual(Math.min(FILL_RIGHTS_MAX, FILL_NAMES_CHARS_MAX / pad) / 2);
+      expect(held).toBeLessThanOrEqual(Math.min(FILL_LEASES_MAX, FILL_NAMES_CHARS_MAX / pad) / 2);
       expect([ask("b", "token:b"), ask("root")]).toEqual([true, true]);
     }
   });

@@ -15,7 +15,7 @@ test("shows the worst report about a replica, how many edges made it, from where
   board.note(report("two", [dead("a", 7_000)], "enam"), 12_000);
   expect(board.view(12_000)).toEqual({
     reporters: 2,
-    doubted: [
+    suspected: [
       { name: "a", state: "dead", suspect: 1, dead: 1, regions: ["weur", "enam"], sinceMs: 5_000 },
       { name: "b", state: "suspect", suspect: 1, dead: 0, regions: ["weur"], sinceMs: 10_000 },
     ],
@@ -26,14 +26,14 @@ test("replaces an edge's earlier report: replicas that it no longer names are al
   const board = new HealthBoard();
   board.note(report("one", [dead("a")]), 0);
   board.note(report("one", []), 1_000);
-  expect(board.view(1_000)).toEqual({ reporters: 1, doubted: [] });
+  expect(board.view(1_000)).toEqual({ reporters: 1, suspected: [] });
 });
 
 test("forgets reports that are not repeated", () => {
   const board = new HealthBoard();
   board.note(report("one", [dead("a")]), 0);
-  expect(board.view(REPORT_VALID_MS).doubted).toHaveLength(1);
-  expect(board.view(REPORT_VALID_MS + 1)).toEqual({ reporters: 0, doubted: [] });
+  expect(board.view(REPORT_VALID_MS).suspected).toHaveLength(1);
+  expect(board.view(REPORT_VALID_MS + 1)).toEqual({ reporters: 0, suspected: [] });
 });
 
 test("keeps a limited number of reports, the newest ones", () => {
@@ -41,9 +41,9 @@ test("keeps a limited number of reports, the newest ones", () => {
   for (let reporter = 0; reporter < REPORTERS_MAX; reporter++) board.note(report(`${reporter}`, [dead("a")]), reporter);
   board.note(report("0", [dead("b")]), REPORTERS_MAX);
   board.note(report("new", [dead("b")]), REPORTERS_MAX);
-  const { doubted, reporters } = board.view(REPORTERS_MAX);
+  const { suspected, reporters } = board.view(REPORTERS_MAX);
   expect(reporters).toBe(REPORTERS_MAX);
-  expect(doubted.map(({ name, dead }) => [name, dead])).toEqual([
+  expect(suspected.map(({ name, dead }) => [name, dead])).toEqual([
     ["a", REPORTERS_MAX - 2],
     ["b", 2],
   ]);

@@ -13,7 +13,7 @@ import {
   SOFTEN_BYTES_MAX,
 } from "../../../durable/shard/maintenance/housekeeper.ts";
 import type { AppendMutation, TransactionOperation } from "../../../durable/store/command.ts";
-import { PURGE_MARKS_MAX, PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
+import { PURGE_NAMES_CHARS_MAX, RANGE_TOMBSTONES_MAX } from "../../../durable/store/marks.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Namespaces } from "../../../settings/namespace-settings.ts";
 import { Housekeeping, put, range, START_MS } from "./housekeeping.ts";
@@ -130,7 +130,7 @@ describe("expired rows", () => {
     keeping.housekeeper.leadershipChanged();
     keeping.settle();
     expect(keeping.has("k")).toBe(false);
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 
   test("are removed once: the next slice waits until the last removal is applied", () => {
@@ -170,7 +170,7 @@ describe("expired rows", () => {
     keeping.checkpoint();
     keeping.settle();
     expect(keeping.store.usage.keys).toBe(0);
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 });
 
@@ -180,7 +180,7 @@ describe("purges", () => {
     keeping.apply(put("a", { tags: ["t"] }), put("b"), purgeOf("t"));
     keeping.settle();
     expect(reclaimedKeys(keeping)).toEqual(["a"]);
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
     expect(keeping.has("b")).toBe(true);
   });
 
@@ -194,26 +194,26 @@ describe("purges", () => {
       keeping.turn();
       keeping.commit();
     }
-    expect(keeping.store.marks.purges).toBe(1);
+    expect(keeping.store.shardMetadata.purges).toBe(1);
     for (const number of range(SLICE_ROWS + 10)) {
       expect(keeping.store.read(slotOf(`k${number}`), `k${number}`, keeping.nowMs)).toBeUndefined();
     }
     keeping.nowMs += PASS_PAUSE_MS;
     keeping.settle();
     expect(keeping.store.usage.keys).toBe(0);
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 
   test("a soft purge is remembered while a row from before it exists", () => {
     const keeping = new Housekeeping();
     keeping.apply(put("old", { tags: ["t"] }), purgeOf("t", true));
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(1);
+    expect(keeping.store.shardMetadata.purges).toBe(1);
     expect(keeping.store.read(slotOf("old"), "old", keeping.nowMs)?.extras?.staleMs).toBe(START_MS);
     keeping.apply(put("old", { tags: ["t"] }));
     keeping.nowMs += PASS_PAUSE_MS;
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 
   test("one softly purged row that is never written again does not fill the memory for purges", () => {
@@ -223,15 +223,15 @@ describe("purges", () => {
     const purged = (from: number, to: number) => {
       for (let number = from; number < to; number++) keeping.apply(purgeOf(`other-${number}`));
     };
-    purged(0, PURGE_MARKS_MAX / 2 - 1);
+    purged(0, RANGE_TOMBSTONES_MAX / 2 - 1);
     keeping.settle();
     // There is room for the purge, so the row is not rewritten.
-    expect(keeping.store.marks.purges).toBe(PURGE_MARKS_MAX / 2);
+    expect(keeping.store.shardMetadata.purges).toBe(RANGE_TOMBSTONES_MAX / 2);
     expect(keeping.store.find(slotOf("old"), "old")?.extras?.purgedMs).toBeUndefined();
-    purged(PURGE_MARKS_MAX / 2 - 1, PURGE_MARKS_MAX / 2 + 10);
+    purged(RANGE_TOMBSTONES_MAX / 2 - 1, RANGE_TOMBSTONES_MAX / 2 + 10);
     keeping.nowMs += PASS_PAUSE_MS;
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
     expect(keeping.store.read(slotOf("old"), "old", keeping.nowMs)?.extras?.staleMs).toBe(START_MS);
     // A later purge covers the row like any other.
     keeping.apply(purgeOf("t"));
@@ -243,12 +243,12 @@ describe("purges", () => {
     keeping.apply(put("old", { tags: ["t"], ttlMs: 1e9, staleIfErrorMs: 1e9 }), purgeOf("t", true));
     keeping.settle();
     const mine = (number: number) => keeping.apply({ ...purgeOf(`mine-${number}`, true), owner: "token:a" });
-    for (let number = 0; number < PURGE_MARKS_MAX; number++) mine(number);
-    const { purges } = keeping.store.marks;
-    expect(purges).toBeLessThan(PURGE_MARKS_MAX / 2);
+    for (let number = 0; number < RANGE_TOMBSTONES_MAX; number++) mine(number);
+    const { purges } = keeping.store.shardMetadata;
+    expect(purges).toBeLessThan(RANGE_TOMBSTONES_MAX / 2);
     keeping.nowMs += PURGES_PASS_PAUSE_MS;
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
     expect(keeping.store.read(slotOf("old"), "old", keeping.nowMs)?.extras?.staleMs).toBe(START_MS);
   });
 
@@ -268,13 +268,13 @@ describe("purges", () => {
         mutation.kind === "reclaim" && mutation.softens === true ? [mutation.rows.length] : [],
       );
     expect(softened()).toEqual([2]);
-    expect(keeping.store.marks.purges).toBeGreaterThan(0);
+    expect(keeping.store.shardMetadata.purges).toBeGreaterThan(0);
     for (const _ of range(2)) {
       keeping.nowMs += PASS_PAUSE_MS;
       keeping.settle();
     }
     expect(softened()).toEqual([2, 2, 1]);
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 
   test("purges since a right to load a value was granted are forgotten when it ends", () => {
@@ -283,10 +283,10 @@ describe("purges", () => {
     expect(keeping.fills.grant(wish, keeping.nowMs)).toBeDefined();
     keeping.apply(purgeOf("t"));
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(1);
+    expect(keeping.store.shardMetadata.purges).toBe(1);
     keeping.nowMs += PASS_PAUSE_MS;
     keeping.settle();
-    expect(keeping.store.marks.purges).toBe(0);
+    expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 });
 

@@ -3,7 +3,7 @@
 
 import { BackgroundPause } from "../../../durable/shard/background-pause.ts";
 import { Housekeeper, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
-import { FillRights } from "../../../durable/shard/reads/fill-leases.ts";
+import { FillLeases } from "../../../durable/shard/reads/fill-leases.ts";
 import type { ReplicaContext } from "../../../durable/shard/replica-context.ts";
 import { Admission, type StorageOptions } from "../../../durable/shard/writes/admission.ts";
 import { decodeBatch } from "../../../durable/store/codec/codec.ts";
@@ -22,7 +22,7 @@ export class Housekeeping {
   readonly eviction = new EvictionPolicy(1);
   readonly background = new BackgroundPause();
   readonly admission: Admission;
-  readonly fills: FillRights;
+  readonly fills: FillLeases;
   readonly housekeeper: Housekeeper;
   readonly counters = { checkpoints: 0, rows_reclaimed: 0, rows_evicted: 0 };
   /** Batches that the housekeeper has proposed and that are not applied yet. */
@@ -61,7 +61,7 @@ export class Housekeeping {
     };
     const context = parts as unknown as ReplicaContext;
     this.admission = new Admission(context);
-    this.fills = new FillRights(context);
+    this.fills = new FillLeases(context);
     this.housekeeper = new Housekeeper(Object.assign(context, { admission: this.admission, fills: this.fills }));
   }
 

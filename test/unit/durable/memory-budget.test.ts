@@ -6,17 +6,17 @@ import {
   DEFAULT_CHECKPOINT_LIMITS,
   FAST_CHECKPOINT_FACTOR,
 } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { FILL_RIGHTS_MAX } from "../../../durable/shard/reads/fill-leases.ts";
+import { FILL_LEASES_MAX } from "../../../durable/shard/reads/fill-leases.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import { PURGE_MARKS_MAX } from "../../../durable/store/marks.ts";
+import { RANGE_TOMBSTONES_MAX } from "../../../durable/store/marks.ts";
 import { entryBytes } from "../../../durable/store/sizes.ts";
 import { MEMORY_BYTES_MAX, MEMORY_PARTS } from "./memory-budget.ts";
 
 test("all that a replica holds in memory by default adds up to at most 32 MiB", () => {
   const sum = Object.values(MEMORY_PARTS).reduce((total, bytes) => total + bytes, 0);
   expect(sum).toBeLessThanOrEqual(MEMORY_BYTES_MAX);
-  expect(MEMORY_PARTS.marks).toBeGreaterThanOrEqual((PURGE_MARKS_MAX + FILL_RIGHTS_MAX) * 80);
+  expect(MEMORY_PARTS.shardMetadata).toBeGreaterThanOrEqual((RANGE_TOMBSTONES_MAX + FILL_LEASES_MAX) * 80);
 });
 
 test("a late checkpoint writes the rest at once, before new writes exceed the memory for them", () => {
@@ -33,6 +33,6 @@ test("every limit has room for the largest item that it counts", () => {
 test("with small values, the number of keys makes a checkpoint due, at different moments on each replica", () => {
   const small = { slot: 0, key: "k".repeat(24), version: 1, value: new Uint8Array(100), contentType: "text/plain" };
   const { dirtyKeys, dirtyBytes } = DEFAULT_CHECKPOINT_LIMITS;
-  const patience = 1 + 2 * CHECKPOINT_STAGGER;
-  expect(dirtyKeys * patience * entryBytes(small as Entry)).toBeLessThan(dirtyBytes);
+  const timeout = 1 + 2 * CHECKPOINT_STAGGER;
+  expect(dirtyKeys * timeout * entryBytes(small as Entry)).toBeLessThan(dirtyBytes);
 });

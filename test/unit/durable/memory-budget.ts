@@ -14,7 +14,7 @@ import { CACHE_BYTES_MAX_DEFAULT } from "../../../durable/store/store.ts";
 /** An object shares the 128 MB of its isolate with other objects. */
 export const MEMORY_BYTES_MAX = 32 * 1024 * 1024;
 
-/** PURGE_MARKS_MAX and FILL_RIGHTS_MAX with names of ordinary length, about 80 bytes each. */
+/** RANGE_TOMBSTONES_MAX and FILL_LEASES_MAX with names of ordinary length, about 80 bytes each. */
 const MARKS_BYTES = 2 * 1024 * 1024;
 
 export const MEMORY_PARTS: Readonly<Record<string, number>> = {
@@ -27,5 +27,5 @@ export const MEMORY_PARTS: Readonly<Record<string, number>> = {
   in_flight: DEFAULT_LIMITS.uncommittedBytesMax,
   waiting_writes: QUEUE_BYTES_MAX,
   sketch: SKETCH_BYTES_MAX,
-  marks: MARKS_BYTES,
+  shardMetadata: MARKS_BYTES,
 };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { moveTasks } from "../../../durable/shard/migration/move-plan.ts";
-import { type SlotMark, SlotTable, slotBitmap } from "../../../durable/store/slots/slots.ts";
+import { type SlotRecord, SlotTable, slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { withLists } from "../../../routing/topology/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
@@ -13,14 +13,14 @@ function move(slot: number, epoch = 1): SlotMove {
   return { slot, from: 0, to: 1, epoch };
 }
 
-function record(slot: number, state: SlotMark["state"], epoch = 1): SlotMark {
+function record(slot: number, state: SlotRecord["state"], epoch = 1): SlotRecord {
   const nothing = { since: 0, attempt: 1, base: 0, chunks: 0, rows: 0, digest: 0, revision: 0 };
   return { kind: "slot", name: String(slot), slot, state, move: epoch, peer: 1, ...nothing };
 }
 
-function tasks(topology: Topology, ...records: SlotMark[]): readonly string[] {
-  const founding = { kind: "founding" as const, name: "", slots: slotBitmap(OWN) };
-  const table = new SlotTable(records.length === 0 ? [] : [founding, ...records]);
+function tasks(topology: Topology, ...records: SlotRecord[]): readonly string[] {
+  const bootstrap = { kind: "bootstrap" as const, name: "", slots: slotBitmap(OWN) };
+  const table = new SlotTable(records.length === 0 ? [] : [bootstrap, ...records]);
   return moveTasks(0, new TopologyView(topology), table).map(({ kind, move: { slot } }) => `${kind} ${slot}`);
 }
 

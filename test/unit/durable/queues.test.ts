@@ -220,7 +220,7 @@ describe("ownership", () => {
 describe("snapshot streams", () => {
   const membership = { voters: ["a", "b"], learners: [] };
   const meta = { index: 9, term: 2, membership };
-  const bytes = encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], marks: [] });
+  const bytes = encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], shardMetadata: [] });
 
   function part(number: number, fields: { readonly term?: number; readonly isLast?: boolean } = {}) {
     return {

@@ -62,7 +62,7 @@ export class Host {
     this.name = replicaName({ cluster: CLUSTER, shard: group.shard, replica: number, generation });
     this.draw = (number / group.members.length) % 1;
     this.ownership = new Ownership(group.topology);
-    this.disk = new MemoryDisk(this.ownership.foundingMembership(group.shard));
+    this.disk = new MemoryDisk(this.ownership.bootstrapMembership(group.shard));
     this.storage = this.disk.open();
     this.replica = this.#start();
   }
@@ -172,7 +172,7 @@ export class Host {
       moves: this.group.moves,
       shards: this.group.shards,
       diverged: (found) => this.group.diverged.push(found),
-      rouse: (shard) => this.group.roused.push(shard),
+      wakeUp: (shard) => this.group.woken.push(shard),
       remindOfStandby: (debt, afterMs) => {
         if (this.#hasReminder) return;
         this.#hasReminder = true;
@@ -232,7 +232,7 @@ export class ShardGroup {
   /** Differences that leaders have found. */
   readonly diverged: { readonly member: string; readonly index: number; readonly isRepaired: boolean }[] = [];
   /** Shards that were woken to continue a move. */
-  readonly roused: number[] = [];
+  readonly woken: number[] = [];
   /** Changes parts of snapshots on their way. */
   onPart: (part: SnapshotPart) => SnapshotPart = (part) => part;
   readonly hosts: readonly Host[];
@@ -248,7 +248,7 @@ export class ShardGroup {
     shards = 1,
     moves?: MovePort,
     regions: readonly Region[] = REGIONS.slice(0, replicas),
-    era?: number,
+    clusterIncarnation?: number,
     among?: { readonly shard: number; readonly clock: ManualClock; readonly port: ShardPort },
   ) {
     this.clock = among?.clock ?? new ManualClock();
@@ -263,7 +263,7 @@ export class ShardGroup {
       replicas,
       regions,
       weights: new Array(shards).fill(1),
-      era,
+      incarnation: clusterIncarnation,
     });
     this.members = (this.topology.shards[0]?.replicas ?? []).map(memberId);
     this.hosts = this.members.map((_, number) => new Host(this, number));

@@ -3,15 +3,15 @@
 
 import { describe, expect, test } from "vitest";
 import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
-import { PATIENCE_MS } from "../../../durable/shard/migration/move-calls.ts";
+import { TIMEOUT_MS } from "../../../durable/shard/migration/move-calls.ts";
 import {
   FREEZE_MS_FIRST,
   FREEZE_MS_MAX,
-  NO_ROOM_RETRY_MS,
+  NO_CAPACITY_RETRY_MS,
   RETRY_MS,
 } from "../../../durable/shard/migration/slot-mover.ts";
 import type { MovePort } from "../../../durable/shard/ports.ts";
-import { ROUSE_EVERY_MS } from "../../../durable/shard/replica-context.ts";
+import { WAKE_EVERY_MS } from "../../../durable/shard/replica-context.ts";
 import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
 import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
 import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
@@ -62,7 +62,7 @@ class Elsewhere implements MovePort {
   constructor(storage?: StorageOptions) {
     this.group = new ShardGroup(3, undefined, storage, 2, this);
     this.topology = this.group.topology;
-    this.store.apply({ stampMs: 1, mutations: [{ kind: "found_slots", slots: slotBitmap([]) }] });
+    this.store.apply({ stampMs: 1, mutations: [{ kind: "bootstrap_slots", slots: slotBitmap([]) }] });
   }
 
   async send({ replica }: { readonly replica: number }, request: MoveRequest): Promise<MoveReply> {
@@ -336,7 +336,7 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.steps.includes("own"));
     const decidedAt = leader.replica.status().appliedIndex;
     // Without the target's own log: a client that has seen the target's log up to here has seen that.
-    expect(elsewhere.store.marks.slots.past).toMatchObject([
+    expect(elsewhere.store.shardMetadata.slots.past).toMatchObject([
       { shard: 7, index: 33 },
       { shard: 0, index: decidedAt },
     ]);
@@ -382,10 +382,10 @@ describe("a leader that is to give a slot away", () => {
     });
     // The target's log has no entry, and the source still owns the slot.
     expect(elsewhere.steps).toEqual(["import"]);
-    expect(elsewhere.store.marks.slots.record(slot)).toBeUndefined();
+    expect(elsewhere.store.shardMetadata.slots.record(slot)).toBeUndefined();
     expect(await clock.until(leader.put(other, "still here", { epoch: 1 }))).toMatchObject({ status: "ok" });
     // The group does not stay awake for the move.
-    await clock.pass(NO_ROOM_RETRY_MS);
+    await clock.pass(NO_CAPACITY_RETRY_MS);
     expect(leader.replica.status()).toMatchObject({ quiesced: true });
     elsewhere.fullBecause = () => undefined;
     await clock.until(leader.put(other, "awake", { epoch: 1 }));
@@ -425,7 +425,7 @@ describe("a leader that is to give a slot away", () => {
       await clock.when(() => elsewhere.reports.length > 0);
       const { counters, moves } = leader.replica.status();
       expect(counters.moves_broken_off).toBe(0);
-      expect(moves?.longestPauseMs).toBeLessThan(2 * PATIENCE_MS);
+      expect(moves?.longestPauseMs).toBeLessThan(2 * TIMEOUT_MS);
       // No timer is left for the replicas that were not called.
       await clock.pass(20_000);
       expect(clock.pending).toBe(0);
@@ -484,7 +484,7 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.reports.length > 0);
     expect(elsewhere.reports).toEqual(["settleCancelled 1"]);
     expect(elsewhere.topology.slots[slot]).toBe(0);
-    expect(elsewhere.store.marks.slots.stateOf(slot)).toBe("dropped");
+    expect(elsewhere.store.shardMetadata.slots.stateOf(slot)).toBe("dropped");
     expect(await clock.until(leader.put(key, "still here", { epoch: 2 }))).toMatchObject({ status: "ok" });
   });
 
@@ -576,8 +576,8 @@ describe("a leader that gets a slot from another shard", () => {
     const { leader, clock, theirs, bring } = await target(true);
     const [slot = -1] = theirs;
     expect(await bring(0, 1)).toMatchObject(TAKEN);
-    const { roused } = leader.group;
-    expect(roused).toEqual([]);
+    const { woken } = leader.group;
+    expect(woken).toEqual([]);
     const ask = async () => {
       const reply = await clock.until(
         Promise.resolve(
@@ -591,10 +591,10 @@ describe("a leader that gets a slot from another shard", () => {
       expect(reply).toMatchObject({ status: "unavailable" });
     };
     for (let times = 0; times < 3; times++) await ask();
-    expect(roused).toEqual([1]);
-    await clock.pass(ROUSE_EVERY_MS);
+    expect(woken).toEqual([1]);
+    await clock.pass(WAKE_EVERY_MS);
     await ask();
-    expect(roused).toEqual([1, 1]);
+    expect(woken).toEqual([1, 1]);
   });
 
   test("counts the room that it has promised to other slots, less what has arrived", async () => {

@@ -120,7 +120,7 @@ export function found(disk: SqliteDisk) {
     log: storage.entries(snapshot.index + 1, lastIndex, ALL),
     rows: heads.map(({ slot, key }) => storage.entry(slot, key)),
     records: storage.records(3, { key: "", id: "" }, ALL).map(({ key, id }) => storage.idempotency(3, key, id)),
-    marks: storage.marks(),
+    shardMetadata: storage.shardMetadata(),
   };
   copy.close();
   return seen;

@@ -277,7 +277,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   heads: (storage) => storage.heads(3, { from: "" }, 9),
   headsAfter: (storage) => storage.headsAfter({ slot: -1, key: "" }, 9),
   // Reads nothing if there are no marks, so this asks for the storage itself.
-  marks: (storage) => [storage.marks(), storage.assertNotFenced()],
+  shardMetadata: (storage) => [storage.shardMetadata(), storage.assertNotFenced()],
   appendLog: (storage) => storage.appendLog([entryOf(2, 2, { stampMs: 2_000, mutations: [] })], 1),
   saveHardState: (storage) => storage.saveHardState({ term: 5, quiesced: false }),
   condemn: (storage) => storage.condemn(),

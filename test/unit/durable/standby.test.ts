@@ -164,10 +164,10 @@ test("it serves readers like any read replica", async () => {
 test("a lone write reaches it in time, although no replica knows after hibernation that it is committed", async () => {
   const all = await scene();
   await all.group.clock.pass(2 * MINUTE);
-  await all.group.clock.until(all.leader.put("key", "lone"));
+  await all.group.clock.until(all.leader.put("key", "single"));
   all.group.hosts.forEach(restarted);
   await all.group.clock.pass(MINUTE);
-  expect(stored(all.standby)).toBe("lone");
+  expect(stored(all.standby)).toBe("single");
 });
 
 test("a visit costs it one row, also after it has lost its memory", async () => {

@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "vitest";
 import {
-  DOUBT_INTERVAL_MS,
   READ_DEADLINE_MS,
+  SUSPECT_INTERVAL_MS,
   TELL_INTERVAL_MS,
   TopologyWatch,
 } from "../../../durable/object/topology-watch.ts";
@@ -28,28 +28,28 @@ const REPLACED = changed(SEED, { kind: "replace_replica", shard: 0, replica: 2, 
 
 describe("the founding membership", () => {
   test("is all members of epoch 0, for each of them", () => {
-    expect(new Ownership(SEED).foundingMembership(0)).toEqual({ voters: ["0.1", "1.1", "2.1"], learners: [] });
+    expect(new Ownership(SEED).bootstrapMembership(0)).toEqual({ voters: ["0.1", "1.1", "2.1"], learners: [] });
   });
 
   test("is empty once the members have changed, for new members and for old ones that start empty", () => {
     for (const topology of [FIVE, REPLACED]) {
-      expect(new Ownership(topology).foundingMembership(0)).toEqual({ voters: [], learners: [] });
+      expect(new Ownership(topology).bootstrapMembership(0)).toEqual({ voters: [], learners: [] });
     }
   });
 
   test("is all members with which a shard was added, until they change", () => {
     const added = changed(SEED, { kind: "add_shard", replicas: 3, regions: ["weur", "enam", "apac"] });
     const voters = ["0.2", "1.2", "2.2"];
-    expect(new Ownership(added).foundingMembership(1)).toEqual({ voters, learners: [] });
+    expect(new Ownership(added).bootstrapMembership(1)).toEqual({ voters, learners: [] });
     const later = changed(added, { kind: "replace_replica", shard: 0, replica: 0, region: "oc" });
-    expect(new Ownership(later).foundingMembership(1)).toEqual({ voters, learners: [] });
-    expect(new Ownership(later).foundingMembership(0)).toEqual({ voters: [], learners: [] });
+    expect(new Ownership(later).bootstrapMembership(1)).toEqual({ voters, learners: [] });
+    expect(new Ownership(later).bootstrapMembership(0)).toEqual({ voters: [], learners: [] });
     const replaced = changed(added, { kind: "replace_replica", shard: 1, replica: 0, region: "oc" });
-    expect(new Ownership(replaced).foundingMembership(1)).toEqual({ voters: [], learners: [] });
+    expect(new Ownership(replaced).bootstrapMembership(1)).toEqual({ voters: [], learners: [] });
   });
 
   test("is empty for a shard that the topology does not have", () => {
-    expect(new Ownership(SEED).foundingMembership(7)).toEqual({ voters: [], learners: [] });
+    expect(new Ownership(SEED).bootstrapMembership(7)).toEqual({ voters: [], learners: [] });
   });
 
   test("a member id says in which epoch the member was added", () => {
@@ -137,7 +137,7 @@ describe("the topology watch", () => {
   test("asks without a newer epoch only now and then", async () => {
     const { clock, watch, events } = watchOf([SEED, SEED]);
     for (let request = 0; request < 5; request++) watch.doubt();
-    await clock.pass(DOUBT_INTERVAL_MS - 1);
+    await clock.pass(SUSPECT_INTERVAL_MS - 1);
     watch.doubt();
     expect(events).toEqual(["asked"]);
     await clock.pass(1);

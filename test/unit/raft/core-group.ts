@@ -88,7 +88,7 @@ export class Node {
     this.act((core, nowMs) => {
       this.storage.beginImport();
       this.storage.importChunk(
-        encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], marks: [] }),
+        encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], shardMetadata: [] }),
       );
       this.storage.finishImport(meta);
       core.installSnapshot(meta, sender, nowMs);

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { deltaSeconds } from "../../../client/responses/rules/directives.ts";
 import type { Fields, Head } from "../../../client/responses/rules/fields.ts";
-import { mayReplaceFailure, mayReuse, wishesOf } from "../../../client/responses/rules/reuse.ts";
+import { directivesOf, mayReplaceFailure, mayReuse } from "../../../client/responses/rules/reuse.ts";
 import { type Circumstances, judge, type Storable } from "../../../client/responses/rules/storing.ts";
 import { confirms, isNotModified, merged, rangeOf } from "../../../client/responses/rules/validation.ts";
 
@@ -31,7 +31,7 @@ function stored(response: Head, changed: Partial<Circumstances> = {}): Storable 
 }
 
 const aged = (directives: string, ageSeconds: number) => ({ ...stored(control(directives)), ageSeconds });
-const asking = (directives: string) => wishesOf(fieldsOf({ "cache-control": directives }));
+const asking = (directives: string) => directivesOf(fieldsOf({ "cache-control": directives }));
 
 describe("RFC 9111", () => {
   test("1.2.2: more seconds than 2^31 count as 2^31", () => {
@@ -104,7 +104,7 @@ describe("RFC 9111", () => {
   });
 
   test("5.4: Pragma counts only without Cache-Control", () => {
-    const isReused = (lines: Lines) => mayReuse(aged("max-age=60", 0), wishesOf(fieldsOf(lines)), 0);
+    const isReused = (lines: Lines) => mayReuse(aged("max-age=60", 0), directivesOf(fieldsOf(lines)), 0);
     expect([isReused({ pragma: "no-cache" }), isReused({ pragma: "no-cache", "cache-control": "a" })]).toEqual([
       false,
       true,

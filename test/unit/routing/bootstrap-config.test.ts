@@ -2,27 +2,27 @@
 
 import { describe, expect, test } from "vitest";
 import {
-  type Foundation,
-  foundationOf,
-  foundationProblem,
-  foundedConfig,
-  parseFoundation,
+  type BootstrapConfig,
+  bootstrapConfigOf,
+  bootstrapConfigProblem,
+  bootstrappedConfig,
+  parseBootstrapConfig,
 } from "../../../routing/topology/bootstrap-config.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 
 const VARIABLES = { HALO_CLUSTER: "test", HALO_SHARDS: "4", HALO_REPLICAS: "3", HALO_REGIONS: "weur,enam,apac" };
 
-function founded(variables: object): Foundation {
+function bootstrapped(variables: object): BootstrapConfig {
   const config = clusterOf(objectSettings({ ...VARIABLES, ...variables }));
-  return foundationOf(config);
+  return bootstrapConfigOf(config);
 }
 
 describe("variables", () => {
   test("that result in the same epoch 0 are accepted, in any notation", () => {
-    const same = founded({ HALO_SHARDS: 4, HALO_WEIGHTS: "1, 1,1,1", HALO_REGIONS: " weur, enam,apac" });
-    expect(foundationProblem(founded({}), same, true)).toBeUndefined();
-    expect(parseFoundation(JSON.parse(JSON.stringify(same)))).toEqual(founded({}));
+    const same = bootstrapped({ HALO_SHARDS: 4, HALO_WEIGHTS: "1, 1,1,1", HALO_REGIONS: " weur, enam,apac" });
+    expect(bootstrapConfigProblem(bootstrapped({}), same, true)).toBeUndefined();
+    expect(parseBootstrapConfig(JSON.parse(JSON.stringify(same)))).toEqual(bootstrapped({}));
   });
 
   test.each([
@@ -33,7 +33,7 @@ describe("variables", () => {
       "HALO_REPLICAS was 3 and is 5; HALO_REGIONS was weur,enam,apac and is weur",
     ],
   ])("that are edited to %j are named in an error that says what to do", (edited, differences) => {
-    const problem = foundationProblem(founded({}), founded(edited), true);
+    const problem = bootstrapConfigProblem(bootstrapped({}), bootstrapped(edited), true);
     expect(problem).toContain(`${differences}. `);
     expect(problem).toContain("npx halo-cache shard add");
   });
@@ -44,19 +44,21 @@ describe("variables", () => {
       { HALO_REGIONS: "", HALO_HOME: "enam" },
       { HALO_REGIONS: "", HALO_PLACEMENT: "spread" },
     ]) {
-      expect(foundationProblem(founded({}), founded(edited), false)).toBeUndefined();
-      expect(foundationProblem(founded({}), founded(edited), true)).toMatch(/HALO_REGIONS was weur,enam,apac and is /);
+      expect(bootstrapConfigProblem(bootstrapped({}), bootstrapped(edited), false)).toBeUndefined();
+      expect(bootstrapConfigProblem(bootstrapped({}), bootstrapped(edited), true)).toMatch(
+        /HALO_REGIONS was weur,enam,apac and is /,
+      );
     }
   });
 
   test("of the founding decide, even if they had none of today's", () => {
     const config = clusterOf(objectSettings({ ...VARIABLES, HALO_REGIONS: "", HALO_PLACEMENT: "spread" }));
-    const before = founded({});
-    expect(foundedConfig(config, before)).toEqual({ cluster: "test", ...before });
-    expect(foundedConfig(config, undefined)).toBe(config);
+    const before = bootstrapped({});
+    expect(bootstrappedConfig(config, before)).toEqual({ cluster: "test", ...before });
+    expect(bootstrappedConfig(config, undefined)).toBe(config);
   });
 
   test.each([null, {}, { replicas: 3, regions: [], weights: [1] }, "4"])("%j are no foundation", (junk) => {
-    expect(parseFoundation(junk)).toBeUndefined();
+    expect(parseBootstrapConfig(junk)).toBeUndefined();
   });
 });

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { standbyRegionOf } from "../../../routing/regions/standby.ts";
 import { startingTopology } from "../../../routing/topology/bootstrap-topology.ts";
-import { ERA_STRIDE, ERAS_MAX, firstEpochOf } from "../../../routing/topology/incarnation.ts";
+import { firstEpochOf, INCARNATION_STRIDE, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../../routing/topology/recovery.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 import { changedTopology, successorProblem } from "../../../routing/topology/topology-change.ts";
@@ -13,7 +13,7 @@ import { BOOKMARK_NUMBER_MAX } from "../../../worker/http/bookmark.ts";
 
 const config = { cluster: "test", replicas: 3, regions: ["weur"], weights: [1, 1] } as const;
 const first = buildTopology(config);
-const second = buildTopology({ ...config, regions: ["enam"], era: 2 });
+const second = buildTopology({ ...config, regions: ["enam"], incarnation: 2 });
 const namesIn = (topology: typeof first) =>
   new TopologyView(topology).shards.flatMap(({ replicas }) => replicas.map(({ name }) => name));
 
@@ -41,9 +41,9 @@ test("shards that were added to the lost home keep their slots in the new one", 
 });
 
 test("the last era still has valid epochs, and positions that fit into a bookmark", () => {
-  expect(parseTopology(buildTopology({ ...config, era: ERAS_MAX }))).toMatchObject({ ok: true });
-  expect(firstEpochOf(ERAS_MAX)).toBeLessThan(999_999_999);
-  expect(ERAS_MAX * ERA_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
+  expect(parseTopology(buildTopology({ ...config, incarnation: INCARNATIONS_MAX }))).toMatchObject({ ok: true });
+  expect(firstEpochOf(INCARNATIONS_MAX)).toBeLessThan(999_999_999);
+  expect(INCARNATIONS_MAX * INCARNATION_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
 });
 
 test("topology changes never reach the epochs of the next era, and a recovery makes all epochs available again", () => {

@@ -118,10 +118,10 @@ describe("bounded loads", () => {
     fc.assert(
       fc.property(someWeightedShards, fc.double({ min: 0, max: 1.5, noNaN: true }), (shards, loadFactor) => {
         const capacities = slotCapacities(shards, loadFactor);
-        const room = [...capacities.values()].reduce((sum, capacity) => sum + capacity, 0);
+        const spare = [...capacities.values()].reduce((sum, capacity) => sum + capacity, 0);
         const result = placeSlots(shards, undefined, loadFactor);
-        expect(result.ok).toBe(room >= SLOT_COUNT);
-        if (!result.ok) expect(result.problem).toContain(`room for ${room} slots`);
+        expect(result.ok).toBe(spare >= SLOT_COUNT);
+        if (!result.ok) expect(result.problem).toContain(`room for ${spare} slots`);
         else
           for (const [shard, capacity] of capacities)
             expect(countOf(result.slots, shard)).toBeLessThanOrEqual(capacity);

@@ -2,7 +2,12 @@
 
 import { describe, expect, test } from "vitest";
 import { Ownership } from "../../../durable/shard/ownership.ts";
-import { isOfEra, isReadReplica, readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
+import {
+  isOfIncarnation,
+  isReadReplica,
+  readRegionFor,
+  readReplicaIn,
+} from "../../../routing/regions/read-replicas.ts";
 import { firstEpochOf } from "../../../routing/topology/incarnation.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 
@@ -18,8 +23,12 @@ test("a region's read replica has a name and a number of its own", () => {
 
 test("a read replica belongs to all epochs of its era, and to no later era or other cluster", () => {
   const object = { cluster: "c", shard: 2, replica: 108, generation: 1 };
-  expect([0, 7, firstEpochOf(2)].map((epoch) => isOfEra(object, { cluster: "c", epoch }))).toEqual([true, true, false]);
-  expect(isOfEra(object, { cluster: "renamed" })).toBe(false);
+  expect([0, 7, firstEpochOf(2)].map((epoch) => isOfIncarnation(object, { cluster: "c", epoch }))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  expect(isOfIncarnation(object, { cluster: "renamed" })).toBe(false);
 });
 
 describe("the region whose read replica serves a reader", () => {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { blankSlot } from "../../../durable/store/commands/moves.ts";
-import type { Mark } from "../../../durable/store/entry.ts";
+import type { MetadataRecord } from "../../../durable/store/entry.ts";
 import type { SlotState } from "../../../durable/store/mutation.ts";
 import { slotClaims, withAdoptedSlots } from "../../../durable/store/recovered-slots.ts";
 import { SlotTable } from "../../../durable/store/slots/slots.ts";
@@ -15,7 +15,7 @@ const first = buildTopology(config);
 const slot = first.slots.indexOf(0);
 const lost = { ...first, epoch: 2, slots: first.slots.with(slot, 1), movedAt: [{ epoch: 1, slots: [slot] }] };
 
-function marksIn(state: SlotState | undefined): readonly Mark[] {
+function marksIn(state: SlotState | undefined): readonly MetadataRecord[] {
   if (state === undefined) return [];
   return [{ ...blankSlot(slot), state, move: 1, attempt: 1, since: state === "owned" ? 1 : 0 }];
 }
@@ -30,14 +30,16 @@ test.each([
   [undefined, "owned", 1, true],
   [undefined, undefined, 0, true],
 ] as const)("source %s, target %s: only shard %i owns the slot", (source, target, owner, mayHaveLostData) => {
-  const marks = [marksIn(source), marksIn(target)];
-  const copies = new Map(marks.map((own, shard) => [shard, { claims: slotClaims(own, slotsOfShard(first, shard)) }]));
+  const shardMetadata = [marksIn(source), marksIn(target)];
+  const copies = new Map(
+    shardMetadata.map((own, shard) => [shard, { claims: slotClaims(own, slotsOfShard(first, shard)) }]),
+  );
   const named = recoveredSlots(lost, copies).filter((one) => one.mayHaveLostData);
   expect(named).toEqual(mayHaveLostData ? [{ slot, owner, target: 1, mayHaveLostData }] : []);
-  const topology = recoveredTopology(lost, buildTopology({ ...config, era: 2 }), copies);
+  const topology = recoveredTopology(lost, buildTopology({ ...config, incarnation: 2 }), copies);
   expect(parseTopology(topology)).toMatchObject({ ok: true });
   expect(topology.slots).toEqual(first.slots.with(slot, owner));
-  for (const [shard, own] of marks.entries()) {
+  for (const [shard, own] of shardMetadata.entries()) {
     const table = new SlotTable(withAdoptedSlots(own, { slots: slotsOfShard(topology, shard), epoch: 9, revision: 9 }));
     expect(topology.slots.map((_, at) => table.owns(at))).toEqual(topology.slots.map((one) => one === shard));
     expect(table.hasFrozen).toBe(false);

@@ -29,7 +29,7 @@ describe("a replica that stops answering", () => {
   test("is suspect at once, and dead after a longer silence that pings have confirmed", () => {
     const health = new ReplicaHealth();
     expect(watch(health, 0, 5_000, never)).toEqual(["suspect", "suspect", "suspect", "dead", "dead"]);
-    expect(health.doubtedSinceMs).toBe(0);
+    expect(health.suspectedSinceMs).toBe(0);
   });
 
   test("is not dead before pings have confirmed it, however long the silence", () => {

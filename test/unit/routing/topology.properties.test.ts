@@ -235,13 +235,13 @@ describe("a replica's name", () => {
 
 type JsonObject = Record<string, unknown>;
 
-interface Place {
+interface Geolocation {
   readonly name: string;
   set(value: unknown): void;
 }
 
 /** Paths of all fields in the document, including those of its shards, replicas and slots. */
-function placesIn(value: unknown): Place[] {
+function placesIn(value: unknown): Geolocation[] {
   if (typeof value !== "object" || value === null) return [];
   const container = value as JsonObject;
   // Takes only some of the thousand slots, so that the other fields are chosen often enough.

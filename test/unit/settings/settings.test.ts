@@ -40,7 +40,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_SIGNING_KEY_PREVIOUS: ["too short"],
   HALO_STANDBY: ["sam", "weur,enam", "on"],
   HALO_STANDBY_SECONDS: ["0", "3601", "1m"],
-  HALO_ERA: ["0", "2", "1:enam", "2:sam", "2:auto", "201:enam", "2:enam:weur"],
+  HALO_INCARNATION: ["0", "2", "1:enam", "2:sam", "2:auto", "201:enam", "2:enam:weur"],
   HALO_CORS_ORIGINS: [
     "app.example.com",
     "https://app.example.com/",
@@ -71,7 +71,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_ORIGIN_RULES: ["{}", '[{"path": "a"}]', '[{"path": "/*.js"}]', '[{"path": "/", "ttl": 5}]'],
   HALO_ORIGIN_TIMEOUT_MS: ["99", "300001"],
   HALO_TRUSTED_PROXIES: ["proxy.test", "10.0.0.0/33", "10.0.0.256", "10.0.0/8", "::1/129", "1:2", "10.0.0.1/"],
-  HALO_L1_MS: ["1001", "-1", "0.5"],
+  HALO_NEAR_CACHE_MS: ["1001", "-1", "0.5"],
   HALO_HOT_KEY_PER_SECOND: ["-1", "1.5", "many", "1000000"],
   HALO_REPLICA_REQUESTS_PER_SECOND: ["-1", "many", "1e3", "100001", "0.5"],
   HALO_STORAGE_BYTES_MAX: [

@@ -13,7 +13,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
-  Mark,
+  MetadataRecord,
   RowPosition,
   StoredRow,
   StoreState,
@@ -62,8 +62,8 @@ export class CheckpointTable implements CheckpointReader {
     return this.#tables.sortedEntries().filter(isAfter).slice(0, limit).map(headOf);
   }
 
-  marks(): readonly Mark[] {
-    return [...this.#tables.marks.values()];
+  shardMetadata(): readonly MetadataRecord[] {
+    return [...this.#tables.shardMetadata.values()];
   }
 
   get entryCount(): number {
@@ -84,13 +84,13 @@ export class CheckpointTable implements CheckpointReader {
    * them.
    */
   throughSnapshot(rows: number): CheckpointTable {
-    const { entries, idempotency, marks } = this.#tables;
+    const { entries, idempotency, shardMetadata } = this.#tables;
     const copy = new CheckpointTable();
-    const empty = { state: this.state, entries: [], idempotency: [], marks: [] };
+    const empty = { state: this.state, entries: [], idempotency: [], shardMetadata: [] };
     const chunks: SnapshotChunk[] = [
       ...slices(entries, rows).map((some) => ({ ...empty, entries: some })),
       ...slices(idempotency, rows).map((some) => ({ ...empty, idempotency: some })),
-      ...slices(marks, rows).map((some) => ({ ...empty, marks: some })),
+      ...slices(shardMetadata, rows).map((some) => ({ ...empty, shardMetadata: some })),
       empty,
     ];
     const ranges = new RangeHashes();

@@ -2,9 +2,14 @@ import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
-import { decodeMark, encodeExtras, encodeMark, extrasFromWire } from "../../../durable/store/codec/entry-codec.ts";
+import {
+  decodeMetadataRecord,
+  encodeExtras,
+  encodeMetadataRecord,
+  extrasFromWire,
+} from "../../../durable/store/codec/entry-codec.ts";
 import { decodeFrame } from "../../../durable/store/codec/framing.ts";
-import type { EntryExtras, Mark } from "../../../durable/store/entry.ts";
+import type { EntryExtras, MetadataRecord } from "../../../durable/store/entry.ts";
 
 const decodeExtras = (bytes: Uint8Array) => extrasFromWire(decodeFrame("extras", 1, bytes));
 
@@ -70,33 +75,33 @@ describe("extras", () => {
   });
 });
 
-const GOLDEN_MARKS: readonly (readonly [Mark, readonly unknown[]])[] = [
+const GOLDEN_MARKS: readonly (readonly [MetadataRecord, readonly unknown[]])[] = [
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3 }, [0, "t", 1, 2, 3]],
   [{ kind: "prefix", name: "p", hardRevision: 1, softRevision: 0, softMs: 0 }, [1, "p", 1, 0, 0]],
   [{ kind: "namespace", name: "", hardRevision: 0, softRevision: 2, softMs: 3 }, [2, "", 0, 2, 3]],
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3, owner: "o" }, [0, "t", 1, 2, 3, "o"]],
 ];
 
-describe.each(GOLDEN_MARKS)("the mark %j", (mark, wire) => {
+describe.each(GOLDEN_MARKS)("the mark %j", (metadataRecord, wire) => {
   it("has a fixed encoding, and is decoded as it was encoded", () => {
-    expect(encodeMark(mark)).toEqual(frameOf(wire));
-    expect(decodeMark(frameOf(wire))).toEqual(mark);
+    expect(encodeMetadataRecord(metadataRecord)).toEqual(frameOf(wire));
+    expect(decodeMetadataRecord(frameOf(wire))).toEqual(metadataRecord);
   });
 
   it("is newer with an additional field, and malformed if a field is missing or has the wrong type", () => {
     // The last field, `owner`, is optional.
     const [known, needed] = [6, 5];
     const filled = [...wire, ...Array.from({ length: known - wire.length }, () => "h")];
-    expect(() => decodeMark(frameOf([...filled, "new"]))).toThrow(UnknownCodecVersionError);
-    expect(() => decodeMark(frameOf(wire.slice(0, needed - 1)))).toThrow(MalformedBytesError);
+    expect(() => decodeMetadataRecord(frameOf([...filled, "new"]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeMetadataRecord(frameOf(wire.slice(0, needed - 1)))).toThrow(MalformedBytesError);
     for (const at of wire.keys()) {
       const damaged = wire.map((field, index) => (index === at ? { not: "this" } : field));
-      expect(() => decodeMark(frameOf(damaged))).toThrow(MalformedBytesError);
+      expect(() => decodeMetadataRecord(frameOf(damaged))).toThrow(MalformedBytesError);
     }
   });
 });
 
-describe("marks", () => {
+describe("shardMetadata", () => {
   it("are decoded as they were encoded, with any name", () => {
     const purges = fc.record({
       kind: fc.constantFrom("tag" as const, "prefix" as const, "namespace" as const),
@@ -106,13 +111,13 @@ describe("marks", () => {
       softMs: count,
     });
     fc.assert(
-      fc.property(purges, (mark) => {
-        expect(decodeMark(encodeMark(mark))).toEqual(mark);
+      fc.property(purges, (metadataRecord) => {
+        expect(decodeMetadataRecord(encodeMetadataRecord(metadataRecord))).toEqual(metadataRecord);
       }),
     );
   });
 
   it("of an unknown kind are refused as newer", () => {
-    expect(() => decodeMark(frameOf([6, "x", 1, 2, 3]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeMetadataRecord(frameOf([6, "x", 1, 2, 3]))).toThrow(UnknownCodecVersionError);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
-import type { Entry, Mark } from "../../../durable/store/entry.ts";
-import { Marks, PURGE_MARKS_MAX, PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
+import type { Entry, MetadataRecord } from "../../../durable/store/entry.ts";
+import { PURGE_NAMES_CHARS_MAX, RANGE_TOMBSTONES_MAX, ShardMetadata } from "../../../durable/store/marks.ts";
 import { OneShard, prefix, purge, put, START_MS, tag } from "./one-shard.ts";
 
 function entryOf(key: string, version: number, tags?: readonly string[]): Entry {
@@ -11,97 +11,103 @@ function entryOf(key: string, version: number, tags?: readonly string[]): Entry 
 
 describe("hard purges", () => {
   it("delete earlier writes, and no later ones", () => {
-    const marks = new Marks([]);
-    marks.purge(tag("t"), false, 5, 100);
-    expect(marks.survivor(entryOf("a", 4, ["t"]))).toBeUndefined();
-    expect(marks.survivor(entryOf("a", 6, ["t"]))).toEqual(entryOf("a", 6, ["t"]));
-    expect(marks.survivor(entryOf("a", 4, ["u"]))).toEqual(entryOf("a", 4, ["u"]));
-    expect(marks.survivor(entryOf("a", 4))).toEqual(entryOf("a", 4));
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(tag("t"), false, 5, 100);
+    expect(shardMetadata.survivor(entryOf("a", 4, ["t"]))).toBeUndefined();
+    expect(shardMetadata.survivor(entryOf("a", 6, ["t"]))).toEqual(entryOf("a", 6, ["t"]));
+    expect(shardMetadata.survivor(entryOf("a", 4, ["u"]))).toEqual(entryOf("a", 4, ["u"]));
+    expect(shardMetadata.survivor(entryOf("a", 4))).toEqual(entryOf("a", 4));
   });
 
   it("concern only one namespace, by tag, by prefix and as a whole", () => {
     const [here, there] = [entryOf(storedKey("ns", "ab"), 1, ["t"]), entryOf("ab", 1, ["t"])];
     for (const scope of [tag("t", "ns"), prefix("a", "ns"), prefix("", "ns")]) {
-      const marks = new Marks([]);
-      marks.purge(scope, false, 2, 100);
-      expect([marks.survivor(here), marks.survivor(there)]).toEqual([undefined, there]);
+      const shardMetadata = new ShardMetadata([]);
+      shardMetadata.purge(scope, false, 2, 100);
+      expect([shardMetadata.survivor(here), shardMetadata.survivor(there)]).toEqual([undefined, there]);
     }
     for (const scope of [tag("t"), prefix("a"), prefix("")]) {
-      const marks = new Marks([]);
-      marks.purge(scope, false, 2, 100);
-      expect([marks.survivor(here), marks.survivor(there)]).toEqual([here, undefined]);
+      const shardMetadata = new ShardMetadata([]);
+      shardMetadata.purge(scope, false, 2, 100);
+      expect([shardMetadata.survivor(here), shardMetadata.survivor(there)]).toEqual([here, undefined]);
     }
   });
 
   it("of the default namespace and its prefixes include keys that start with a mark", () => {
     const key = storedKey("", "\u0002x");
     for (const text of ["", "\u0002", "\u0002x"]) {
-      const marks = new Marks([]);
-      marks.purge(prefix(text), false, 2, 100);
-      expect(marks.survivor(entryOf(key, 1))).toBeUndefined();
+      const shardMetadata = new ShardMetadata([]);
+      shardMetadata.purge(prefix(text), false, 2, 100);
+      expect(shardMetadata.survivor(entryOf(key, 1))).toBeUndefined();
     }
   });
 
   it("do not concern locks, limits and parts", () => {
-    const marks = new Marks([]);
-    for (const scope of [prefix(""), prefix("", "ns"), prefix("a")]) marks.purge(scope, false, 9, 100);
+    const shardMetadata = new ShardMetadata([]);
+    for (const scope of [prefix(""), prefix("", "ns"), prefix("a")]) shardMetadata.purge(scope, false, 9, 100);
     for (const key of [systemKey("lock", "", "a"), systemKey("limit", "ns", "a"), partKey("a", "u", 0)]) {
-      expect(marks.survivor(entryOf(key, 1))).toBeDefined();
+      expect(shardMetadata.survivor(entryOf(key, 1))).toBeDefined();
     }
   });
 
   it("match a prefix by UTF-16 units, even if it ends inside a surrogate pair", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a\u{10000}"), false, 9, 100);
-    expect(marks.survivor(entryOf("a\u{10001}", 1))).toBeDefined();
-    expect(marks.survivor(entryOf("a", 1))).toBeDefined();
-    expect(marks.survivor(entryOf("a\u{10000}b", 1))).toBeUndefined();
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a\u{10000}"), false, 9, 100);
+    expect(shardMetadata.survivor(entryOf("a\u{10001}", 1))).toBeDefined();
+    expect(shardMetadata.survivor(entryOf("a", 1))).toBeDefined();
+    expect(shardMetadata.survivor(entryOf("a\u{10000}b", 1))).toBeUndefined();
   });
 });
 
 describe("soft purges", () => {
   it("make earlier writes stale from the time of the purge on", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a"), true, 5, 100);
-    expect(marks.survivor(entryOf("a", 4, ["t"]))?.extras).toEqual({ tags: ["t"], staleMs: 100, purgedMs: 100 });
-    expect(marks.survivor(entryOf("a", 6))?.extras).toBeUndefined();
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a"), true, 5, 100);
+    expect(shardMetadata.survivor(entryOf("a", 4, ["t"]))?.extras).toEqual({
+      tags: ["t"],
+      staleMs: 100,
+      purgedMs: 100,
+    });
+    expect(shardMetadata.survivor(entryOf("a", 6))?.extras).toBeUndefined();
   });
 
   it("do not delay the time at which a value becomes stale", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a"), true, 5, 100);
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a"), true, 5, 100);
     for (const staleMs of [99, 101]) {
-      expect(marks.survivor({ ...entryOf("a", 4), extras: { staleMs } })?.extras?.staleMs).toBe(Math.min(staleMs, 100));
+      expect(shardMetadata.survivor({ ...entryOf("a", 4), extras: { staleMs } })?.extras?.staleMs).toBe(
+        Math.min(staleMs, 100),
+      );
     }
   });
 
   it("take effect at the time of the newest purge that concerns the row", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix(""), true, 5, 100);
-    marks.purge(tag("t"), true, 7, 300);
-    marks.purge(prefix("a"), true, 6, 200);
-    expect(marks.survivor(entryOf("a", 4, ["t"]))?.extras?.staleMs).toBe(300);
-    expect(marks.survivor(entryOf("a", 4))?.extras?.staleMs).toBe(200);
-    expect(marks.survivor(entryOf("b", 4))?.extras?.staleMs).toBe(100);
-    expect(marks.survivor(entryOf("a", 6))?.extras?.staleMs).toBeUndefined();
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix(""), true, 5, 100);
+    shardMetadata.purge(tag("t"), true, 7, 300);
+    shardMetadata.purge(prefix("a"), true, 6, 200);
+    expect(shardMetadata.survivor(entryOf("a", 4, ["t"]))?.extras?.staleMs).toBe(300);
+    expect(shardMetadata.survivor(entryOf("a", 4))?.extras?.staleMs).toBe(200);
+    expect(shardMetadata.survivor(entryOf("b", 4))?.extras?.staleMs).toBe(100);
+    expect(shardMetadata.survivor(entryOf("a", 6))?.extras?.staleMs).toBeUndefined();
   });
 
   it("do not undo an earlier hard purge of the same scope, and hard purges do not undo soft ones", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a"), false, 5, 100);
-    marks.purge(prefix("a"), true, 7, 200);
-    expect(marks.survivor(entryOf("a", 4))).toBeUndefined();
-    expect(marks.survivor(entryOf("a", 6))?.extras?.staleMs).toBe(200);
-    marks.purge(prefix("a"), false, 8, 300);
-    expect(marks.survivor(entryOf("a", 6))).toBeUndefined();
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a"), false, 5, 100);
+    shardMetadata.purge(prefix("a"), true, 7, 200);
+    expect(shardMetadata.survivor(entryOf("a", 4))).toBeUndefined();
+    expect(shardMetadata.survivor(entryOf("a", 6))?.extras?.staleMs).toBe(200);
+    shardMetadata.purge(prefix("a"), false, 8, 300);
+    expect(shardMetadata.survivor(entryOf("a", 6))).toBeUndefined();
   });
 });
 
 describe("limits", () => {
-  it("refuse new scopes beyond PURGE_MARKS_MAX without using a version, and allow known scopes again", () => {
+  it("refuse new scopes beyond RANGE_TOMBSTONES_MAX without using a version, and allow known scopes again", () => {
     const shard = new OneShard();
     shard.do(put("a", "1"));
-    for (let index = 0; index < PURGE_MARKS_MAX; index++) shard.do(purge(tag(`t${index}`)));
+    for (let index = 0; index < RANGE_TOMBSTONES_MAX; index++) shard.do(purge(tag(`t${index}`)));
     const { revision } = shard.store;
     expect(shard.do(purge(prefix("a")))).toEqual({ kind: "table_full" });
     expect([shard.store.revision, shard.text("a")]).toEqual([revision, "1"]);
@@ -125,25 +131,25 @@ describe("limits", () => {
 
 describe("forgetting", () => {
   it("deletes old purges, and keeps a scope that was purged again later", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a"), false, 3, 100);
-    marks.purge(prefix("b"), false, 4, 100);
-    marks.purge(prefix("a"), true, 5, 100);
-    marks.forgetPurges(4);
-    expect(marks.all()).toEqual([{ kind: "prefix", name: "a", hardRevision: 3, softRevision: 5, softMs: 100 }]);
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a"), false, 3, 100);
+    shardMetadata.purge(prefix("b"), false, 4, 100);
+    shardMetadata.purge(prefix("a"), true, 5, 100);
+    shardMetadata.forgetPurges(4);
+    expect(shardMetadata.all()).toEqual([{ kind: "prefix", name: "a", hardRevision: 3, softRevision: 5, softMs: 100 }]);
     // Reads no longer look up the length of the forgotten prefix, but still that of the other.
-    expect(marks.survivor(entryOf("b", 1))).toBeDefined();
-    expect(marks.survivor(entryOf("a", 1))).toBeUndefined();
+    expect(shardMetadata.survivor(entryOf("b", 1))).toBeDefined();
+    expect(shardMetadata.survivor(entryOf("a", 1))).toBeUndefined();
   });
 
   it("keeps looking up a prefix length until its last prefix is forgotten", () => {
-    const marks = new Marks([]);
-    marks.purge(prefix("a"), false, 3, 100);
-    marks.purge(prefix("b"), false, 5, 100);
-    marks.forgetPurges(3);
-    expect(marks.survivor(entryOf("bb", 1))).toBeUndefined();
-    marks.forgetPurges(5);
-    expect([marks.survivor(entryOf("bb", 1)), marks.purges]).toEqual([entryOf("bb", 1), 0]);
+    const shardMetadata = new ShardMetadata([]);
+    shardMetadata.purge(prefix("a"), false, 3, 100);
+    shardMetadata.purge(prefix("b"), false, 5, 100);
+    shardMetadata.forgetPurges(3);
+    expect(shardMetadata.survivor(entryOf("bb", 1))).toBeUndefined();
+    shardMetadata.forgetPurges(5);
+    expect([shardMetadata.survivor(entryOf("bb", 1)), shardMetadata.purges]).toEqual([entryOf("bb", 1), 0]);
   });
 });
 
@@ -151,15 +157,15 @@ describe("the delta", () => {
   it("has all changes and removals since the last checkpoint", () => {
     const shard = new OneShard();
     shard.apply(START_MS, purge(tag("t")), purge(prefix("a")));
-    expect(shard.store.checkpointDelta().markUpserts).toHaveLength(2);
+    expect(shard.store.checkpointDelta().metadataUpserts).toHaveLength(2);
     expect(shard.store.dirtyKeys).toBe(2);
     shard.restart();
-    expect(shard.store.checkpointDelta().markUpserts).toEqual([]);
+    expect(shard.store.checkpointDelta().metadataUpserts).toEqual([]);
     shard.apply(START_MS, { kind: "forget_purges", revision: 1 }, purge(prefix("a"), true));
-    const { markUpserts, markRemovals } = shard.store.checkpointDelta();
-    const mark: Mark = { kind: "prefix", name: "a", hardRevision: 2, softRevision: 3, softMs: START_MS };
-    expect([markUpserts, markRemovals]).toEqual([[mark], [{ kind: "tag", name: "t" }]]);
+    const { metadataUpserts, metadataRemovals } = shard.store.checkpointDelta();
+    const mark: MetadataRecord = { kind: "prefix", name: "a", hardRevision: 2, softRevision: 3, softMs: START_MS };
+    expect([metadataUpserts, metadataRemovals]).toEqual([[mark], [{ kind: "tag", name: "t" }]]);
     shard.restart();
-    expect(shard.store.marks.all()).toEqual([mark]);
+    expect(shard.store.shardMetadata.all()).toEqual([mark]);
   });
 });

@@ -231,11 +231,11 @@ export class StoreModel {
       case "abort":
       case "forget":
         return this.#transactions.apply(mutation);
-      case "found_slots":
+      case "bootstrap_slots":
       case "move":
       case "import":
         // A store that never gives a slot away: moves-model.ts compares with two that do.
-        return { kind: "slots_founded" };
+        return { kind: "slots_bootstrapped" };
       default:
         return this.#conditional(mutation);
     }

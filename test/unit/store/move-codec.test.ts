@@ -1,10 +1,10 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
-import { markFromWire, markToWire } from "../../../durable/store/codec/entry-codec.ts";
+import { metadataFromWire, metadataToWire } from "../../../durable/store/codec/entry-codec.ts";
 import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
 import { slotMutationFromWire, slotMutationToWire } from "../../../durable/store/codec/move-codec.ts";
-import type { Mark } from "../../../durable/store/entry.ts";
+import type { MetadataRecord } from "../../../durable/store/entry.ts";
 import type { MoveMutation, MoveStep, SlotMutation } from "../../../durable/store/slots/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 
@@ -34,7 +34,7 @@ const PAST = [
 
 /** The arrays in the log. A replica must read what earlier releases wrote, so these forms never change. */
 const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] = [
-  ["a founding", { kind: "found_slots", slots: BITMAP }, [14, BITMAP]],
+  ["a founding", { kind: "bootstrap_slots", slots: BITMAP }, [14, BITMAP]],
   ["a begin", step({ step: "begin", slot: 5, move: 2, to: 1 }), [15, 0, 5, 2, 1]],
   ["a freeze", step({ step: "freeze", ...ID }), [15, 1, 5, 2, 3]],
   ["a thaw", step({ step: "thaw", ...ID }), [15, 2, 5, 2, 3]],
@@ -85,17 +85,17 @@ describe("bytes of a newer release", () => {
   it("are refused if they have an unknown step or state", () => {
     expect(errorOf(() => slotMutationFromWire([15, 9, 5, 2]))).toBeInstanceOf(UnknownCodecVersionError);
     const mark = [4, "5", 5, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    expect(errorOf(() => markFromWire(mark))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => metadataFromWire(mark))).toBeInstanceOf(UnknownCodecVersionError);
   });
 
   it("are malformed if a bitmap has the wrong length", () => {
     expect(errorOf(() => slotMutationFromWire([14, BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
-    expect(errorOf(() => markFromWire([3, "", BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
+    expect(errorOf(() => metadataFromWire([3, "", BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
   });
 });
 
 describe("marks of slots", () => {
-  const record: Mark = {
+  const record: MetadataRecord = {
     kind: "slot",
     name: "5",
     slot: 5,
@@ -111,13 +111,13 @@ describe("marks of slots", () => {
     revision: 9,
   };
 
-  it.each<[Mark, readonly unknown[]]>([
-    [{ kind: "founding", name: "", slots: BITMAP }, [3, "", BITMAP]],
+  it.each<[MetadataRecord, readonly unknown[]]>([
+    [{ kind: "bootstrap", name: "", slots: BITMAP }, [3, "", BITMAP]],
     [{ kind: "past", name: "0", shard: 3, index: 70, move: 2 }, [5, "0", 3, 70, 2]],
     [record, [4, "5", 5, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9]],
   ])("have a fixed encoding", (mark, wire) => {
-    expect(markToWire(mark)).toEqual(wire);
-    expect(markFromWire(wire)).toEqual(mark);
-    expect(errorOf(() => markFromWire([...wire, 1]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(metadataToWire(mark)).toEqual(wire);
+    expect(metadataFromWire(wire)).toEqual(mark);
+    expect(errorOf(() => metadataFromWire([...wire, 1]))).toBeInstanceOf(UnknownCodecVersionError);
   });
 });

@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { limitKey } from "../../../common/keys/keyspace.ts";
-import { type Chunk, SlotCopy, type Total } from "../../../durable/shard/migration/slot-copy.ts";
+import { type Chunk, SlotMigration, type Total } from "../../../durable/shard/migration/slot-copy.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
 import { isStale } from "../../../durable/store/lifetime.ts";
@@ -86,7 +86,7 @@ class Shard {
   #table = new CheckpointTable();
   store = new Store(this.#table, EMPTY_STORE_STATE);
   /** The copy that this shard sends, if it is the source. */
-  copy: SlotCopy | undefined;
+  copy: SlotMigration | undefined;
 
   get reader(): CheckpointTable {
     return this.#table;
@@ -131,8 +131,8 @@ class World {
   readonly #doubtful = new Map<string, "hard" | "soft">();
 
   constructor() {
-    this.shards[0].apply(this.nowMs, { kind: "found_slots", slots: slotBitmap([SLOT]) });
-    this.shards[1].apply(this.nowMs, { kind: "found_slots", slots: slotBitmap([]) });
+    this.shards[0].apply(this.nowMs, { kind: "bootstrap_slots", slots: slotBitmap([SLOT]) });
+    this.shards[1].apply(this.nowMs, { kind: "bootstrap_slots", slots: slotBitmap([]) });
   }
 
   get #from(): Shard {
@@ -144,7 +144,7 @@ class World {
   }
 
   get owner(): Shard | undefined {
-    const owners = this.shards.filter(({ store }) => store.marks.slots.owns(SLOT));
+    const owners = this.shards.filter(({ store }) => store.shardMetadata.slots.owns(SLOT));
     expect(owners.length).toBeLessThan(2);
     return owners[0];
   }
@@ -255,18 +255,18 @@ class World {
     // Rightly only where every row of the slot was looked at and went, or is not concerned.
     const isClean = NAMES.every((key) => {
       const row = shard.store.find(SLOT, key);
-      return row === undefined || shard.store.marks.survivor(row) === row;
+      return row === undefined || shard.store.shardMetadata.survivor(row) === row;
     });
-    if (isClean && !shard.store.marks.slots.isArriving(SLOT)) {
+    if (isClean && !shard.store.shardMetadata.slots.isArriving(SLOT)) {
       shard.apply(this.nowMs, { kind: "forget_purges", revision: shard.store.revision });
     }
   }
 
   #nextStep(): Step {
-    const state = this.#from.store.marks.slots.stateOf(SLOT);
+    const state = this.#from.store.shardMetadata.slots.stateOf(SLOT);
     if (state === "owned") return "begin";
     if (state === "moved") return "own";
-    const target = this.shards[this.#to].store.marks.slots.record(SLOT);
+    const target = this.shards[this.#to].store.shardMetadata.slots.record(SLOT);
     const isThere = target?.move === this.#move && target.attempt === this.#attempt;
     if (this.#from.copy === undefined) return state === "frozen" ? "thaw" : "begin";
     if (!isThere) return "import";
@@ -296,14 +296,14 @@ class World {
   #step(step: Step): void {
     const from = this.#from;
     const id = { slot: SLOT, move: this.#move, attempt: this.#attempt };
-    const isFrozen = from.store.marks.slots.stateOf(SLOT) === "frozen";
+    const isFrozen = from.store.shardMetadata.slots.stateOf(SLOT) === "frozen";
     switch (step) {
       case "begin": {
         const outcome = this.#own({ step, slot: SLOT, move: this.#move, to: this.#to });
         if (!outcome.isDone) return;
         this.#attempt = outcome.attempt;
         this.#total = undefined;
-        from.copy = new SlotCopy(from.store, from.reader, SLOT, SMALL_CHUNKS);
+        from.copy = new SlotMigration(from.store, from.reader, SLOT, SMALL_CHUNKS);
         return;
       }
       case "import":
@@ -325,7 +325,7 @@ class World {
         return;
       case "out": {
         // Only what is sealed may be decided on: the leader has seen the target's answer.
-        const target = this.shards[this.#to].store.marks.slots.record(SLOT);
+        const target = this.shards[this.#to].store.shardMetadata.slots.record(SLOT);
         if (target?.state === "sealed" && target.attempt === this.#attempt) this.#own({ step, ...id });
         return;
       }
@@ -337,7 +337,7 @@ class World {
         if (!outcome.isDone) return;
         from.copy = undefined;
         this.#send({ kind: "move", step: "drop", slot: SLOT, move: this.#move });
-        expect(this.shards[this.#to].store.marks.slots.owns(SLOT)).toBe(false);
+        expect(this.shards[this.#to].store.shardMetadata.slots.owns(SLOT)).toBe(false);
         this.#move += 1;
       }
     }
@@ -357,7 +357,7 @@ class World {
   }
 
   #finish(id: { readonly slot: number; readonly move: number; readonly attempt: number }): void {
-    const record = this.#from.store.marks.slots.record(SLOT);
+    const record = this.#from.store.shardMetadata.slots.record(SLOT);
     if (record?.state !== "moved" || record.move !== this.#move) return;
     const { revision } = record;
     expect(this.#send({ kind: "move", step: "own", ...id, revision, past: [] })).toMatchObject({ isDone: true });
@@ -367,7 +367,7 @@ class World {
   }
 }
 
-function totalOf(copy: SlotCopy): Total {
+function totalOf(copy: SlotMigration): Total {
   const steps = copy.total();
   for (;;) {
     const step = steps.next();
@@ -390,7 +390,7 @@ describe("a slot that moves between two shards", () => {
           world.run(action);
           world.check();
         }
-        if (world.shards[1].store.marks.slots.ownedSince(SLOT) > 0) made++;
+        if (world.shards[1].store.shardMetadata.slots.ownedSince(SLOT) > 0) made++;
       }),
       { numRuns: RUNS },
     );
@@ -404,7 +404,7 @@ it("the total of a slot counts each row once, although a checkpoint is written b
   for (const key of "abc") shard.apply(START_MS, put(key, "written"));
   shard.checkpoint();
   for (const key of "xyz") shard.apply(START_MS, put(key, "unwritten"));
-  const steps = new SlotCopy(shard.store, shard.reader, SLOT, SMALL_CHUNKS).total();
+  const steps = new SlotMigration(shard.store, shard.reader, SLOT, SMALL_CHUNKS).total();
   expect(steps.next().done).toBe(false);
   shard.checkpoint();
   let step = steps.next();
@@ -417,7 +417,7 @@ it("a chunk that fills up in the middle of a page of idempotency records leaves 
   const sent = [..."1234567"];
   for (const id of sent) shard.apply(START_MS, put("a", id, { idempotency: { id, fingerprint: "f" } }));
   shard.checkpoint();
-  const copy = new SlotCopy(shard.store, shard.reader, SLOT, { ...SMALL_CHUNKS, lookRows: 5 });
+  const copy = new SlotMigration(shard.store, shard.reader, SLOT, { ...SMALL_CHUNKS, lookRows: 5 });
   const copied: string[] = [];
   for (let chunk = copy.next(); chunk !== undefined; chunk = copy.next()) {
     copied.push(...chunk.records.map(({ id }) => id));

@@ -57,7 +57,7 @@ const GOLDEN: readonly (readonly [Outcome, readonly unknown[]])[] = [
   [{ kind: "fill_released", existed: true }, [23, true]],
   [{ kind: "moving" }, [24]],
   [{ kind: "moved" }, [25]],
-  [{ kind: "slots_founded" }, [26]],
+  [{ kind: "slots_bootstrapped" }, [26]],
   [{ kind: "move", isDone: true, state: "sealed", move: 1, attempt: 2 }, [27, true, 5, 1, 2]],
   [{ kind: "move", isDone: false, move: 0, attempt: 0 }, [27, false, null, 0, 0]],
 ];

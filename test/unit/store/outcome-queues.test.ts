@@ -121,7 +121,7 @@ it("records count towards their namespace and caller in the shard to which their
   const move = { slot: SLOT, move: 1, attempt: 1 };
   target.apply(
     START_MS,
-    { kind: "found_slots", slots: new Uint8Array(SLOT_COUNT / 8) },
+    { kind: "bootstrap_slots", slots: new Uint8Array(SLOT_COUNT / 8) },
     { kind: "move", step: "import", from: 0, ...move },
     { kind: "import", chunk: 1, rows: [], removals: [], records: [...source.store.unwrittenRecords], ...move },
   );

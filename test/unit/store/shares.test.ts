@@ -2,14 +2,14 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { NAMESPACES_MAX } from "../../../common/keys/limits.ts";
-import { PURGE_MARKS_MAX } from "../../../durable/store/marks.ts";
+import { RANGE_TOMBSTONES_MAX } from "../../../durable/store/marks.ts";
 import { Shares } from "../../../durable/store/shares.ts";
 import { increment, OneShard, prefix, purge, put, remove, tag } from "./one-shard.ts";
 
 /** Takes items until there is no room, and returns their number. */
 function fill(shares: Shares, owner: string | undefined): number {
   let taken = 0;
-  while (shares.hasRoom(owner)) {
+  while (shares.hasCapacity(owner)) {
     shares.take(owner);
     taken += 1;
   }
@@ -22,7 +22,11 @@ describe("shares of a table", () => {
     expect([fill(shares, "a"), fill(shares, "b"), fill(shares, "c")]).toEqual([350, 175, 87]);
     expect(fill(shares, undefined)).toBe(800 - 350 - 175 - 87);
     shares.giveBack("a");
-    expect([shares.hasRoom(undefined), shares.hasRoom("a"), shares.hasRoom("d")]).toEqual([true, false, false]);
+    expect([shares.hasCapacity(undefined), shares.hasCapacity("a"), shares.hasCapacity("d")]).toEqual([
+      true,
+      false,
+      false,
+    ]);
   });
 
   it("keep an eighth for administrators, however much other callers take, in any order", () => {
@@ -30,8 +34,8 @@ describe("shares of a table", () => {
     fc.assert(
       fc.property(takes, (all) => {
         const shares = new Shares(80, 1_000);
-        for (const [owner, chars] of all) if (shares.hasRoom(owner, chars)) shares.take(owner, chars);
-        expect(shares.hasRoom(undefined, 125, 10)).toBe(true);
+        for (const [owner, chars] of all) if (shares.hasCapacity(owner, chars)) shares.take(owner, chars);
+        expect(shares.hasCapacity(undefined, 125, 10)).toBe(true);
       }),
     );
   });
@@ -44,7 +48,7 @@ describe("a caller with limited rights", () => {
     const mine = (index: number) => shard.do({ ...purge(prefix(`alice/${index}`)), owner: "token:a" });
     let made = 0;
     while (mine(made).kind === "purged") made += 1;
-    expect(made).toBeLessThan(PURGE_MARKS_MAX / 2);
+    expect(made).toBeLessThan(RANGE_TOMBSTONES_MAX / 2);
     expect(mine(made)).toEqual({ kind: "table_full" });
     // What it has purged it may purge again, and nothing was purged that was not named.
     expect(mine(0)).toMatchObject({ kind: "purged" });
@@ -62,9 +66,9 @@ describe("a caller with limited rights", () => {
     const shard = new OneShard();
     shard.do(purge(tag("t")));
     shard.do({ ...purge(tag("t")), owner: "token:a" });
-    expect(shard.store.marks.all()).toMatchObject([{ name: "t", owner: "token:a" }]);
+    expect(shard.store.shardMetadata.all()).toMatchObject([{ name: "t", owner: "token:a" }]);
     shard.do(purge(tag("t"), true));
-    expect(shard.store.marks.all()[0]).not.toMatchObject({ owner: "token:a" });
+    expect(shard.store.shardMetadata.all()[0]).not.toMatchObject({ owner: "token:a" });
   });
 
   it("leaves room for namespaces of others, and a namespace counts for its creator until its last row is deleted", () => {

@@ -105,8 +105,8 @@ describe("mutationBytes", () => {
     expect(mutationProblem(widest)).toBeUndefined();
     for (const mutation of [WIDEST_PUT, widest, reclaim]) {
       // As the write queue fills a batch.
-      const room = Math.max(0, BATCH_BYTES_MAX - mutationBytes(mutation));
-      const beside = Math.min(BATCH_MUTATIONS_MAX - 1, Math.floor(room / mutationBytes(small)));
+      const capacity = Math.max(0, BATCH_BYTES_MAX - mutationBytes(mutation));
+      const beside = Math.min(BATCH_MUTATIONS_MAX - 1, Math.floor(capacity / mutationBytes(small)));
       expect(wireBytes(...new Array<Mutation>(beside).fill(small), mutation)).toBeLessThan(ROW_BYTES_MAX);
     }
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { LogPlace, Outcome } from "../../../durable/store/command.ts";
+import type { Outcome, ShardPosition } from "../../../durable/store/command.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
 import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
 import { PAST_SHARDS_MAX, slotBitmap } from "../../../durable/store/slots/slots.ts";
@@ -19,14 +19,14 @@ function take(shard: OneShard, step: MoveStep): Extract<Outcome, { kind: "move" 
 /** A shard that owns SLOT, with a row in it. */
 function source(): OneShard {
   const shard = new OneShard();
-  shard.do({ kind: "found_slots", slots: slotBitmap([SLOT]) });
+  shard.do({ kind: "bootstrap_slots", slots: slotBitmap([SLOT]) });
   shard.do(put("k", "v", { tags: ["t"] }));
   return shard;
 }
 
 function target(): OneShard {
   const shard = new OneShard();
-  shard.do({ kind: "found_slots", slots: slotBitmap([]) });
+  shard.do({ kind: "bootstrap_slots", slots: slotBitmap([]) });
   return shard;
 }
 
@@ -58,7 +58,7 @@ function owner(shard = target(), attempt = 1): OneShard {
 /** Seals the copy with the rows that the target has. */
 function owning(shard: OneShard, attempt = 1): OneShard {
   const id = { slot: SLOT, move: MOVE, attempt };
-  const { chunks = 0, rows = 0, digest = 0 } = shard.store.marks.slots.record(SLOT) ?? {};
+  const { chunks = 0, rows = 0, digest = 0 } = shard.store.shardMetadata.slots.record(SLOT) ?? {};
   expect(take(shard, { step: "seal", ...id, chunks, rows, digest }).isDone).toBe(true);
   expect(take(shard, { step: "own", ...id, revision: 500, past: [] }).isDone).toBe(true);
   return shard;
@@ -68,7 +68,7 @@ describe("a shard whose log does not record slots", () => {
   it("refuses no mutation, because only the topology decides", () => {
     const shard = new OneShard();
     expect(shard.do(put("k", "v"))).toMatchObject({ kind: "stored" });
-    expect(shard.store.marks.slots.owns(1)).toBe(true);
+    expect(shard.store.shardMetadata.slots.owns(1)).toBe(true);
   });
 });
 
@@ -143,7 +143,7 @@ describe("the source of a move", () => {
     take(shard, { step: "out", ...id });
     expect(shard.do(put("k", "x"))).toEqual({ kind: "moved" });
     expect(shard.read("k")).toBeUndefined();
-    expect(shard.store.marks.slots.record(SLOT)).toMatchObject({ peer: T, revision: shard.store.revision });
+    expect(shard.store.shardMetadata.slots.record(SLOT)).toMatchObject({ peer: T, revision: shard.store.revision });
   });
 
   it("decides only the frozen attempt", () => {
@@ -201,7 +201,7 @@ describe("the target of a move", () => {
     shard.do({ kind: "import", ...id, chunk: 1, rows: [ROW], removals: [], records: [] });
     expect(shard.read("k")).toBeUndefined();
     expect(shard.do(put("k", "early"))).toEqual({ kind: "moved" });
-    const { chunks = 0, rows = 0, digest = 0 } = shard.store.marks.slots.record(SLOT) ?? {};
+    const { chunks = 0, rows = 0, digest = 0 } = shard.store.shardMetadata.slots.record(SLOT) ?? {};
     take(shard, { step: "seal", ...id, chunks, rows, digest });
     expect(shard.read("k")).toBeUndefined();
     take(shard, { step: "own", ...id, revision: 500, past: [] });
@@ -217,7 +217,7 @@ describe("the target of a move", () => {
     const nothing = { kind: "import" as const, ...id, rows: [], removals: [], records: [] };
     take(shard, { step: "import", ...id, from: S });
     shard.do({ ...nothing, chunk: 1, rows: [ROW, { ...ROW, key: "l" }] });
-    const { rows = 0, digest = 0 } = shard.store.marks.slots.record(SLOT) ?? {};
+    const { rows = 0, digest = 0 } = shard.store.shardMetadata.slots.record(SLOT) ?? {};
     expect(rows).toBe(2);
     shard.do({ ...nothing, chunk: 2, rows: [{ ...ROW, version: 401 }] });
     const seal = { step: "seal" as const, ...id, rows, digest };
@@ -345,7 +345,7 @@ describe("purges at the target", () => {
 
 describe("the remembered positions of other logs", () => {
   /** A target that has taken the slot by `move`. */
-  function taken(shard: OneShard, move: number, past: readonly LogPlace[]): void {
+  function taken(shard: OneShard, move: number, past: readonly ShardPosition[]): void {
     const id = { slot: SLOT, move, attempt: 1 };
     take(shard, { step: "import", ...id, from: S });
     take(shard, { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
@@ -359,7 +359,8 @@ describe("the remembered positions of other logs", () => {
     expect(take(shard, { step: "out", ...id }).isDone).toBe(true);
   }
 
-  const places = (shard: OneShard) => [...shard.store.marks.slots.past].sort((one, other) => one.shard - other.shard);
+  const places = (shard: OneShard) =>
+    [...shard.store.shardMetadata.slots.past].sort((one, other) => one.shard - other.shard);
 
   it("are the latest in each log, and survive checkpoints and snapshots", () => {
     const shard = target();
@@ -401,10 +402,10 @@ describe("the remembered positions of other logs", () => {
   it("do not change with a repeated step", () => {
     const shard = target();
     taken(shard, 5, [{ shard: S, index: 70 }]);
-    const { past } = shard.store.marks.slots;
+    const { past } = shard.store.shardMetadata.slots;
     const id = { slot: SLOT, move: 5, attempt: 1 };
     expect(take(shard, { step: "own", ...id, revision: 500, past: [{ shard: S, index: 90 }] }).isDone).toBe(true);
-    expect(shard.store.marks.slots.past).toBe(past);
+    expect(shard.store.shardMetadata.slots.past).toBe(past);
   });
 });
 
@@ -413,11 +414,11 @@ describe("the state of slots", () => {
     const shard = owner();
     shard.restart();
     expect(shard.text("k")).toBe("moved");
-    expect(shard.store.marks.slots.ownedSince(SLOT)).toBe(MOVE);
+    expect(shard.store.shardMetadata.slots.ownedSince(SLOT)).toBe(MOVE);
     shard.table = shard.table.throughSnapshot(1);
     shard.restart();
     expect(shard.text("k")).toBe("moved");
-    expect(shard.do({ kind: "found_slots", slots: slotBitmap([1, 2]) })).toEqual({ kind: "slots_founded" });
-    expect([1, 2, SLOT].map((slot) => shard.store.marks.slots.owns(slot))).toEqual([false, false, true]);
+    expect(shard.do({ kind: "bootstrap_slots", slots: slotBitmap([1, 2]) })).toEqual({ kind: "slots_bootstrapped" });
+    expect([1, 2, SLOT].map((slot) => shard.store.shardMetadata.slots.owns(slot))).toEqual([false, false, true]);
   });
 });

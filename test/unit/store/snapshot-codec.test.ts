@@ -25,8 +25,13 @@ import {
   type SnapshotChunk,
 } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Outcome } from "../../../durable/store/command.ts";
-import type { Entry, IdempotencyRecord, Mark } from "../../../durable/store/entry.ts";
-import { bytesReturned, entryBytes, idempotencyRecordBytes, markBytes } from "../../../durable/store/sizes.ts";
+import type { Entry, IdempotencyRecord, MetadataRecord } from "../../../durable/store/entry.ts";
+import {
+  bytesReturned,
+  entryBytes,
+  idempotencyRecordBytes,
+  metadataRecordBytes,
+} from "../../../durable/store/sizes.ts";
 import { entries, records } from "./row-arbitraries.ts";
 
 const STATE: SnapshotChunk["state"] = {
@@ -41,7 +46,7 @@ const STATE: SnapshotChunk["state"] = {
   changes: [0, 9],
 };
 
-const MARKS: readonly Mark[] = [
+const MARKS: readonly MetadataRecord[] = [
   { kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3 },
   { kind: "prefix", name: "k", hardRevision: 7, softRevision: 8, softMs: 9 },
 ];
@@ -111,7 +116,7 @@ describe("snapshot chunks", () => {
   it("are decoded as they were encoded", () => {
     fc.assert(
       fc.property(fc.array(entries, { maxLength: 5 }), fc.array(records, { maxLength: 5 }), (some, remembered) => {
-        const chunk = { state: STATE, entries: some, idempotency: remembered, marks: MARKS };
+        const chunk = { state: STATE, entries: some, idempotency: remembered, shardMetadata: MARKS };
         expect(decodeSnapshotChunk(encodeSnapshotChunk(chunk))).toEqual(chunk);
       }),
     );
@@ -125,7 +130,12 @@ describe("snapshot chunks", () => {
     ["records with the widest texts", { entries: [], idempotency: almostFull(WIDE_RECORD, idempotencyRecordBytes) }],
   ])("stay below the limit if they end at the target size: %s", (_what, { entries, idempotency }) => {
     const largest = { ...WIDE_ENTRY, value: new Uint8Array(VALUE_BYTES_MAX) };
-    const bytes = encodeSnapshotChunk({ state: WIDE_STATE, entries: [...entries, largest], idempotency, marks: [] });
+    const bytes = encodeSnapshotChunk({
+      state: WIDE_STATE,
+      entries: [...entries, largest],
+      idempotency,
+      shardMetadata: [],
+    });
     expect(bytes.byteLength).toBeGreaterThan(VALUE_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_TARGET / 2);
     expect(bytes.byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
   });
@@ -133,22 +143,23 @@ describe("snapshot chunks", () => {
   it("stay below the limit with the largest outcome at the end, or with marks of the longest names", () => {
     const idempotency = [...almostFull(WIDE_RECORD, idempotencyRecordBytes), { ...WIDE_RECORD, outcome: WIDE_OUTCOME }];
     expect(bytesReturned(WIDE_OUTCOME)).toBe(VALUE_BYTES_MAX);
-    const records = encodeSnapshotChunk({ state: WIDE_STATE, entries: [], idempotency, marks: [] });
+    const records = encodeSnapshotChunk({ state: WIDE_STATE, entries: [], idempotency, shardMetadata: [] });
     expect(records.byteLength).toBeGreaterThan(VALUE_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_TARGET / 2);
-    const mark: Mark = {
+    const mark: MetadataRecord = {
       kind: "prefix",
       name: WIDE_KEY,
       hardRevision: 2 ** 50,
       softRevision: 2 ** 50,
       softMs: 2 ** 50,
     };
-    const marks = encodeSnapshotChunk({
+    const shardMetadata = encodeSnapshotChunk({
       state: WIDE_STATE,
       entries: [],
       idempotency: [],
-      marks: almostFull(mark, markBytes),
+      shardMetadata: almostFull(mark, metadataRecordBytes),
     });
-    for (const { byteLength } of [records, marks]) expect(byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
+    for (const { byteLength } of [records, shardMetadata])
+      expect(byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
   });
 
   it("have a fixed encoding", () => {
@@ -167,7 +178,7 @@ describe("snapshot chunks", () => {
       state: STATE,
       entries: [entry, entryOf("k", 0)],
       idempotency: [{ ...record, outcome: { kind: "not_found" } as const }],
-      marks: MARKS,
+      shardMetadata: MARKS,
     };
     const wire = [
       [9, 1_800_000_000_000, 3, 300, 1, [[1, 4, 1, [[9, 4]], "a"]], [["", 3, 300, 0]], 5, [0, 9]],
@@ -195,13 +206,23 @@ describe("snapshot chunks", () => {
   });
 
   it("are refused above the limit, by sender and receiver", () => {
-    const chunk = { state: STATE, entries: [entryOf("a", SNAPSHOT_CHUNK_BYTES_MAX)], idempotency: [], marks: [] };
+    const chunk = {
+      state: STATE,
+      entries: [entryOf("a", SNAPSHOT_CHUNK_BYTES_MAX)],
+      idempotency: [],
+      shardMetadata: [],
+    };
     expect(() => encodeSnapshotChunk(chunk)).toThrow(RangeError);
     expect(() => decodeSnapshotChunk(new Uint8Array(SNAPSHOT_CHUNK_BYTES_MAX + 1))).toThrow(MalformedBytesError);
   });
 
   it("are refused when truncated anywhere", () => {
-    const bytes = encodeSnapshotChunk({ state: STATE, entries: [entryOf("a", 10)], idempotency: [], marks: [] });
+    const bytes = encodeSnapshotChunk({
+      state: STATE,
+      entries: [entryOf("a", 10)],
+      idempotency: [],
+      shardMetadata: [],
+    });
     for (let length = 0; length < bytes.length; length += 1) {
       expect(() => decodeSnapshotChunk(bytes.subarray(0, length))).toThrow(MalformedBytesError);
     }
@@ -210,7 +231,9 @@ describe("snapshot chunks", () => {
   it("throw one of the two decoding errors and no other if they are truncated, altered or random", () => {
     const chunks = fc
       .tuple(fc.array(entries, { maxLength: 3 }), fc.array(records, { maxLength: 3 }))
-      .map(([some, idempotency]) => encodeSnapshotChunk({ state: STATE, entries: some, idempotency, marks: [] }));
+      .map(([some, idempotency]) =>
+        encodeSnapshotChunk({ state: STATE, entries: some, idempotency, shardMetadata: [] }),
+      );
     const garbage = fc
       .uint8Array({ maxLength: 64 })
       .map((bytes) => Uint8Array.from([SNAPSHOT_CODEC_VERSION, ...bytes]));
@@ -233,7 +256,7 @@ describe("snapshot chunks", () => {
   });
 
   it("are refused when their version is unknown", () => {
-    const bytes = encodeSnapshotChunk({ state: STATE, entries: [], idempotency: [], marks: [] });
+    const bytes = encodeSnapshotChunk({ state: STATE, entries: [], idempotency: [], shardMetadata: [] });
     bytes[0] = SNAPSHOT_CODEC_VERSION + 1;
     expect(() => decodeSnapshotChunk(bytes)).toThrow(UnknownCodecVersionError);
   });

@@ -157,7 +157,7 @@ describe("determinism", () => {
         expect(follower.store.state).toEqual(leader.state);
         expect(follower.store.stateHash()).toBe(leader.stateHash());
         const byName = (store: Store) =>
-          [...store.marks.all()].sort((a, b) => (a.kind + a.name < b.kind + b.name ? -1 : 1));
+          [...store.shardMetadata.all()].sort((a, b) => (a.kind + a.name < b.kind + b.name ? -1 : 1));
         expect(byName(follower.store)).toEqual(byName(leader));
       }),
       { numRuns: RUNS },

@@ -215,7 +215,7 @@ describe("softening", () => {
     const seen = store.read(SLOT, "a", 0);
     expect(apply(START_MS + 9, softening)).toEqual([{ kind: "reclaimed", rows: 1 }]);
     apply(START_MS + 9, { kind: "forget_purges", revision: store.revision });
-    expect(store.marks.purges).toBe(0);
+    expect(store.shardMetadata.purges).toBe(0);
     expect(store.read(SLOT, "a", 0)).toEqual(seen);
     expect(seen?.extras?.staleMs).toBe(START_MS + 5);
     // Twice has the effect of once.
@@ -311,7 +311,7 @@ describe("checkpoints", () => {
       records: () => [],
       heads: () => [],
       headsAfter: () => [],
-      marks: () => [],
+      shardMetadata: () => [],
       entry(slot: number, key: string) {
         reads += 1;
         return table.entry(slot, key);

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { compareBytes, type Place, type Row } from "../../../durable/storage/lsm/row.ts";
+import { type BlockAddress, compareBytes, type Row } from "../../../durable/storage/lsm/row.ts";
 import type { BlockStorage } from "../../../durable/storage/lsm/segment.ts";
 import { type Run, Tree, type TreeLimits } from "../../../durable/storage/lsm/tree.ts";
 
@@ -39,7 +39,7 @@ class Disk implements BlockStorage {
     this.content.set(segment, blocks.set(block, new Uint8Array(bytes)));
   }
 
-  read({ id: segment, page: block, start, length }: Place): Uint8Array {
+  read({ id: segment, page: block, start, length }: BlockAddress): Uint8Array {
     this.reads += 1;
     const bytes = this.content.get(segment)?.get(block);
     if (bytes === undefined) throw new Error(`block ${block} of segment ${segment} does not exist`);

@@ -24,7 +24,7 @@ describe("a draft", () => {
     draft.noteChange("b", 9);
     expect([draft.peek(SLOT, "a"), draft.sizeOf(SLOT, "a")]).toMatchObject([{ value: { length: 6 } }, 6]);
     expect([shard.text("a"), shard.store.usage.bytes]).toEqual(["one", state.bytes]);
-    expect(draft.marks.changes.mayHaveChangedSince("b", 8)).toBe(false);
+    expect(draft.shardMetadata.changes.mayHaveChangedSince("b", 8)).toBe(false);
   });
 
   it("changes the store like the same changes without a draft", () => {
@@ -32,7 +32,10 @@ describe("a draft", () => {
     rewrite("even longer");
     draft.noteChange("b", 9);
     draft.commit();
-    expect([shard.text("a"), shard.store.marks.changes.mayHaveChangedSince("b", 8)]).toEqual(["even longer", true]);
+    expect([shard.text("a"), shard.store.shardMetadata.changes.mayHaveChangedSince("b", 8)]).toEqual([
+      "even longer",
+      true,
+    ]);
     const other = new OneShard();
     other.do(put("a", "even longer"));
     expect(shard.store.state.bytes).toBe(other.store.state.bytes);

@@ -29,7 +29,7 @@ export type Body = string | Uint8Array | ReadableStream<Uint8Array>;
 
 export function setUp(
   variables: Record<string, string> = {},
-  deps: Pick<Partial<AppDeps>, "readHealth" | "telemetry" | "l1" | "readTopology" | "loadProxy"> & {
+  deps: Pick<Partial<AppDeps>, "readHealth" | "telemetry" | "nearCache" | "readTopology" | "loadProxy"> & {
     consoleFiles?: string;
   } = {},
 ) {

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { SweepRecord } from "../../../durable/wire/health-protocol.ts";
+import type { HealthCheckRecord } from "../../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
@@ -12,11 +12,11 @@ import { buildTopology, type Topology } from "../../../routing/topology/topology
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import {
+  HEALTH_CHECK_SHARDS_MAX,
+  type HealthCheckPorts,
+  healthCheck,
   REPLACE_COOLDOWN_MS,
-  SWEEP_SHARDS_MAX,
-  type SweepPorts,
   successorRegion,
-  sweep,
   WIPES_MAX,
 } from "../../../worker/health-check/health-check.ts";
 import { type Replacement, SEPARATIONS_MAX } from "../../../worker/health-check/separation.ts";
@@ -25,10 +25,10 @@ import { ShardGroup, T } from "../durable/shard-group.ts";
 const MINUTE_MS = 60_000;
 const REGIONS = ["weur", "enam", "apac"] as const;
 
-class Cluster implements SweepPorts {
+class Cluster implements HealthCheckPorts {
   nowMs = 1_700_000_000_000;
   document: Topology;
-  kept: SweepRecord | undefined;
+  kept: HealthCheckRecord | undefined;
   /** Names of replicas that answer no call, and of those that only the sweep cannot reach. */
   readonly down = new Set<string>();
   readonly hidden = new Set<string>();
@@ -59,19 +59,19 @@ class Cluster implements SweepPorts {
     return (new TopologyView(this.document).shard(shard)?.replicas ?? []).map(({ name }) => name);
   }
 
-  async sweep(replaceAfterMs = 0, afterMs = 0): Promise<SweepRecord> {
+  async healthCheck(replaceAfterMs = 0, afterMs = 0): Promise<HealthCheckRecord> {
     this.nowMs += afterMs;
-    return sweep(this, { replaceAfterMs });
+    return healthCheck(this, { replaceAfterMs });
   }
 
   now = () => this.nowMs;
   topology = async () => this.document;
   lastRecord = async () => this.kept;
-  record = async (record: SweepRecord) => {
+  record = async (record: HealthCheckRecord) => {
     this.kept = record;
   };
 
-  status: SweepPorts["status"] = async ({ name }) => {
+  status: HealthCheckPorts["status"] = async ({ name }) => {
     this.asked.push(name);
     if (this.down.has(name) || this.hidden.has(name)) return undefined;
     const view = new TopologyView(this.document).shards.find(({ replicas }) =>
@@ -86,9 +86,9 @@ class Cluster implements SweepPorts {
     return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;
   };
 
-  reaches: SweepPorts["reaches"] = async (witness, member) => {
+  reaches: HealthCheckPorts["reaches"] = async (probe, member) => {
     const shard = new TopologyView(this.document).shards.find(({ replicas }) =>
-      replicas.some(({ name }) => name === witness.name),
+      replicas.some(({ name }) => name === probe.name),
     );
     const name = shard?.replicas.find((replica) => memberId(replica) === member)?.name ?? "";
     return !this.down.has(name);
@@ -99,7 +99,7 @@ class Cluster implements SweepPorts {
   readonly wipeCalls: string[] = [];
   isDirectoryDown = false;
 
-  wipe: SweepPorts["wipe"] = async ({ name }, epoch) => {
+  wipe: HealthCheckPorts["wipe"] = async ({ name }, epoch) => {
     expect(epoch).toBeLessThanOrEqual(this.document.epoch);
     this.wipeCalls.push(name);
     if (this.down.has(name)) return false;
@@ -107,19 +107,19 @@ class Cluster implements SweepPorts {
     return true;
   };
 
-  settleWiped: SweepPorts["settleWiped"] = async (wiped) => {
+  settleWiped: HealthCheckPorts["settleWiped"] = async (wiped) => {
     if (this.isDirectoryDown) throw new Error("no way to the Directory");
     this.document = withWiped(this.document, wiped);
   };
 
   /** For each wake-up call: the moving slots in its topology. */
-  readonly roused: number[][] = [];
+  readonly wokenSources: number[][] = [];
 
-  rouse: SweepPorts["rouse"] = async ({ moves = [], cancelled = [] }) => {
-    this.roused.push([...moves, ...cancelled].map(({ slot }) => slot));
+  wakeUp: HealthCheckPorts["wakeUp"] = async ({ moves = [], cancelled = [] }) => {
+    this.wokenSources.push([...moves, ...cancelled].map(({ slot }) => slot));
   };
 
-  replace: SweepPorts["replace"] = async (lost, epoch) => {
+  replace: HealthCheckPorts["replace"] = async (lost, epoch) => {
     const changed = changedTopology(this.document, { kind: "replace_replica", ...lost });
     if (this.refusesChanges || epoch !== this.document.epoch || !changed.ok) return undefined;
     this.replaced.push(lost);
@@ -131,15 +131,15 @@ class Cluster implements SweepPorts {
 describe("a sweep", () => {
   test("wakes the shards that have slots to give away, and none if no slot moves", async () => {
     const cluster = new Cluster();
-    await cluster.sweep();
-    expect(cluster.roused).toEqual([]);
+    await cluster.healthCheck();
+    expect(cluster.wokenSources).toEqual([]);
     const slot = cluster.document.slots.indexOf(1);
     cluster.document = { ...cluster.document, moves: [{ slot, from: 1, to: 0, epoch: 0 }] };
-    await cluster.sweep();
-    expect(cluster.roused).toEqual([[slot]]);
+    await cluster.healthCheck();
+    expect(cluster.wokenSources).toEqual([[slot]]);
     cluster.document = { ...cluster.document, moves: undefined, cancelled: [{ slot, from: 1, to: 0, epoch: 0 }] };
-    await cluster.sweep();
-    expect(cluster.roused).toEqual([[slot], [slot]]);
+    await cluster.healthCheck();
+    expect(cluster.wokenSources).toEqual([[slot], [slot]]);
   });
 
   test("wakes a shard that has an intent", async () => {
@@ -152,8 +152,8 @@ describe("a sweep", () => {
         told && { ...told, transactions: { intents: Number(cluster.names(1).includes(replica.name)), records: 0 } }
       );
     };
-    cluster.rouse = async (_, others) => void woken.push(...others);
-    await cluster.sweep();
+    cluster.wakeUp = async (_, others) => void woken.push(...others);
+    await cluster.healthCheck();
     expect(woken).toEqual([1]);
   });
 
@@ -161,14 +161,14 @@ describe("a sweep", () => {
     const cluster = new Cluster();
     const [name = ""] = cluster.names(1);
     cluster.differing.add(name);
-    expect((await cluster.sweep()).diverged).toEqual([{ shard: 1, index: 7, differing: [name] }]);
+    expect((await cluster.healthCheck()).diverged).toEqual([{ shard: 1, index: 7, differing: [name] }]);
     cluster.differing.clear();
-    expect((await cluster.sweep()).diverged).toEqual([]);
+    expect((await cluster.healthCheck()).diverged).toEqual([]);
   });
 
   test("finds nothing if all replicas answer and vote, and records that", async () => {
     const cluster = new Cluster();
-    expect(await cluster.sweep()).toEqual({
+    expect(await cluster.healthCheck()).toEqual({
       atMs: cluster.nowMs,
       epoch: 0,
       nextShard: 0,
@@ -183,37 +183,43 @@ describe("a sweep", () => {
     const cluster = new Cluster();
     const [, name = ""] = cluster.names(1);
     cluster.down.add(name);
-    const { atMs } = await cluster.sweep();
-    const again = await cluster.sweep(0, MINUTE_MS);
+    const { atMs } = await cluster.healthCheck();
+    const again = await cluster.healthCheck(0, MINUTE_MS);
     expect(again.unreachable).toEqual([{ shard: 1, name, sinceMs: atMs }]);
     expect(again.underReplicated).toEqual([{ shard: 1, missing: [name] }]);
     cluster.down.clear();
-    expect((await cluster.sweep(0, MINUTE_MS)).unreachable).toEqual([]);
+    expect((await cluster.healthCheck(0, MINUTE_MS)).unreachable).toEqual([]);
     cluster.down.add(name);
-    const later = await cluster.sweep(0, MINUTE_MS);
+    const later = await cluster.healthCheck(0, MINUTE_MS);
     expect(later.unreachable).toEqual([{ shard: 1, name, sinceMs: later.atMs }]);
   });
 
   test("counts a shard as under-replicated until its new replica votes", async () => {
     const cluster = new Cluster();
     cluster.learners.set(0, new Set(["2.1"]));
-    expect(await cluster.sweep()).toMatchObject({
+    expect(await cluster.healthCheck()).toMatchObject({
       unreachable: [],
       underReplicated: [{ shard: 0, missing: [cluster.names(0)[2]] }],
     });
   });
 
   test("checks a limited number of shards, continues after the last one, and keeps the earlier findings", async () => {
-    const shards = SWEEP_SHARDS_MAX + 30;
+    const shards = HEALTH_CHECK_SHARDS_MAX + 30;
     const cluster = new Cluster(shards);
     const [name = ""] = cluster.names(3);
     cluster.down.add(name);
-    expect(await cluster.sweep()).toMatchObject({ nextShard: SWEEP_SHARDS_MAX, underReplicated: [{ shard: 3 }] });
-    expect(cluster.asked).toHaveLength(3 * SWEEP_SHARDS_MAX);
+    expect(await cluster.healthCheck()).toMatchObject({
+      nextShard: HEALTH_CHECK_SHARDS_MAX,
+      underReplicated: [{ shard: 3 }],
+    });
+    expect(cluster.asked).toHaveLength(3 * HEALTH_CHECK_SHARDS_MAX);
     cluster.asked.length = 0;
-    const second = await cluster.sweep();
-    expect(second).toMatchObject({ nextShard: (2 * SWEEP_SHARDS_MAX) % shards, underReplicated: [{ shard: 3 }] });
-    expect(new Set(cluster.asked).size).toBe(3 * SWEEP_SHARDS_MAX);
+    const second = await cluster.healthCheck();
+    expect(second).toMatchObject({
+      nextShard: (2 * HEALTH_CHECK_SHARDS_MAX) % shards,
+      underReplicated: [{ shard: 3 }],
+    });
+    expect(new Set(cluster.asked).size).toBe(3 * HEALTH_CHECK_SHARDS_MAX);
     // Two sweeps together have checked every shard.
     expect(cluster.asked).toContain(cluster.names(shards - 1)[0]);
   });
@@ -225,8 +231,8 @@ describe("replacement", () => {
   test("is off unless `replaceAfterMs` is set", async () => {
     const cluster = new Cluster();
     cluster.down.add(cluster.names(0)[1] ?? "");
-    await cluster.sweep();
-    await cluster.sweep(0, 365 * 24 * 60 * MINUTE_MS);
+    await cluster.healthCheck();
+    await cluster.healthCheck(0, 365 * 24 * 60 * MINUTE_MS);
     expect(cluster.replaced).toEqual([]);
   });
 
@@ -234,27 +240,27 @@ describe("replacement", () => {
     const cluster = new Cluster();
     const [, name = ""] = cluster.names(0);
     cluster.down.add(name);
-    await cluster.sweep(AFTER_MS);
-    await cluster.sweep(AFTER_MS, AFTER_MS - 1);
+    await cluster.healthCheck(AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, AFTER_MS - 1);
     expect(cluster.replaced).toEqual([]);
-    const record = await cluster.sweep(AFTER_MS, 1);
+    const record = await cluster.healthCheck(AFTER_MS, 1);
     expect(cluster.replaced).toEqual([{ shard: 0, replica: 1, region: expect.any(String) }]);
     expect(record.replaced).toEqual({ atMs: cluster.nowMs, name, epoch: 1 });
     expect(cluster.names(0)).not.toContain(name);
     cluster.learners.set(0, new Set(["1.2"]));
-    expect((await cluster.sweep(AFTER_MS, MINUTE_MS)).underReplicated).toHaveLength(1);
+    expect((await cluster.healthCheck(AFTER_MS, MINUTE_MS)).underReplicated).toHaveLength(1);
     cluster.learners.clear();
-    expect(await cluster.sweep(AFTER_MS, MINUTE_MS)).toMatchObject({ underReplicated: [], unreachable: [] });
+    expect(await cluster.healthCheck(AFTER_MS, MINUTE_MS)).toMatchObject({ underReplicated: [], unreachable: [] });
   });
 
   test("happens one at a time, with a pause in between", async () => {
     const cluster = new Cluster();
     for (const shard of [0, 1]) cluster.down.add(cluster.names(shard)[2] ?? "");
-    await cluster.sweep(AFTER_MS);
-    await cluster.sweep(AFTER_MS, AFTER_MS);
-    await cluster.sweep(AFTER_MS, REPLACE_COOLDOWN_MS - 1);
+    await cluster.healthCheck(AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, REPLACE_COOLDOWN_MS - 1);
     expect(cluster.replaced).toHaveLength(1);
-    await cluster.sweep(AFTER_MS, 1);
+    await cluster.healthCheck(AFTER_MS, 1);
     expect(cluster.replaced).toHaveLength(2);
   });
 
@@ -262,16 +268,16 @@ describe("replacement", () => {
     const cluster = new Cluster(1);
     const [first = "", second = ""] = cluster.names(0);
     cluster.down.add(first).add(second);
-    await cluster.sweep(AFTER_MS);
-    await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    await cluster.healthCheck(AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, 2 * AFTER_MS);
     expect(cluster.replaced).toEqual([]);
     cluster.down.delete(second);
     cluster.learners.set(0, new Set(["1.1"]));
-    await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, 2 * AFTER_MS);
     // Two replicas answer, but only one of them is among the two voters.
     expect(cluster.replaced).toEqual([]);
     cluster.learners.clear();
-    await cluster.sweep(AFTER_MS, MINUTE_MS);
+    await cluster.healthCheck(AFTER_MS, MINUTE_MS);
     expect(cluster.replaced).toHaveLength(1);
   });
 
@@ -285,14 +291,14 @@ describe("replacement", () => {
     const [, , , fourth = ""] = (new TopologyView(grown.topology).shards[0]?.replicas ?? []).map(({ name }) => name);
     cluster.voters = (grown.topology.shards[0]?.replicas ?? []).map(memberId);
     for (const name of cluster.names(0).slice(0, 2)) cluster.down.add(name);
-    await cluster.sweep(MINUTE_MS);
+    await cluster.healthCheck(MINUTE_MS);
     cluster.down.add(fourth);
-    await cluster.sweep(MINUTE_MS, MINUTE_MS);
+    await cluster.healthCheck(MINUTE_MS, MINUTE_MS);
     expect(cluster.replaced).toEqual([]);
     cluster.down.delete(fourth);
-    await cluster.sweep(MINUTE_MS, MINUTE_MS);
+    await cluster.healthCheck(MINUTE_MS, MINUTE_MS);
     expect(cluster.replaced.map(({ replica }) => replica)).toEqual([0]);
-    await cluster.sweep(MINUTE_MS, REPLACE_COOLDOWN_MS);
+    await cluster.healthCheck(MINUTE_MS, REPLACE_COOLDOWN_MS);
     expect(cluster.replaced.map(({ replica }) => replica)).toEqual([0, 1]);
   });
 
@@ -300,8 +306,8 @@ describe("replacement", () => {
     const cluster = new Cluster();
     const [name = ""] = cluster.names(0);
     cluster.hidden.add(name);
-    await cluster.sweep(AFTER_MS);
-    const record = await cluster.sweep(AFTER_MS, 2 * AFTER_MS);
+    await cluster.healthCheck(AFTER_MS);
+    const record = await cluster.healthCheck(AFTER_MS, 2 * AFTER_MS);
     expect(cluster.replaced).toEqual([]);
     expect(record.unreachable).toHaveLength(1);
   });
@@ -310,10 +316,10 @@ describe("replacement", () => {
     const cluster = new Cluster();
     cluster.down.add(cluster.names(0)[1] ?? "");
     cluster.refusesChanges = true;
-    await cluster.sweep(AFTER_MS);
-    expect((await cluster.sweep(AFTER_MS, AFTER_MS)).replaced).toBeUndefined();
+    await cluster.healthCheck(AFTER_MS);
+    expect((await cluster.healthCheck(AFTER_MS, AFTER_MS)).replaced).toBeUndefined();
     cluster.refusesChanges = false;
-    expect((await cluster.sweep(AFTER_MS, MINUTE_MS)).replaced).toBeDefined();
+    expect((await cluster.healthCheck(AFTER_MS, MINUTE_MS)).replaced).toBeDefined();
   });
 
   test("never flaps: each successor gets the full time before it may be replaced", () => {
@@ -327,7 +333,7 @@ describe("replacement", () => {
           if (!cluster.down.delete(name)) cluster.down.add(name);
           const before = cluster.replaced.length;
           const known = cluster.kept?.unreachable ?? [];
-          const record = await cluster.sweep(AFTER_MS, afterMs);
+          const record = await cluster.healthCheck(AFTER_MS, afterMs);
           expect(cluster.replaced.length - before).toBeLessThanOrEqual(1);
           if (cluster.replaced.length === before) continue;
           times.push(cluster.nowMs);
@@ -371,10 +377,10 @@ describe("voters that share an isolate", () => {
   test("are placed again one at a time, after the cool-down, never the leader, and at last beside the home", async () => {
     const cluster = new Cluster(1, ["weur"]);
     cluster.isolateOf = () => "shared";
-    await cluster.sweep();
-    await cluster.sweep(0, REPLACE_COOLDOWN_MS - 1);
+    await cluster.healthCheck();
+    await cluster.healthCheck(0, REPLACE_COOLDOWN_MS - 1);
     expect(cluster.replaced).toEqual([{ shard: 0, replica: 2, region: "weur" }]);
-    for (let sweeps = 0; sweeps < 2 * SEPARATIONS_MAX; sweeps++) await cluster.sweep(0, REPLACE_COOLDOWN_MS);
+    for (let sweeps = 0; sweeps < 2 * SEPARATIONS_MAX; sweeps++) await cluster.healthCheck(0, REPLACE_COOLDOWN_MS);
     expect(cluster.replaced).toHaveLength(SEPARATIONS_MAX);
     expect(cluster.replaced.map(({ replica }) => replica)).not.toContain(0);
     expect(cluster.replaced.at(-1)?.region).toBe("eeur");
@@ -384,10 +390,10 @@ describe("voters that share an isolate", () => {
     const cluster = new Cluster(1, ["weur"]);
     cluster.isolateOf = (name) => (name.endsWith(":g1") ? "shared" : name);
     cluster.down.add(cluster.names(0)[1] ?? "");
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.replaced).toEqual([]);
     cluster.down.clear();
-    for (let sweeps = 0; sweeps < 5; sweeps++) await cluster.sweep(0, REPLACE_COOLDOWN_MS);
+    for (let sweeps = 0; sweeps < 5; sweeps++) await cluster.healthCheck(0, REPLACE_COOLDOWN_MS);
     expect(cluster.replaced.map(({ replica }) => replica)).toEqual([2, 1]);
     expect(cluster.kept?.separated).toEqual([{ shard: 0, times: 2 }]);
   });
@@ -433,11 +439,11 @@ describe("objects of a shard that was removed", () => {
   test("are wiped once and taken off the list", async () => {
     const cluster = without(3, 2);
     const { epoch } = cluster.document;
-    expect((await cluster.sweep()).unwiped).toBeUndefined();
+    expect((await cluster.healthCheck()).unwiped).toBeUndefined();
     expect([...cluster.wiped]).toEqual(named(2));
     expect(cluster.document).toMatchObject({ epoch: epoch + 1 });
     expect(cluster.document.retired).toBeUndefined();
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.wipeCalls).toHaveLength(3);
   });
 
@@ -445,20 +451,20 @@ describe("objects of a shard that was removed", () => {
     const cluster = without(3, 2);
     const [, lost = ""] = named(2);
     cluster.down.add(lost);
-    expect((await cluster.sweep()).unwiped).toBe(1);
+    expect((await cluster.healthCheck()).unwiped).toBe(1);
     expect(cluster.document.retired?.[0]?.replicas.map(({ replica }) => replica)).toEqual([1]);
     cluster.down.clear();
-    expect((await cluster.sweep()).unwiped).toBeUndefined();
+    expect((await cluster.healthCheck()).unwiped).toBeUndefined();
     expect(cluster.wiped.has(lost)).toBe(true);
   });
 
   test("are wiped again if the Directory died before it learned of it", async () => {
     const cluster = without(3, 2);
     cluster.isDirectoryDown = true;
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.document.retired?.[0]?.replicas).toHaveLength(3);
     cluster.isDirectoryDown = false;
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.document.retired).toBeUndefined();
     expect(cluster.wipeCalls).toEqual([...named(2), ...named(2)]);
   });
@@ -466,11 +472,11 @@ describe("objects of a shard that was removed", () => {
   test("take turns, so that unreachable objects do not keep others from being wiped", async () => {
     const cluster = without(9, 1, 2, 3, 4, 5, 6, 7);
     for (const shard of [1, 2, 3, 4, 5, 6]) for (const name of named(shard)) cluster.down.add(name);
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.wipeCalls).toHaveLength(WIPES_MAX);
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect([...cluster.wiped].sort()).toEqual(named(7));
-    for (let sweeps = 0; sweeps < 3; sweeps++) await cluster.sweep();
+    for (let sweeps = 0; sweeps < 3; sweeps++) await cluster.healthCheck();
     expect(new Set(cluster.wipeCalls)).toEqual(new Set([1, 2, 3, 4, 5, 6, 7].flatMap(named)));
   });
 });
@@ -486,8 +492,8 @@ describe("a replaced replica", () => {
 
   test("is wiped once and leaves the topology", async () => {
     const { cluster, old } = replaced();
-    await cluster.sweep();
-    await cluster.sweep();
+    await cluster.healthCheck();
+    await cluster.healthCheck();
     expect(cluster.wipeCalls).toEqual([old]);
     expect(cluster.document.shards[0]).toMatchObject({ since: 1 });
     expect(cluster.document.shards[0]).not.toHaveProperty("former");
@@ -500,17 +506,17 @@ describe("a replaced replica", () => {
   ])("stays while one listed replica %s", async (_, report) => {
     const { cluster, kept } = replaced();
     cluster.reports = (name) => ({ isSettled: true, ...(name === kept ? report : {}) });
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.wipeCalls).toEqual([]);
   });
 
   test("stays while a listed replica does not answer, and is listed until it answers itself", async () => {
     const { cluster, old, kept } = replaced();
     cluster.down.add(kept).add(old);
-    await cluster.sweep();
+    await cluster.healthCheck();
     expect(cluster.wipeCalls).toEqual([]);
     cluster.down.delete(kept);
-    expect((await cluster.sweep()).unwiped).toBe(1);
+    expect((await cluster.healthCheck()).unwiped).toBe(1);
     expect(cluster.document.shards[0]?.former).toHaveLength(1);
   });
 });

@@ -44,20 +44,20 @@ test("beside the voters, it asks them, and gets no read replica", async () => {
 test("a replica answers it with the first regions, and later with the topology that lists them", async () => {
   await put("k", "value");
   const { name } = shardOf("k").replicas[0] ?? { name: "" };
-  const report = async (founded: EdgeReport["founded"]): Promise<ReportReply> => {
+  const report = async (bootstrapped: EdgeReport["bootstrapped"]): Promise<ReportReply> => {
     const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf("k"), key: "k", level: "eventual" };
-    return unpack(await stubOf(name).ask("read", pack({ ...request, edge: { calls: {}, founded } })));
+    return unpack(await stubOf(name).ask("read", pack({ ...request, edge: { calls: {}, bootstrapped } })));
   };
   const first = { regions: ["weur", "weur", "weur"], leadsFromFirst: true } as const;
-  const edited: EdgeReport["founded"] = { regions: ["apac"] };
+  const edited: EdgeReport["bootstrapped"] = { regions: ["apac"] };
   // A new object first asks the Directory for the first variables.
   expect(
     await until(
       () => report(edited),
-      ({ founded }) => founded !== undefined,
+      ({ bootstrapped }) => bootstrapped !== undefined,
     ),
-  ).toMatchObject({ founded: first });
-  expect(await report(first)).not.toHaveProperty("founded");
+  ).toMatchObject({ bootstrapped: first });
+  expect(await report(first)).not.toHaveProperty("bootstrapped");
 
   const { shard } = shardOf("k");
   await jsonOf(

@@ -1,4 +1,4 @@
-// Hot keys through the Worker: what L1 answers, what it must not, and what it takes off the objects. The replicas of this
+// Hot keys through the Worker: what NearCache answers, what it must not, and what it takes off the objects. The replicas of this
 // project's configuration call a key hot at a rate that the tests reach in a moment (vitest.config.ts).
 
 import { reset } from "cloudflare:test";
@@ -30,13 +30,13 @@ async function put(key: string, body: string, headers: Record<string, string> = 
   return reply.headers.get("Halo-Bookmark") ?? "";
 }
 
-const isFromL1 = ({ servedBy }: Seen) => /, l1=[0-9]+$/.test(servedBy);
+const isFromNearCache = ({ servedBy }: Seen) => /, nearCache=[0-9]+$/.test(servedBy);
 
-/** Asks until L1 answers, which it does once the key is hot. */
+/** Asks until NearCache answers, which it does once the key is hot. */
 async function heat(key: string, level = "eventual"): Promise<Seen> {
   for (let asked = 0; asked < 2_000; asked += 20) {
     const seen = await Promise.all(Array.from({ length: 20 }, () => get(key, level)));
-    const found = seen.find(isFromL1);
+    const found = seen.find(isFromNearCache);
     if (found !== undefined) return found;
   }
   throw new Error(`${key} did not become hot`);
@@ -66,24 +66,26 @@ async function toldAsHot(key: string): Promise<void> {
 }
 
 describe("a hot key", () => {
-  test("is answered from L1 with its level, its age and its provenance", async () => {
+  test("is answered from NearCache with its level, its age and its provenance", async () => {
     await put("k", "v", { "Cache-Control": "max-age=60" });
     const seen = await heat("k");
     expect(seen).toMatchObject({ status: 200, text: "v", level: "eventual" });
-    expect(seen.servedBy).toMatch(/^shard=\d+, replica=\d+, role=(leader|follower), term=\d+, index=\d+, l1=\d+$/);
+    expect(seen.servedBy).toMatch(
+      /^shard=\d+, replica=\d+, role=(leader|follower), term=\d+, index=\d+, nearCache=\d+$/,
+    );
     const bounded = await heat("k", "bounded=900");
     expect(bounded).toMatchObject({ text: "v", level: "bounded" });
     await toldAsHot("k");
   });
 
-  test("is not answered from L1 for a strong read, for a bound of 0, nor for a session that has seen more", async () => {
+  test("is not answered from NearCache for a strong read, for a bound of 0, nor for a session that has seen more", async () => {
     await put("k", "v1");
     await heat("k");
     const bookmark = await put("{k}other", "elsewhere in the same shard");
     await heat("k");
     for (let at = 0; at < 20; at++) {
-      expect(isFromL1(await get("k", "strong"))).toBe(false);
-      expect(isFromL1(await get("k", "bounded=0"))).toBe(false);
+      expect(isFromNearCache(await get("k", "strong"))).toBe(false);
+      expect(isFromNearCache(await get("k", "bounded=0"))).toBe(false);
       expect((await get("k", "session", { "Halo-Bookmark": bookmark })).status).toBe(200);
     }
     const session = await heat("k", "session");
@@ -99,12 +101,12 @@ describe("a hot key", () => {
       expect(await get("k", "strong")).toMatchObject({ text: `v${at}` });
       await Promise.all(storm);
       const after = await get("k", "eventual");
-      // A follower may be behind; L1 is not: its copies from before the write are gone.
-      if (isFromL1(after)) expect(after.text).toBe(`v${at}`);
+      // A follower may be behind; NearCache is not: its copies from before the write are gone.
+      if (isFromNearCache(after)) expect(after.text).toBe(`v${at}`);
     }
   });
 
-  test("that was deleted or purged comes from L1 as gone", async () => {
+  test("that was deleted or purged comes from NearCache as gone", async () => {
     await put("k", "v", { "Cache-Tag": "t" });
     await heat("k");
     await ignore(await call("POST", "/v1/purge", { json: { tags: ["t"] } }));
@@ -129,7 +131,7 @@ describe("a hot key", () => {
     expect(denied.status).toBe(401);
   });
 
-  test("answers conditional reads and ranges from L1 as the shard would", async () => {
+  test("answers conditional reads and ranges from NearCache as the shard would", async () => {
     // If the copy has just expired, a follower that lacks the write must not answer instead.
     const own = { "Halo-Consistency": "session", "Halo-Bookmark": await put("k", "0123456789") };
     await heat("k");

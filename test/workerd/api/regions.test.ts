@@ -8,7 +8,7 @@ import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import { placeIn } from "../../../routing/regions/region-distance.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { costSchema, type RegionsView, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
-import { runSweep } from "../../../worker/health-check/run.ts";
+import { runHealthCheck } from "../../../worker/health-check/run.ts";
 import { readFrom, shardOf, stubOf, TOKEN, topologyView, until } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 
@@ -28,7 +28,7 @@ test("writes count for the region of their edge, also after the replicas have re
   const counted = await regions();
   expect(counted).toMatchObject({ home: "weur", homes: null, readReplicas: [], unanswered: [] });
   expect(counted.origins).toMatchObject([{ region: "oc", writes: { calls: 1 } }]);
-  await runSweep(env);
+  await runHealthCheck(env);
   for (const { name } of shardOf(KEY).replicas) await evictDurableObject(stubOf(name));
   expect((await regions()).origins).toMatchObject([{ region: "oc", writes: { calls: 1 } }]);
 });

@@ -236,7 +236,7 @@ describe("the guard", () => {
       "constructor",
       "fetch",
       "health",
-      "noteSweep",
+      "noteHealthCheck",
       "pauseBackground",
       "publish",
       "read",
@@ -258,9 +258,9 @@ describe("health", () => {
   test("is what edges have reported, and nothing of it is stored", async () => {
     await client.reportHealth({ reporter: "one", region: "weur", replicas: [dead] });
     await client.reportHealth({ reporter: "two", region: "enam", replicas: [] });
-    const { doubted, reporters } = await client.health();
+    const { suspected, reporters } = await client.health();
     expect(reporters).toBe(2);
-    expect(doubted).toMatchObject([{ name: dead.name, state: "dead", dead: 1, suspect: 0, regions: ["weur"] }]);
+    expect(suspected).toMatchObject([{ name: dead.name, state: "dead", dead: 1, suspect: 0, regions: ["weur"] }]);
     const stored = await runInDurableObject(directoryStub(), (_, state) => state.storage.list());
     expect([...stored.keys()]).toEqual([]);
   });
@@ -274,20 +274,20 @@ describe("health", () => {
       underReplicated: [{ shard: 0, missing: ["a"] }],
       diverged: [],
     };
-    await client.noteSweep(record);
+    await client.noteHealthCheck(record);
     await evictDurableObject(directoryStub());
-    expect(await client.health()).toEqual({ doubted: [], reporters: 0, sweep: record });
+    expect(await client.health()).toEqual({ suspected: [], reporters: 0, healthCheck: record });
     expect(await client.read()).toEqual(seedTopology());
   });
 
   test("keeps the newest of sweeps that overlap, and the newest replacement of any", async () => {
     const record = { epoch: 0, nextShard: 0, unreachable: [], underReplicated: [], diverged: [] };
     const replaced = { atMs: 6, name: "b", epoch: 1 };
-    await client.noteSweep({ ...record, atMs: 5, replaced: { atMs: 2, name: "a", epoch: 0 } });
-    await client.noteSweep({ ...record, atMs: 4, nextShard: 9, replaced });
-    expect((await client.health()).sweep).toEqual({ ...record, atMs: 5, replaced });
-    await client.noteSweep({ ...record, atMs: 7 });
-    expect((await client.health()).sweep).toEqual({ ...record, atMs: 7, replaced });
+    await client.noteHealthCheck({ ...record, atMs: 5, replaced: { atMs: 2, name: "a", epoch: 0 } });
+    await client.noteHealthCheck({ ...record, atMs: 4, nextShard: 9, replaced });
+    expect((await client.health()).healthCheck).toEqual({ ...record, atMs: 5, replaced });
+    await client.noteHealthCheck({ ...record, atMs: 7 });
+    expect((await client.health()).healthCheck).toEqual({ ...record, atMs: 7, replaced });
   });
 
   test("refuses what is no report", async () => {

@@ -5,7 +5,7 @@ import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
-import { type Foundation, foundationOf } from "../../../routing/topology/bootstrap-config.ts";
+import { type BootstrapConfig, bootstrapConfigOf } from "../../../routing/topology/bootstrap-config.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
@@ -13,31 +13,31 @@ import { put, request, shardOf, statusesOf, stubOf, TOKEN, text, until } from ".
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 const client = createDirectoryClient(env, bindings.HALO_CLUSTER);
-const shard = shardOf("founded");
+const shard = shardOf("bootstrapped");
 
 afterEach(async () => {
   await reset();
 });
 
-function variables(): Foundation {
+function variables(): BootstrapConfig {
   const config = clusterOf(objectSettings(env));
-  return foundationOf(config);
+  return bootstrapConfigOf(config);
 }
 
 /** As if the cluster had been founded with three shards. */
-function other(): Foundation {
+function other(): BootstrapConfig {
   return { ...variables(), weights: [1, 1, 1] };
 }
 
-function remembered(name: string): Promise<Foundation | undefined> {
+function remembered(name: string): Promise<BootstrapConfig | undefined> {
   return runInDurableObject(stubOf(name), (_: CacheReplica, { storage }: DurableObjectState) =>
-    storage.kv.get<Foundation>("foundation"),
+    storage.kv.get<BootstrapConfig>("bootstrapConfig"),
   );
 }
 
 test("objects and the Directory remember the variables with which they came to be", async () => {
   await until(
-    () => put("founded", "here"),
+    () => put("bootstrapped", "here"),
     ({ ok }) => ok,
   );
   for (const { name } of shard.replicas) {
@@ -53,20 +53,20 @@ test("objects and the Directory remember the variables with which they came to b
 
 test("a Worker whose variables are others is told which, by every object of before; put back, all is as it was", async () => {
   await until(
-    () => put("founded", "here"),
+    () => put("bootstrapped", "here"),
     ({ ok }) => ok,
   );
-  const set = async (foundation: Foundation) => {
+  const set = async (bootstrapConfig: BootstrapConfig) => {
     for (const { name } of shard.replicas) {
       await runInDurableObject(stubOf(name), (_: CacheReplica, { storage }: DurableObjectState) => {
-        storage.kv.put("foundation", foundation);
+        storage.kv.put("bootstrapConfig", bootstrapConfig);
       });
     }
     await evictAllDurableObjects();
   };
   await set(other());
   for (const method of ["GET", "PUT", "DELETE"]) {
-    const reply = await request(method, "founded", method === "PUT" ? { body: "lost" } : {});
+    const reply = await request(method, "bootstrapped", method === "PUT" ? { body: "lost" } : {});
     expect(reply.status).toBe(500);
     expect(await reply.json()).toMatchObject({
       type: "/problems/misconfigured",
@@ -78,7 +78,7 @@ test("a Worker whose variables are others is told which, by every object of befo
   await set(variables());
   expect(
     await until(
-      () => text("founded"),
+      () => text("bootstrapped"),
       (found) => found !== 503,
     ),
   ).toBe("here");
@@ -88,7 +88,7 @@ test("an object that comes to be by edited variables learns it from the Director
   await client.bootstrap(other());
   // Nothing that is acknowledged here would ever be found again.
   const replies = await Promise.all(
-    ["PUT", "GET", "PUT"].map((method) => request(method, "founded", method === "PUT" ? { body: "lost" } : {})),
+    ["PUT", "GET", "PUT"].map((method) => request(method, "bootstrapped", method === "PUT" ? { body: "lost" } : {})),
   );
   expect(replies.map(({ status }) => status)).toEqual([500, 500, 500]);
   expect(await replies[0]?.json()).toMatchObject({ type: "/problems/misconfigured" });
@@ -104,11 +104,11 @@ test("the Directory goes on with the epoch 0 with which the cluster was founded"
 test("another home in the variables changes nothing, and operators see where the cluster was founded", async () => {
   await client.bootstrap({ ...variables(), regions: ["enam"] });
   await until(
-    () => put("founded", "here"),
+    () => put("bootstrapped", "here"),
     ({ ok }) => ok,
   );
   await evictAllDurableObjects();
-  expect(await text("founded")).toBe("here");
+  expect(await text("bootstrapped")).toBe("here");
   const reply = await SELF.fetch("https://halo.test/admin/v1/cluster", {
     headers: { Authorization: `Bearer ${TOKEN}` },
   });

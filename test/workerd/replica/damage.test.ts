@@ -78,7 +78,13 @@ describe("a replica whose storage is altered", () => {
         createdMs: 0,
         modifiedMs: 0,
       };
-      const rows = { markUpserts: [], markRemovals: [], upserts: [entry], removals: [], idempotencyUpserts: [] };
+      const rows = {
+        metadataUpserts: [],
+        metadataRemovals: [],
+        upserts: [entry],
+        removals: [],
+        idempotencyUpserts: [],
+      };
       replica.stageRows(rows);
       replica.saveCheckpoint(replica.checkpointState, replica.checkpointIndex);
     });

@@ -6,8 +6,8 @@ import { afterEach, expect, test } from "vitest";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { changeTopology } from "../../../durable/wire/stubs/topology-admin.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
-import { REPLACE_COOLDOWN_MS, type SweepPorts, sweep } from "../../../worker/health-check/health-check.ts";
-import { sweepPorts } from "../../../worker/health-check/ports.ts";
+import { type HealthCheckPorts, healthCheck, REPLACE_COOLDOWN_MS } from "../../../worker/health-check/health-check.ts";
+import { healthCheckPorts } from "../../../worker/health-check/ports.ts";
 import worker from "../../../worker/index.ts";
 import { put, request, shardOf, statusesOf, statusOf, TOKEN, text, topologyView, until } from "./cluster.ts";
 
@@ -36,7 +36,7 @@ test("a sweep by the cron trigger leaves groups asleep that have lost their memo
   await until(
     async () => {
       await runScheduled();
-      return (await directory.health()).sweep;
+      return (await directory.health()).healthCheck;
     },
     (record) => record?.unreachable.length === 0 && record.underReplicated.length === 0,
   );
@@ -54,7 +54,7 @@ test("a sweep by the cron trigger leaves groups asleep that have lost their memo
     );
   }
   const status = await SELF.fetch("https://halo.test/v1/status", { headers: { Authorization: `Bearer ${TOKEN}` } });
-  expect(await status.json()).toMatchObject({ health: { sweep: { underReplicated: [] } } });
+  expect(await status.json()).toMatchObject({ health: { healthCheck: { underReplicated: [] } } });
 });
 
 test("a replica that neither the sweep nor its group reaches is replaced, and its shard is whole again", async () => {
@@ -62,9 +62,9 @@ test("a replica that neither the sweep nor its group reaches is replaced, and it
   const shard = shardOf("{lost}");
   const [, lost] = shard.replicas;
   if (lost === undefined) throw new Error("a shard has three replicas");
-  const real = sweepPorts(bindings, bindings.HALO_CLUSTER);
+  const real = healthCheckPorts(bindings, bindings.HALO_CLUSTER);
   let nowMs = Date.now();
-  const ports: SweepPorts = {
+  const ports: HealthCheckPorts = {
     ...real,
     now: () => nowMs,
     // Without a deadline: nothing but the lost one may be missing, however busy the machine is.
@@ -77,19 +77,19 @@ test("a replica that neither the sweep nor its group reaches is replaced, and it
     },
   };
   const replaceAfterMs = 60_000;
-  expect(await sweep(ports, { replaceAfterMs })).toMatchObject({
+  expect(await healthCheck(ports, { replaceAfterMs })).toMatchObject({
     underReplicated: [{ shard: shard.shard, missing: [lost.name] }],
   });
   nowMs += replaceAfterMs;
   // It answers whoever makes the change, which is what a sweep looks for once more.
-  expect((await sweep({ ...ports, replace: real.replace }, { replaceAfterMs })).replaced).toBeUndefined();
+  expect((await healthCheck({ ...ports, replace: real.replace }, { replaceAfterMs })).replaced).toBeUndefined();
   const repaired = await until(
-    () => sweep(ports, { replaceAfterMs }),
+    () => healthCheck(ports, { replaceAfterMs }),
     ({ replaced }) => replaced !== undefined,
   );
   expect(repaired).toMatchObject({ replaced: { name: lost.name, epoch: 1 } });
   const whole = await until(
-    () => sweep(ports, { replaceAfterMs }),
+    () => healthCheck(ports, { replaceAfterMs }),
     ({ underReplicated }) => underReplicated.length === 0,
   );
   expect(whole.unreachable).toEqual([]);
@@ -102,5 +102,5 @@ test("a replica that neither the sweep nor its group reaches is replaced, and it
   expect(await text("{lost}/kept")).toBe("here");
   expect((await request("GET", "{lost}/kept")).status).toBe(200);
   nowMs += REPLACE_COOLDOWN_MS;
-  expect((await sweep(ports, { replaceAfterMs })).replaced).toMatchObject({ epoch: 1 });
+  expect((await healthCheck(ports, { replaceAfterMs })).replaced).toMatchObject({ epoch: 1 });
 });

@@ -6,11 +6,11 @@ import { afterAll, describe, expect, test } from "vitest";
 import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
-import { changeTopology, rouseSources } from "../../../durable/wire/stubs/topology-admin.ts";
+import { changeTopology, wakeSources } from "../../../durable/wire/stubs/topology-admin.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
-import { sweep } from "../../../worker/health-check/health-check.ts";
-import { sweepPorts } from "../../../worker/health-check/ports.ts";
+import { healthCheck } from "../../../worker/health-check/health-check.ts";
+import { healthCheckPorts } from "../../../worker/health-check/ports.ts";
 import { put, readFrom, shardOf, statusOf, stubOf, text, topologyView, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
@@ -40,7 +40,7 @@ async function remove(): Promise<number> {
     async () => {
       const topology = await directory.read();
       // On a busy machine, the source may not have answered when it was told of the move. Then a sweep tells it again.
-      await rouseSources(env, topology);
+      await wakeSources(env, topology);
       return topology.moves?.length ?? 0;
     },
     (pending) => pending === 0,
@@ -62,8 +62,8 @@ function stored(name: string): Promise<{ keys: readonly string[]; tables: readon
   }));
 }
 
-async function sweepOnce() {
-  return sweep(sweepPorts(bindings, bindings.HALO_CLUSTER), { replaceAfterMs: 0 });
+async function healthCheckOnce() {
+  return healthCheck(healthCheckPorts(bindings, bindings.HALO_CLUSTER), { replaceAfterMs: 0 });
 }
 
 async function failureOf(call: Promise<unknown>): Promise<string> {
@@ -123,7 +123,7 @@ describe("an object of a removed shard", () => {
 
   test("keeps nothing but the mark that says so, is nobody's peer, and sends routers on", async () => {
     const { epoch } = await directory.read();
-    await until(sweepOnce, ({ unwiped }) => unwiped === undefined);
+    await until(healthCheckOnce, ({ unwiped }) => unwiped === undefined);
     expect((await directory.read()).retired).toBeUndefined();
     await evictAllDurableObjects();
     for (const { name } of shard.replicas) {
@@ -155,9 +155,9 @@ test("a replaced voter keeps its data until its group has removed it, and then n
   await directory.publish(changed.topology, before.epoch);
   expect(await stubOf(name).retire(name, changed.topology.epoch)).toBe("refused");
 
-  await rouseSources(env, changed.topology, [number]);
+  await wakeSources(env, changed.topology, [number]);
   await until(
-    () => sweepOnce().then(() => directory.read()),
+    () => healthCheckOnce().then(() => directory.read()),
     ({ shards }) => shards.every(({ former }) => former === undefined),
   );
   await evictAllDurableObjects();

@@ -29,7 +29,7 @@ async function visit(): Promise<void> {
 }
 
 async function keysOfCopy(): Promise<number> {
-  return (await stubOf(name).copyStatus(name)).keys;
+  return (await stubOf(name).storedStandby(name)).keys;
 }
 
 test("has what was written before the alarm, also after it was taken out of memory", async () => {

@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Batch, Mutation } from "../../../durable/store/command.ts";
-import type { CheckpointReader, Mark } from "../../../durable/store/entry.ts";
+import type { CheckpointReader, MetadataRecord } from "../../../durable/store/entry.ts";
 import { PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
@@ -61,13 +61,13 @@ const FIRST = { slot: -1, key: "" };
 
 function contentOf(reader: CheckpointReader): unknown {
   const ranges = ["", "ns"].flatMap((namespace) => ["", "a", "\u0001"].flatMap((text) => rangesOf(namespace, text)));
-  const byName = (a: Mark, b: Mark) => (`${a.kind} ${a.name}` < `${b.kind} ${b.name}` ? -1 : 1);
+  const byName = (a: MetadataRecord, b: MetadataRecord) => (`${a.kind} ${a.name}` < `${b.kind} ${b.name}` ? -1 : 1);
   return {
     entries: KEYS.map((key) => reader.entry(slotOfTestKey(key), key)),
     records: KEYS.flatMap((key) => ["i", "j"].map((id) => reader.idempotency(slotOfTestKey(key), key, id))),
     heads: reader.headsAfter(FIRST, 1_000),
     ranges: ranges.map((range) => reader.heads(slotOfTestKey(""), range, 1_000)),
-    marks: [...reader.marks()].sort(byName),
+    shardMetadata: [...reader.shardMetadata()].sort(byName),
   };
 }
 
@@ -210,7 +210,7 @@ describe("rows written", () => {
 describe("a snapshot", () => {
   test("transfers entries with extras, outcomes, and more marks than fit into one part, in parts that receivers accept", async () => {
     const longKey = (index: number) => String(index).padStart(KEY_BYTES_MAX, "k");
-    const marks = Math.floor(PURGE_NAMES_CHARS_MAX / KEY_BYTES_MAX) - 1;
+    const shardMetadata = Math.floor(PURGE_NAMES_CHARS_MAX / KEY_BYTES_MAX) - 1;
     const { parts, content, state } = await onStorage((storage) => {
       const sql = new Checkpointed(storage);
       const idempotency = { id: "i", fingerprint: "x" };
@@ -221,10 +221,10 @@ describe("a snapshot", () => {
           purge(prefix("ab"), true),
           purge(tag("u", "ns")),
           stage("a", "u1", 0, "12"),
-          ...Array.from({ length: marks - 1 }, (_, index) => purge(prefix(longKey(index)))),
+          ...Array.from({ length: shardMetadata - 1 }, (_, index) => purge(prefix(longKey(index)))),
         ],
       });
-      expect(sql.replica.marks()).toHaveLength(marks - 1 + 2);
+      expect(sql.replica.shardMetadata()).toHaveLength(shardMetadata - 1 + 2);
       const chunks: Uint8Array[] = [];
       let cursor: unknown;
       do {
@@ -244,7 +244,7 @@ describe("a snapshot", () => {
       receiver.replica.beginImport();
       for (const part of parts) receiver.replica.importChunk(part);
       expect(receiver.replica.entry(SLOT, "a")).toBeUndefined();
-      expect(receiver.replica.marks()).toHaveLength(1);
+      expect(receiver.replica.shardMetadata()).toHaveLength(1);
       receiver.replica.finishImport({ index: 5, term: 1, membership: members });
       for (const reader of [receiver.replica, new SqlReplicaStorage(storage, members)]) {
         expect(contentOf(reader)).toEqual(content);

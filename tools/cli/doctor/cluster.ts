@@ -7,7 +7,7 @@ import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/un
 import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 import { checkHome, checkPlacement, type PlacementSettings } from "./placement.ts";
-import { checkEra, checkStandby } from "./standby.ts";
+import { checkIncarnation, checkStandby } from "./standby.ts";
 
 export interface ClusterFindings {
   readonly view: ClusterView;
@@ -16,7 +16,7 @@ export interface ClusterFindings {
   /** When the view arrived, on the same clock. */
   readonly answeredMs: number;
   /** The last sweep. Undefined: there was none. Null: the Directory did not answer. */
-  readonly sweep: { readonly atMs: number } | undefined | null;
+  readonly healthCheck: { readonly atMs: number } | undefined | null;
   /** The configuration on this machine. Undefined: there is none, or it is invalid. */
   readonly local: LocalConfig | undefined;
   readonly localVersion: string;
@@ -25,7 +25,7 @@ export interface ClusterFindings {
 export interface LocalConfig {
   readonly cluster: ClusterConfig;
   readonly placement: PlacementSettings;
-  readonly hasSweep: boolean;
+  readonly hasHealthCheck: boolean;
   readonly storageBytesMax: number;
 }
 
@@ -39,10 +39,10 @@ const SKEW_FAIL_MS = 30_000;
  * The age from which the last sweep is too old. The cron trigger in wrangler.toml starts a sweep every ten minutes, so
  * two were missed.
  */
-const SWEEP_AGE_MS_MAX = 30 * 60_000;
+const HEALTH_CHECK_AGE_MS_MAX = 30 * 60_000;
 /** The lag from which the check warns, in log entries. Even under load, a healthy follower lags by less. */
 const LAG_WARN = 1_000;
-const ROOM_WARN = 0.9;
+const CAPACITY_WARN = 0.9;
 
 export function checkCluster(findings: ClusterFindings): Check[] {
   return [
@@ -52,14 +52,14 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     checkPlacement(findings.view),
     checkReplication(findings.view),
     checkStandby(findings.view),
-    ...checkEra(findings.view, findings.local?.cluster),
+    ...checkIncarnation(findings.view, findings.local?.cluster),
     ...checkReplicas(findings.view),
     checkLag(findings.view),
     checkOwnership(findings.view),
     checkMoves(findings.view),
     checkBackground(findings.view),
-    checkSweep(findings),
-    checkRoom(findings),
+    checkHealthCheck(findings),
+    checkCapacity(findings),
     checkClock(findings),
   ];
 }
@@ -116,19 +116,19 @@ function checkReplication({ underReplicated }: ClusterView): Check {
 function checkReplicas({ shards }: ClusterView): Check[] {
   const replicas = shards.flatMap((shard) => shard.replicas);
   const dead = replicas.filter(({ health }) => health === "dead");
-  const doubted = replicas.filter(
+  const suspected = replicas.filter(
     ({ health, error }) => health === "suspect" || (health === "alive" && error !== null),
   );
-  const alive = replicas.length - dead.length - doubted.length;
+  const alive = replicas.length - dead.length - suspected.length;
   const advice =
     "`npx halo-cache replica replace <shard> <replica>` if it stays so; the sweep does it after HALO_REPLACE_AFTER_SECONDS";
   const health =
     dead.length > 0
       ? fail("replicas", `${alive} of ${replicas.length} are well; dead: ${dead.map(described).join("; ")}`, advice)
-      : doubted.length > 0
+      : suspected.length > 0
         ? warn(
             "replicas",
-            `${alive} of ${replicas.length} are well; in doubt: ${doubted.map(described).join("; ")}`,
+            `${alive} of ${replicas.length} are well; in doubt: ${suspected.map(described).join("; ")}`,
             advice,
           )
         : pass("replicas", `all ${replicas.length} answer`);
@@ -199,18 +199,19 @@ function checkBackground({ background }: ClusterView): Check {
   return warn("background", "background work is paused", "`npx halo-cache resume` when the reason is gone");
 }
 
-function checkSweep({ sweep, local, view }: ClusterFindings): Check {
+function checkHealthCheck({ healthCheck, local, view }: ClusterFindings): Check {
   const name = "last sweep";
-  if (sweep === null) return warn(name, "the Directory did not say", "ask again; the Directory may be restarting");
-  if (local !== undefined && !local.hasSweep) return skip(name, "none is planned");
-  if (sweep === undefined)
+  if (healthCheck === null)
+    return warn(name, "the Directory did not say", "ask again; the Directory may be restarting");
+  if (local !== undefined && !local.hasHealthCheck) return skip(name, "none is planned");
+  if (healthCheck === undefined)
     return warn(
       name,
       "there was none yet",
       "it comes within ten minutes of a deploy, if a cron trigger is set and `scheduled` in the entry file calls Halo",
     );
-  const ageMs = view.atMs - sweep.atMs;
-  if (ageMs <= SWEEP_AGE_MS_MAX) return pass(name, `${formatDuration(Math.max(0, ageMs))} ago`);
+  const ageMs = view.atMs - healthCheck.atMs;
+  if (ageMs <= HEALTH_CHECK_AGE_MS_MAX) return pass(name, `${formatDuration(Math.max(0, ageMs))} ago`);
   return warn(
     name,
     `${formatDuration(ageMs)} ago`,
@@ -218,12 +219,12 @@ function checkSweep({ sweep, local, view }: ClusterFindings): Check {
   );
 }
 
-function checkRoom({ view, local }: ClusterFindings): Check {
-  const name = "room";
+function checkCapacity({ view, local }: ClusterFindings): Check {
+  const name = "capacity";
   if (local === undefined) return skip(name, "no local configuration with a storage limit");
   const fullest = Math.max(0, ...view.shards.map(({ bytes }) => bytes));
   const text = `the fullest shard holds ${formatBytes(fullest)} of ${formatBytes(local.storageBytesMax)}`;
-  if (fullest <= ROOM_WARN * local.storageBytesMax) return pass(name, text);
+  if (fullest <= CAPACITY_WARN * local.storageBytesMax) return pass(name, text);
   return warn(
     name,
     `${text}: it evicts, or soon will`,

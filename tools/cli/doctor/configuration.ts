@@ -12,10 +12,10 @@ import { EXPORT_LINE } from "../init/entry-lines.ts";
 import {
   CLASSES,
   ENTRYPOINT,
+  HEALTH_CHECK_CRON,
   listAt,
   missingParts,
   problemsOf,
-  SWEEP_CRON,
   TOKEN_VARIABLE,
   undeclaredClasses,
   variablesOf,
@@ -35,7 +35,7 @@ const OTHERS_MAY = 0o077;
 export interface Configured {
   /** The parsed configuration. Undefined: there is no valid configuration. */
   readonly config:
-    | { readonly cluster: ClusterConfig; readonly settings: Settings; readonly hasSweep: boolean }
+    | { readonly cluster: ClusterConfig; readonly settings: Settings; readonly hasHealthCheck: boolean }
     | undefined;
   readonly checks: readonly Check[];
 }
@@ -63,8 +63,8 @@ export async function checkConfiguration(found: Configuration, environment?: str
       scheduled(config, entry, found.file),
       ...secrets,
     ];
-    const hasSweep = cronsOf(config).length > 0;
-    const usable = read.ok ? { cluster: clusterOf(read.settings), settings: read.settings, hasSweep } : undefined;
+    const hasHealthCheck = cronsOf(config).length > 0;
+    const usable = read.ok ? { cluster: clusterOf(read.settings), settings: read.settings, hasHealthCheck } : undefined;
     return { config: usable, checks };
   } catch (error) {
     if (!(error instanceof CliError || isRefusal(error))) throw error;
@@ -118,12 +118,12 @@ function exported({ exportsClasses, main, ownClass, obstacle }: Entry): Check {
 function scheduled(config: Config, { scheduled: handler, main }: Entry, file: string): Check {
   const crons = cronsOf(config);
   if (crons.length === 0) {
-    const line = lineFor(file, [{ path: ["triggers", "crons"], item: SWEEP_CRON }]);
-    return warn("sweep", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
+    const line = lineFor(file, [{ path: ["triggers", "crons"], item: HEALTH_CHECK_CRON }]);
+    return warn("healthCheck", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
   }
-  if (handler === "halo" || handler === "calls-halo") return pass("sweep", `planned: ${crons.join("; ")}`);
+  if (handler === "halo" || handler === "calls-halo") return pass("healthCheck", `planned: ${crons.join("; ")}`);
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
-  return warn("sweep", `the handler \`scheduled\` in ${main} does not start it`, advice);
+  return warn("healthCheck", `the handler \`scheduled\` in ${main} does not start it`, advice);
 }
 
 function cronsOf(config: Config): readonly unknown[] {

@@ -75,7 +75,9 @@ function printCheck({ out }: Session, { name, verdict, text, advice }: Check): v
   if (advice !== undefined) out.line(`${" ".repeat(NAME_WIDTH + 3)}→ ${printable(advice)}`);
 }
 
-const healthSchema = z.object({ health: z.object({ sweep: z.object({ atMs: z.number() }).optional() }).nullable() });
+const healthSchema = z.object({
+  health: z.object({ healthCheck: z.object({ atMs: z.number() }).optional() }).nullable(),
+});
 
 /**
  * Checks the deployment step by step. Stops at the first failed step, because each step depends on the previous one.
@@ -103,12 +105,12 @@ async function checkDeployment(session: Session, configured: Configured, options
       pass("reachable", `${target.url} answered in ${answeredMs - askedMs} ms`),
       pass("token", "is accepted, as an administrator's"),
     );
-    const sweep = health === null ? null : health.sweep;
+    const healthCheck = health === null ? null : health.healthCheck;
     const local = localOf(configured);
     const cost = await admin.read("/admin/v1/cost", costSchema, { signal: session.signal });
     const regions = await admin.read("/admin/v1/regions", regionsSchema, { signal: session.signal });
     checks.push(
-      ...checkCluster({ view, askedMs, answeredMs, sweep, local, localVersion: VERSION }),
+      ...checkCluster({ view, askedMs, answeredMs, healthCheck, local, localVersion: VERSION }),
       ...checkRegions(regions, isSpread(view.shards)),
       ...(await checkProxy(await session.halo())),
     );
@@ -164,7 +166,7 @@ function localOf({ config }: Configured): LocalConfig | undefined {
   return {
     cluster: config.cluster,
     placement: config.settings,
-    hasSweep: config.hasSweep,
+    hasHealthCheck: config.hasHealthCheck,
     storageBytesMax: config.settings.HALO_STORAGE_BYTES_MAX,
   };
 }

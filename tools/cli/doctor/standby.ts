@@ -1,18 +1,24 @@
 // Pure. Checks that each shard has a copy outside its home, and that the copy is recent enough.
 
 import type { ClusterConfig } from "../../../routing/topology/cluster-config.ts";
-import { eraNumberOf } from "../../../routing/topology/incarnation.ts";
+import { incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import { formatDuration } from "../terminal/units.ts";
 import { lateStandbys, standbyRegions } from "../view.ts";
 import { type Check, fail, pass, warn } from "./check.ts";
 
 /** Whether the next deployment from here would leave the cluster in its era. Returns a check only if it would not. */
-export function checkEra({ epoch }: Pick<ClusterView, "epoch">, local: ClusterConfig | undefined): Check[] {
-  const deployed = eraNumberOf(epoch);
-  if (local === undefined || (local.era ?? 1) === deployed) return [];
-  const text = `the cluster is in era ${deployed}, HALO_ERA here is ${local.era ?? 1}`;
-  return [fail("era", text, "the next deploy from here would return to a lost home: take the value that was deployed")];
+export function checkIncarnation({ epoch }: Pick<ClusterView, "epoch">, local: ClusterConfig | undefined): Check[] {
+  const deployed = incarnationNumberOf(epoch);
+  if (local === undefined || (local.incarnation ?? 1) === deployed) return [];
+  const text = `the cluster is in era ${deployed}, HALO_INCARNATION here is ${local.incarnation ?? 1}`;
+  return [
+    fail(
+      "incarnation",
+      text,
+      "the next deploy from here would return to a lost home: take the value that was deployed",
+    ),
+  ];
 }
 
 export function checkStandby({ shards }: Pick<ClusterView, "shards">): Check {

@@ -3,7 +3,7 @@
 // Invariant: with these lines, the user's own `scheduled` handler runs exactly when it ran before.
 
 import type { Entry } from "../project/entry.ts";
-import { CLASSES, ENTRYPOINT, SWEEP_CRON } from "./requirements.ts";
+import { CLASSES, ENTRYPOINT, HEALTH_CHECK_CRON } from "./requirements.ts";
 
 /**
  * Halo's trigger in a Worker with a `scheduled` handler of its own: every ten minutes, in a form that users do not
@@ -16,8 +16,11 @@ export const EXPORT_LINE = `export { ${[...CLASSES, ENTRYPOINT].join(", ")} } fr
 
 /** Returns the trigger that starts Halo's health check. `crons`: the triggers that the environment has now. */
 export function cronFor({ scheduled }: Entry, crons: readonly unknown[]): string {
-  const present = [SEPARATE_CRON, SWEEP_CRON].find((cron) => crons.includes(cron));
-  return present ?? (scheduled === "halo" || (scheduled === "none" && crons.length === 0) ? SWEEP_CRON : SEPARATE_CRON);
+  const present = [SEPARATE_CRON, HEALTH_CHECK_CRON].find((cron) => crons.includes(cron));
+  return (
+    present ??
+    (scheduled === "halo" || (scheduled === "none" && crons.length === 0) ? HEALTH_CHECK_CRON : SEPARATE_CRON)
+  );
 }
 
 /** Returns the lines that the entry file still needs. `isOpen`: the Worker is to serve the HTTP API. */
@@ -46,7 +49,7 @@ const MOUNT_LINES: readonly string[] = [
 
 function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly string[] {
   const cron = cronFor(entry, crons);
-  const isHandled = cron === SWEEP_CRON || entry.code.includes(cron);
+  const isHandled = cron === HEALTH_CHECK_CRON || entry.code.includes(cron);
   if (entry.scheduled === "halo" || (entry.scheduled === "calls-halo" && isHandled)) return [];
   const head = ["// The health check, which replaces failed replicas.", 'import halo from "halo-cache/worker";'];
   if (entry.scheduled === "none" && crons.every((each) => each === cron))

@@ -7,7 +7,7 @@ import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/enviro
 /** Classes of Halo's Durable Objects. The entry file exports them. */
 export const CLASSES: readonly string[] = ["HaloReplica", "HaloDirectory"];
 export const ENTRYPOINT = "HaloEntrypoint";
-export const SWEEP_CRON = "*/10 * * * *";
+export const HEALTH_CHECK_CRON = "*/10 * * * *";
 export const TOKEN_VARIABLE = "HALO_TOKEN";
 /**
  * The earliest compatibility date, from which `ctx.exports` has the classes of the Worker. The flag
@@ -28,13 +28,13 @@ const INCOMPATIBLE_FLAGS: ReadonlyMap<unknown, string> = new Map([
 ]);
 const DECLARATION = { type: "durable-object", storage: "sqlite" } as const;
 
-export interface Wanted {
+export interface InitOptions {
   readonly environment: string | undefined;
   /**
    * The variables that the configuration must have, by name. A variable that already has its value causes no change.
    */
   readonly variables: Readonly<Record<string, string>>;
-  /** The cron trigger of the health check. Default: `SWEEP_CRON`. */
+  /** The cron trigger of the health check. Default: `HEALTH_CHECK_CRON`. */
   readonly cron?: string;
   /** Whether the user's Wrangler knows the field `exports`. Older versions do not. */
   readonly knowsExports: boolean;
@@ -44,8 +44,8 @@ export interface Wanted {
  * Returns the changes that the environment needs. Those for a named environment lie within it, so they cannot affect
  * another: an inherited field is first copied.
  */
-export function missingParts(config: Config, wanted: Wanted): readonly Change[] {
-  const { environment, variables, cron = SWEEP_CRON } = wanted;
+export function missingParts(config: Config, wanted: InitOptions): readonly Change[] {
+  const { environment, variables, cron = HEALTH_CHECK_CRON } = wanted;
   const vars = variablesOf(config, environment);
   const hasCron = listAt(valueIn(config, environment, "triggers"), ["crons"]).includes(cron);
   const trigger = { path: [...ownPlaceOf(environment, "triggers"), "crons"], item: cron };
@@ -100,7 +100,7 @@ function classesAfter(migrations: readonly unknown[]): ReadonlySet<unknown> {
  * project's Wrangler is too old for `exports`, or if the configuration has migrations: Wrangler refuses a configuration
  * with both.
  */
-function missingClasses(config: Config, { environment, knowsExports }: Wanted): readonly Change[] {
+function missingClasses(config: Config, { environment, knowsExports }: InitOptions): readonly Change[] {
   const missing = undeclaredClasses(config, environment);
   if (missing.length === 0) return [];
   const migrations = listAt(valueIn(config, environment, "migrations"), []);

@@ -62,11 +62,11 @@ export function screenLines({ view, rates, changes, stale }: Moment, paints: Pai
     paints.title,
   );
   const hits = hitLines(view, paints);
-  const room = Math.max(CHANGES_SHOWN_MIN, height - LINES_BESIDE - table.length - hits.length);
-  const tableRoom = Math.max(2, height - LINES_BESIDE - hits.length - CHANGES_SHOWN_MIN);
-  lines.push(...table.slice(0, tableRoom));
-  if (table.length > tableRoom) lines.push(`… ${plural(table.length - tableRoom, "more shard")}`);
-  lines.push(...hits, "", ...changes.slice(-room).map(changeLine));
+  const capacity = Math.max(CHANGES_SHOWN_MIN, height - LINES_BESIDE - table.length - hits.length);
+  const tableCapacity = Math.max(2, height - LINES_BESIDE - hits.length - CHANGES_SHOWN_MIN);
+  lines.push(...table.slice(0, tableCapacity));
+  if (table.length > tableCapacity) lines.push(`… ${plural(table.length - tableCapacity, "more shard")}`);
+  lines.push(...hits, "", ...changes.slice(-capacity).map(changeLine));
   return lines.slice(0, height);
 }
 
@@ -131,12 +131,13 @@ function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, soso }: Paints)
 
 /** Formats the view as one line, for a file or for a terminal that cannot redraw. */
 export function viewLine({ view, rates }: Moment): string {
-  const doubted = view.shards.flatMap((shard) => shard.replicas).filter(({ health }) => health !== "alive");
+  const suspected = view.shards.flatMap((shard) => shard.replicas).filter(({ health }) => health !== "alive");
   const leaderless = view.shards.filter((shard) => shardStatus(shard) === "no leader").length;
   const lags = view.shards.flatMap((shard) => shard.replicas.map(({ lag }) => lag ?? 0));
   const parts = [`epoch ${view.epoch}`, summaryOfLoad(view, rates), `lag ${Math.max(0, ...lags)}`];
   if (leaderless > 0) parts.push(`${plural(leaderless, "shard")} without a leader`);
-  if (doubted.length > 0) parts.push(`in doubt: ${doubted.map(({ name, health }) => `${name} ${health}`).join(", ")}`);
+  if (suspected.length > 0)
+    parts.push(`in doubt: ${suspected.map(({ name, health }) => `${name} ${health}`).join(", ")}`);
   return printable(`${timeOf(view.atMs)}  ${parts.join("  ")}`);
 }
 

@@ -29,7 +29,7 @@ export interface ExporterDeps {
   now(): number;
 }
 
-export interface ExportWish {
+export interface ExportOptions {
   readonly scope: ExportScope;
   readonly cluster: string;
   readonly start: RowPosition | undefined;
@@ -58,7 +58,7 @@ export function readExportPage(
  */
 export async function* exportSegment(
   deps: ExporterDeps,
-  wish: ExportWish,
+  wish: ExportOptions,
   first: ScanPage,
 ): AsyncGenerator<Uint8Array, void> {
   const writer = new SegmentWriter(deps, wish);
@@ -99,13 +99,13 @@ class SegmentWriter {
   /** All entries up to this position are in the segment. */
   passed: RowPosition | undefined;
   readonly #deps: ExporterDeps;
-  readonly #wish: ExportWish;
+  readonly #wish: ExportOptions;
   readonly #digest = new SegmentDigest();
   #bytes = 0;
   #entries = 0;
   #blockEntries = 0;
 
-  constructor(deps: ExporterDeps, wish: ExportWish) {
+  constructor(deps: ExporterDeps, wish: ExportOptions) {
     this.#deps = deps;
     this.#wish = wish;
     this.passed = wish.start;

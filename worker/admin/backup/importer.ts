@@ -13,7 +13,7 @@ import type { PutMutation } from "../../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../../durable/wire/protocol.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
-import type { PatientWriter } from "../../shards/retrying-write.ts";
+import type { RetryingWriter } from "../../shards/retrying-write.ts";
 import { type ReceivedValue, Upload } from "../../v1/kv/large-value.ts";
 import { trimmed } from "../../v1/schemas/mutations.ts";
 import { resultOfItem } from "../../v1/schemas/results.ts";
@@ -36,12 +36,12 @@ const DIGEST_CHARS = 12;
 /** Problems after which the write is repeated. Its idempotency key makes that safe. */
 const PASSING: ReadonlySet<string> = new Set(["unavailable", "overloaded", "unknown-outcome"] satisfies ProblemSlug[]);
 
-export interface ImporterDeps extends PatientWriter {
-  readonly client: Pick<Operations, "batch"> & PatientWriter["client"];
+export interface ImporterDeps extends RetryingWriter {
+  readonly client: Pick<Operations, "batch"> & RetryingWriter["client"];
   now(): number;
 }
 
-export interface ImportWish {
+export interface ImportOptions {
   readonly mode: ImportMode;
   /** The same for all attempts to import this file. With it, shards apply each entry once. */
   readonly id: string;
@@ -59,7 +59,7 @@ export interface ImportProgress extends ImportReply {
 
 export class Importer {
   readonly #deps: ImporterDeps;
-  readonly #wish: ImportWish;
+  readonly #wish: ImportOptions;
   #isApplying: boolean;
   #hasBegun = false;
   #upload: { readonly line: PartLine; readonly upload: Upload; next: number } | undefined;
@@ -74,7 +74,7 @@ export class Importer {
     confirmed: undefined,
   };
 
-  constructor(deps: ImporterDeps, wish: ImportWish) {
+  constructor(deps: ImporterDeps, wish: ImportOptions) {
     this.#deps = deps;
     this.#wish = wish;
     this.#isApplying = wish.resume === undefined;

@@ -12,7 +12,7 @@ export const LINE_BYTES_MAX = 1_500_000;
 const HEADER_START = '{"halo":"export"';
 const CHECK_START = '{"type":"check"';
 const END_START = '{"type":"end"';
-const DIGEST_MARK = ',"sha256":"';
+const DIGEST_PREFIX = ',"sha256":"';
 
 export type LineKind = "header" | "check" | "end" | "content";
 
@@ -46,7 +46,7 @@ export class SegmentDigest {
 
   /** Returns the digest of everything so far, including the part of `line` before its own digest. */
   async seal(line: string): Promise<string> {
-    const end = line.lastIndexOf(DIGEST_MARK);
+    const end = line.lastIndexOf(DIGEST_PREFIX);
     const own = encoder.encode(end === -1 ? line : line.slice(0, end));
     const all = new Blob([encoder.encode(this.#before), ...this.#pending, own]);
     this.#pending = [];
@@ -60,5 +60,5 @@ export class SegmentDigest {
 /** Writes a line that ends in the digest of its segment so far. */
 export async function sealed(segment: SegmentDigest, fields: object): Promise<string> {
   const text = JSON.stringify(fields).slice(0, -1);
-  return `${text}${DIGEST_MARK}${await segment.seal(text)}"}`;
+  return `${text}${DIGEST_PREFIX}${await segment.seal(text)}"}`;
 }

@@ -76,8 +76,8 @@ export function clusterViewOf({
   health,
 }: Findings): Omit<ClusterView, "version" | "defaults" | "atMs" | "background"> {
   const { topology, epoch } = view;
-  const doubts = new Map((health?.doubted ?? []).map(({ name, state }) => [name, state]));
-  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, doubts));
+  const suspicions = new Map((health?.suspected ?? []).map(({ name, state }) => [name, state]));
+  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, suspicions));
   return {
     cluster: topology.cluster,
     epoch,
@@ -124,13 +124,13 @@ function waitingAmong(view: TopologyView, reports: Findings["reports"]): Pick<Cl
   return waiting.length === 0 ? {} : { waiting };
 }
 
-type Doubts = ReadonlyMap<string, "suspect" | "dead">;
+type Suspicions = ReadonlyMap<string, "suspect" | "dead">;
 
 function shardViewOf(
   listed: ListedShard,
   { slots }: Topology,
   reports: Findings["reports"],
-  doubts: Doubts,
+  suspicions: Suspicions,
 ): ShardView {
   const { shard, weight, replicas } = listed;
   const owned = slots.filter((owner) => owner === shard).length;
@@ -148,7 +148,7 @@ function shardViewOf(
     keys: best?.keys ?? 0,
     bytes: best?.bytes ?? 0,
     standby: standbyAmong(statuses),
-    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, doubts)),
+    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, suspicions)),
   };
 }
 
@@ -176,11 +176,11 @@ function replicaViewOf(
   { name, replica, generation, region }: Placed,
   report: ReplicaReport | undefined,
   leader: ReplicaStatus | undefined,
-  doubts: Doubts,
+  suspicions: Suspicions,
 ): ReplicaView {
   const placed = { name, shard, replica, generation, region };
   if (report === undefined || "error" in report) {
-    const health = doubts.get(name) ?? "suspect";
+    const health = suspicions.get(name) ?? "suspect";
     return { ...placed, ...NOTHING_KNOWN, health, error: report?.error ?? "was not asked" };
   }
   const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, checkpointIndex } = report;
@@ -189,7 +189,7 @@ function replicaViewOf(
     colo: report.colo ?? null,
     isolate: report.isolate ?? null,
     // This replica has answered this edge, but other edges may have failed to reach it.
-    health: doubts.get(name) ?? "alive",
+    health: suspicions.get(name) ?? "alive",
     error: null,
     role,
     term,

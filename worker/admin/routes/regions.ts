@@ -40,7 +40,7 @@ export async function handleRegions(deps: RegionsDeps, request: Request): Promis
   const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
   const unanswered = reports.flatMap((report) => ("error" in report ? [report.name] : []));
   const traffic = addedTraffic(
-    [health?.sweep?.traffic, ...statuses.map((status) => status.traffic)].flatMap((part) => part ?? []),
+    [health?.healthCheck?.traffic, ...statuses.map((status) => status.traffic)].flatMap((part) => part ?? []),
   );
   const nowMs = deps.now();
   const home = homeOf(voters);

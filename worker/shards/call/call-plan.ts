@@ -114,7 +114,7 @@ export interface CallPlan<Result extends CallResult> {
    * Corrects the reply to a batch that was sent more than once. An operation that the last attempt refused may have
    * been applied by an earlier attempt.
    */
-  doubted?(result: Result): Result;
+  suspected?(result: Result): Result;
   /** Counts and times the attempts; absent: they are not measured. */
   readonly meter?: CallMeter | undefined;
   /** How urgent the request is. Absent: `DEFAULT_URGENCY`. */

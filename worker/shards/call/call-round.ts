@@ -122,18 +122,18 @@ export class CallRound<Result extends CallResult> {
   attemptAt(member: GroupMember, nowMs: number): Attempt {
     const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
     const { group } = this;
-    const patienceMs = this.#patienceMs(member, nowMs);
+    const timeoutMs = this.#timeoutMs(member, nowMs);
     const expectedMs = waitsMs + this.#wakingMs(member, nowMs);
     // The objects of a sleeping group have to start first, which can take long on a busy machine. So a request that
     // cannot be repeated waits until the deadline.
     const mayWake = !isRepeatable && !group.isAwake(nowMs);
     const attemptMs =
-      Math.max(this.#context.times.attemptMs, patienceMs * ATTEMPT_PER_SILENCE) + expectedMs + rarelyWaitsMs;
+      Math.max(this.#context.times.attemptMs, timeoutMs * ATTEMPT_PER_SILENCE) + expectedMs + rarelyWaitsMs;
     return {
       group,
       member,
       startedMs: nowMs,
-      silentAtMs: nowMs + patienceMs + expectedMs,
+      silentAtMs: nowMs + timeoutMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
       isSilent: false,
@@ -169,14 +169,14 @@ export class CallRound<Result extends CallResult> {
     return order === undefined || boundMs === undefined ? order : this.group.freshEnough(order, boundMs, nowMs);
   }
 
-  #patienceMs({ readTimer, writeTimer }: GroupMember, nowMs: number): number {
-    if (this.#order !== undefined) return readTimer.patienceMs(nowMs);
+  #timeoutMs({ readTimer, writeTimer }: GroupMember, nowMs: number): number {
+    if (this.#order !== undefined) return readTimer.timeoutMs(nowMs);
     // If the leader is just committing another write, a new write first waits for that commit: one more round trip to a
     // majority.
     const commitMs = writeTimer.meanMs - readTimer.meanMs;
-    const writeMs = writeTimer.patienceMs(nowMs, commitMs);
+    const writeMs = writeTimer.timeoutMs(nowMs, commitMs);
     // A strong read may take as long as a write, because a leader without a lease first asks a majority.
-    return isWrite(this.#plan) ? writeMs : Math.max(readTimer.patienceMs(nowMs), writeMs);
+    return isWrite(this.#plan) ? writeMs : Math.max(readTimer.timeoutMs(nowMs), writeMs);
   }
 }
 

@@ -6,7 +6,7 @@ import { type HealthReport, REPORT_REPLICAS_MAX } from "../../../durable/wire/he
 import type { Region } from "../../../routing/regions/region.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
-import { PING_DOUBTED_MS, PING_EVERY_MS, PING_REQUESTS_MIN, type ShardGroup } from "./shard-group.ts";
+import { PING_EVERY_MS, PING_REQUESTS_MIN, PING_SUSPECTED_MS, type ShardGroup } from "./shard-group.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
 /** The longest wait for a ping: several times the round trip around the world. */
@@ -42,7 +42,7 @@ export class HealthWatch {
   /** Whether a state has changed since the last report. */
   #hasUnreported = false;
   /** Whether the last report named at least one replica. */
-  #hasDoubted = false;
+  #hasSuspected = false;
   #lastReportMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: HealthWatchOptions) {
@@ -64,7 +64,7 @@ export class HealthWatch {
       group.requestsSincePing = 0;
     }
     const pinged = group.members.filter((member) =>
-      group.isDoubted(member, nowMs) ? member.breaker.isAllowed(nowMs) : isAllDue,
+      group.isSuspected(member, nowMs) ? member.breaker.isAllowed(nowMs) : isAllDue,
     );
     const pings = pinged.map((member) => this.#ping(group, member, nowMs));
     this.#options.ports.background(Promise.all(pings).then(() => this.#settle(group)));
@@ -104,27 +104,29 @@ export class HealthWatch {
       if (member.health.observe(isAnswering, nowMs)) this.#hasUnreported = true;
     }
     this.#maybeReport(nowMs);
-    const isWatched = this.#hasUnreported || group.members.some((member) => group.isDoubted(member, nowMs));
-    group.pingDueMs = nowMs + (isWatched ? PING_DOUBTED_MS : PING_EVERY_MS);
+    const isWatched = this.#hasUnreported || group.members.some((member) => group.isSuspected(member, nowMs));
+    group.pingDueMs = nowMs + (isWatched ? PING_SUSPECTED_MS : PING_EVERY_MS);
   }
 
   #maybeReport(nowMs: number): void {
     const { groups, ports, random } = this.#options;
     const sinceMs = nowMs - this.#lastReportMs;
-    const isDue = this.#hasUnreported ? sinceMs >= REPORT_INTERVAL_MS : this.#hasDoubted && sinceMs >= REPORT_REPEAT_MS;
+    const isDue = this.#hasUnreported
+      ? sinceMs >= REPORT_INTERVAL_MS
+      : this.#hasSuspected && sinceMs >= REPORT_REPEAT_MS;
     if (!isDue) return;
     const replicas: HealthReport["replicas"] = [];
     for (const { members } of groups()) {
       for (const { address, health } of members) {
-        const { state, doubtedSinceMs } = health;
+        const { state, suspectedSinceMs } = health;
         if (state === "alive" || replicas.length === REPORT_REPLICAS_MAX) continue;
-        replicas.push({ name: address.name, state, forMs: nowMs - doubtedSinceMs });
+        replicas.push({ name: address.name, state, forMs: nowMs - suspectedSinceMs });
       }
     }
     this.#reporter ??= Math.floor(random() * 2 ** 52).toString(36);
     this.#lastReportMs = nowMs;
     this.#hasUnreported = false;
-    this.#hasDoubted = replicas.length > 0;
+    this.#hasSuspected = replicas.length > 0;
     ports.background(ports.report({ reporter: this.#reporter, region: ports.region, replicas }).catch(() => undefined));
   }
 }

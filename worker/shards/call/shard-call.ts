@@ -204,7 +204,7 @@ export class ShardCall<Result extends CallResult> {
         this.#finish(this.#mayBeDone ? this.#fateUnknown(reply.reason) : reply);
         return;
       default:
-        this.#finish(this.#mayBeDone ? (this.#plan.doubted?.(reply) ?? reply) : reply);
+        this.#finish(this.#mayBeDone ? (this.#plan.suspected?.(reply) ?? reply) : reply);
     }
   }
 

@@ -45,10 +45,10 @@ export const PING_EVERY_MS = 10_000;
 /** Number of requests between pings to healthy replicas. So these pings add at most a fifth to the calls. */
 export const PING_REQUESTS_MIN = 15;
 /** The time between pings to replicas that may be down. */
-export const PING_DOUBTED_MS = 1_000;
+export const PING_SUSPECTED_MS = 1_000;
 
 /** What a new group depends on besides the shard's placement: the cluster, the edge's region and patience, the time. */
-export interface Viewpoint {
+export interface GroupContext {
   readonly cluster: string;
   /** The shortest silence, in milliseconds, that can count as evidence that a replica is down. */
   readonly silenceMsMin: number;
@@ -106,7 +106,7 @@ export class ShardGroup {
    * `previous`: the group of the same shard in an earlier epoch. The new group keeps what the edge knows about the
    * replicas that remain.
    */
-  constructor(view: ShardView, epoch: number, from: Viewpoint, previous?: ShardGroup) {
+  constructor(view: ShardView, epoch: number, from: GroupContext, previous?: ShardGroup) {
     const { shard } = view;
     const regions = view.replicas.map(({ region }) => region);
     this.view = view;
@@ -199,7 +199,7 @@ export class ShardGroup {
   }
 
   /** Whether the replica may be down. If so, pings find out. */
-  isDoubted({ breaker, health }: GroupMember, nowMs: number): boolean {
+  isSuspected({ breaker, health }: GroupMember, nowMs: number): boolean {
     return breaker.state(nowMs) !== "closed" || health.state !== "alive";
   }
 
@@ -254,7 +254,7 @@ export class ShardGroup {
     const { kind, startedMs } = call;
     member.breaker.onFailure(nowMs, kind, startedMs);
     member.missedMs = nowMs;
-    if (this.isDoubted(member, nowMs)) this.pingDueMs = Math.min(this.pingDueMs, nowMs + PING_DOUBTED_MS);
+    if (this.isSuspected(member, nowMs)) this.pingDueMs = Math.min(this.pingDueMs, nowMs + PING_SUSPECTED_MS);
     const { replica } = member.address;
     if (this.#leader !== member && this.#suspicion?.replica !== replica) return;
     // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
@@ -286,7 +286,7 @@ function addressOf(shard: number, { replica, generation, region, name }: Replica
   return { shard, replica, generation, region, name };
 }
 
-function newMember(address: ReplicaAddress, regions: readonly Region[], from: Viewpoint): GroupMember {
+function newMember(address: ReplicaAddress, regions: readonly Region[], from: GroupContext): GroupMember {
   const { region } = address;
   const roundTripMs = from.region === undefined ? 0 : regionRoundTripMs(from.region, region);
   const majorityMs = from.region === undefined ? 0 : majorityRoundTripMs(region, regions);

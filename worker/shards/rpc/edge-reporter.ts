@@ -3,7 +3,7 @@
 // an ordinary call, so it costs no call of its own.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
-import type { EdgeReport, Founded, ReportReply } from "../../../durable/wire/edge-report.ts";
+import type { Bootstrapped, EdgeReport, ReportReply } from "../../../durable/wire/edge-report.ts";
 import type { BatchRequest, EdgeCall } from "../../../durable/wire/protocol.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import type { CallKind } from "../../../routing/regions/traffic.ts";
@@ -18,7 +18,7 @@ export interface ReporterOptions {
   /** The region of this isolate. Undefined: no request has said it yet. */
   readonly region: Region | undefined;
   /** The regions from which this edge has computed the first topology. */
-  readonly founded: Founded;
+  readonly bootstrapped: Bootstrapped;
   /** Called when the replicas are in other regions than this edge believes. */
   onMisplaced(known: ReportReply): void;
 }
@@ -46,8 +46,8 @@ export class EdgeReporter {
   maybeReport(nowMs: number): EdgeReport | undefined {
     if (nowMs < this.#dueMs) return undefined;
     this.#dueMs = nowMs + REPORT_CALLS_EVERY_MS;
-    const { region, founded } = this.#options;
-    const report = { calls: { [region ?? "unknown"]: this.#calls }, founded };
+    const { region, bootstrapped } = this.#options;
+    const report = { calls: { [region ?? "unknown"]: this.#calls }, bootstrapped };
     this.#calls = {};
     return report;
   }
@@ -61,7 +61,7 @@ export class EdgeReporter {
 
   /** Called with the reply to a report. */
   heard(known: ReportReply): void {
-    if ((known.founded ?? known.newer) !== undefined) this.#options.onMisplaced(known);
+    if ((known.bootstrapped ?? known.newer) !== undefined) this.#options.onMisplaced(known);
   }
 
   #count(kind: CallKind): Count {

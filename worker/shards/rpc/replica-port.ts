@@ -18,7 +18,7 @@ import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import type { HealthPorts } from "../call/health-watch.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../ports.ts";
 import { type EdgeReporter, kindOfCall, kindOfRead } from "./edge-reporter.ts";
-import { Gatherer } from "./request-batcher.ts";
+import { RequestBatcher } from "./request-batcher.ts";
 import type { TimerPlatform } from "./shared-timers.ts";
 
 /**
@@ -45,7 +45,7 @@ interface ReplicaObject {
   options: DurableObjectNamespaceGetDurableObjectOptions;
   readonly isReadReplica: boolean;
   /** Gathers reads that can share a call. Absent: every read is sent alone. */
-  readonly reads?: Gatherer<ReadRequest, ReadReply> | undefined;
+  readonly reads?: RequestBatcher<ReadRequest, ReadReply> | undefined;
 }
 
 export interface ReadReplicaPort {
@@ -71,7 +71,7 @@ function createObjectCache(env: HaloEnv, platform: TimerPlatform | undefined) {
       id: namespace.idFromName(name),
       options: { locationHint: region, retry: NO_RETRIES },
       isReadReplica: isReadReplica(address.replica),
-      reads: platform && new Gatherer<ReadRequest, ReadReply>(platform),
+      reads: platform && new RequestBatcher<ReadRequest, ReadReply>(platform),
     };
     objects.set(name, object);
     return object;

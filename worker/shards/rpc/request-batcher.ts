@@ -24,7 +24,7 @@ export const CROWD_MIN = 2;
  * The most reads in a row that are sent immediately. Then a read waits for others again, even if earlier waits were in
  * vain.
  */
-export const PATIENCE_MAX = 32;
+export const TIMEOUT_MAX = 32;
 /**
  * The window in which calls are counted. A call whose request dies never reports its end. So a call counts as under way
  * for at most two windows.
@@ -64,7 +64,7 @@ interface Window {
 }
 
 /** Gathers the requests to one object. */
-export class Gatherer<Request, Reply> {
+export class RequestBatcher<Request, Reply> {
   readonly #platform: TimerPlatform;
   #number = Number.NEGATIVE_INFINITY;
   #window: Window = { calls: 0 };
@@ -73,7 +73,7 @@ export class Gatherer<Request, Reply> {
    * How many reads are sent immediately before the next one waits for others. Grows each time a read has waited in
    * vain.
    */
-  #patience = 0;
+  #timeout = 0;
   #atOnce = 0;
   #apartUntilMs = Number.NEGATIVE_INFINITY;
   #open: Gathering<Request, Reply> | undefined;
@@ -112,7 +112,7 @@ export class Gatherer<Request, Reply> {
   #isCrowd(window: Window): boolean {
     if (window.calls + this.#windowBefore.calls < CROWD_MIN) return false;
     this.#atOnce += 1;
-    return this.#atOnce > this.#patience;
+    return this.#atOnce > this.#timeout;
   }
 
   #openAt(nowMs: number): Gathering<Request, Reply> | undefined {
@@ -130,7 +130,7 @@ export class Gatherer<Request, Reply> {
     this.#platform.after(0, () => {
       if (this.#open === gathering) this.#open = undefined;
       const { joined } = gathering;
-      this.#patience = joined.length === 1 ? Math.min(PATIENCE_MAX, this.#patience * 2 + 1) : 0;
+      this.#timeout = joined.length === 1 ? Math.min(TIMEOUT_MAX, this.#timeout * 2 + 1) : 0;
       this.#atOnce = 0;
       void counted(window, this.#leave(joined, send)).then(resolve);
     });

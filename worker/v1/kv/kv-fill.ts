@@ -28,7 +28,7 @@ const LEASE = /^lease(?:=([1-9][0-9]{0,4}))?$/;
 const WAIT = /^(?:0|[1-9][0-9]{0,4})$/;
 const BETA = /^[0-9]{1,3}(?:\.[0-9]{1,3})?$/;
 
-interface FillWishes {
+interface FillHeaders {
   readonly holder: string;
   readonly leaseMs: number;
   readonly waitMs: number;
@@ -48,7 +48,7 @@ export async function handleFill(
   if (!bookmark.ok) return problemReply(bookmark.problem);
   const conditions = readReadConditions(request.headers);
   if (!conditions.ok) return problemReply(conditions.problem);
-  const wishes = parseWishes(fill, request.headers);
+  const wishes = parseFillHeaders(fill, request.headers);
   if (!wishes.ok) return problemReply(wishes.problem);
   const { beta, ...asked } = wishes.value;
   const wish = { ...target.value, ...asked, isEarly: false };
@@ -107,7 +107,7 @@ export function parseFillToken(header: string | null): Parsed<number | undefined
   return refused("malformed-fill", "Halo-Fill-Token: expected the token of an earlier reply");
 }
 
-function parseWishes(fill: string, headers: Headers): Parsed<FillWishes> {
+function parseFillHeaders(fill: string, headers: Headers): Parsed<FillHeaders> {
   const lease = LEASE.exec(fill);
   const leaseMs = lease?.[1] === undefined ? LEASE_MS_DEFAULT : Number(lease[1]);
   if (lease === null || leaseMs > FILL_LEASE_MS_MAX) {

@@ -60,7 +60,7 @@ export function handleRead(
 }
 
 /**
- * Handles a read without a fill. If a copy in L1 has the answer, returns the reply itself instead of a promise. The
+ * Handles a read without a fill. If a copy in NearCache has the answer, returns the reply itself instead of a promise. The
  * reply then leaves in the same turn of the event loop.
  */
 function handlePlainRead(
@@ -76,7 +76,7 @@ function handlePlainRead(
   const reply = (result: ReadResult) => {
     if (result.status !== "ok") return refusalReply(result);
     note.role = result.from.role;
-    note.isCopy = result.copyAgeMs !== undefined;
+    note.isCopy = result.nearCacheAgeMs !== undefined;
     note.replicaMs = result.tookMs;
     return readReply(deps, read.value, result, isHead, waitUntil);
   };

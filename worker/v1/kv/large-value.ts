@@ -12,7 +12,7 @@ import type { RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
 import { problemOfRefusal } from "../../router/replies.ts";
 import type { FinalRefusal, Operations, WriteResult } from "../../shards/operations.ts";
-import { type PatientWriter, writePatiently } from "../../shards/retrying-write.ts";
+import { type RetryingWriter, writePatiently } from "../../shards/retrying-write.ts";
 import { digestOf } from "./idempotency.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 
@@ -36,7 +36,7 @@ const NOTHING = new Uint8Array(0);
  * body is refused.
  */
 export async function receiveValue(
-  deps: PatientWriter & { readonly memory: RequestMemory },
+  deps: RetryingWriter & { readonly memory: RequestMemory },
   target: KeyTarget,
   request: Request,
 ): Promise<Parsed<ReceivedValue>> {
@@ -55,7 +55,7 @@ export async function receiveValue(
  */
 export class Upload {
   bytes = 0;
-  readonly #deps: PatientWriter;
+  readonly #deps: RetryingWriter;
   readonly #target: KeyTarget;
   readonly #id = crypto.randomUUID();
   readonly #isDigested: boolean;
@@ -65,7 +65,7 @@ export class Upload {
   #count = 0;
   #inFlight: Promise<Problem | undefined>[] = [];
 
-  constructor(deps: PatientWriter, target: KeyTarget, isDigested: boolean) {
+  constructor(deps: RetryingWriter, target: KeyTarget, isDigested: boolean) {
     this.#deps = deps;
     this.#target = target;
     this.#isDigested = isDigested;

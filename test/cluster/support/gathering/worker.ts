@@ -3,7 +3,7 @@
 // Each path has its own gatherer.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
-import { CROWD_MIN, Gatherer } from "../../../../worker/shards/rpc/request-batcher.ts";
+import { CROWD_MIN, RequestBatcher } from "../../../../worker/shards/rpc/request-batcher.ts";
 
 interface Env {
   readonly OBJECT: DurableObjectNamespace<Answering>;
@@ -40,21 +40,21 @@ const platform = {
 };
 /** Of calls that are under way for as long as it counts at all. */
 const ENDLESS = new Promise<string>(() => undefined);
-const gatherers = new Map<string, Gatherer<Ask, string>>();
+const gatherers = new Map<string, RequestBatcher<Ask, string>>();
 
 export default {
   async fetch(request, env): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
     const ask = { name: searchParams.get("name") ?? "", ms: Number(searchParams.get("ms")) };
-    let gatherer = gatherers.get(pathname);
-    if (gatherer === undefined) {
-      gatherer = new Gatherer(platform);
-      gatherers.set(pathname, gatherer);
+    let batcher = gatherers.get(pathname);
+    if (batcher === undefined) {
+      batcher = new RequestBatcher(platform);
+      gatherers.set(pathname, batcher);
     }
     const stub = env.OBJECT.getByName("object");
     if (searchParams.has("crowd")) {
       for (let number = 0; number < CROWD_MIN; number += 1) {
-        void gatherer.call(
+        void batcher.call(
           ask,
           () => ENDLESS,
           () => Promise.reject(),
@@ -62,7 +62,7 @@ export default {
       }
       return new Response("a crowd");
     }
-    const reply = await gatherer.call(
+    const reply = await batcher.call(
       ask,
       () => Promise.resolve(stub.alone()),
       (asks) => stub.together(asks),

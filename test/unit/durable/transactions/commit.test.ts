@@ -1,7 +1,7 @@
 // Transactions over several groups of replicas: the usual path, contention, failures, and what meets an intent.
 
 import { describe, expect, test } from "vitest";
-import { INTENT_PATIENCE_MS, TRANSACTION_SHARDS_MAX } from "../../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS, TRANSACTION_SHARDS_MAX } from "../../../../common/keys/limits.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
 import type { NamespaceSettings } from "../../../../settings/namespace-settings.ts";
 import { getOf, target } from "../../../simulation/transactions/requests.ts";
@@ -248,7 +248,7 @@ describe("an intent", () => {
     const { shards, clock, a, b, c } = await scene();
     shards.lost = ["abort", "finish"];
     await shards.run({ onSuccess: [add(a), add(b)] });
-    await clock.pass(INTENT_PATIENCE_MS);
+    await clock.pass(INTENT_TIMEOUT_MS);
     const host = shards.at(b);
     expect(textIn(await clock.until(host.read(b, "eventual")))).toBeUndefined();
     const scan = host.replica.scan({

@@ -5,7 +5,7 @@ import { DATABASE_BYTES_MAX } from "../../../../common/keys/budget.ts";
 import { NAMESPACE_CHARS_MAX } from "../../../../common/keys/keyspace.ts";
 import {
   INTENT_BYTES_MAX,
-  INTENT_PATIENCE_MS,
+  INTENT_TIMEOUT_MS,
   NAMESPACES_MAX,
   OWNER_CHARS_MAX,
   VALUE_BYTES_MAX,
@@ -41,7 +41,7 @@ test("eviction takes other values while its first choice stays locked", async ()
   const { shards, clock, a, b, old } = await scene();
   shards.lost = ["abort", "finish"];
   await shards.run({ onSuccess: [add(a), getOf(old)] });
-  await clock.pass(INTENT_PATIENCE_MS);
+  await clock.pass(INTENT_TIMEOUT_MS);
   expect((await shards.run({ onSuccess: [put(b, 3_000)] })).status).toBe("ok");
 });
 
@@ -89,7 +89,10 @@ test("intents and outcomes of the largest size survive a checkpoint, a snapshot 
   receiver.finishImport({ index: 1, term: 1, membership: MEMBERS });
   for (const storage of disks.map(open)) {
     const restored = new Store(storage, storage.checkpointState);
-    expect([restored.stateHash(), [...restored.marks.transactions.locks.keys()]]).toEqual([store.stateHash(), ids]);
+    expect([restored.stateHash(), [...restored.shardMetadata.transactions.locks.keys()]]).toEqual([
+      store.stateHash(),
+      ids,
+    ]);
     for (const id of ids) expect(restored.answerBefore(read(id))?.kind).toBe("transaction");
   }
 });
@@ -99,7 +102,7 @@ test("a snapshot has room for the largest intent after an almost full chunk, wit
   const store = new Store(storage, storage.checkpointState);
   for (const [name, bytes] of Object.entries({ a: SNAPSHOT_CHUNK_BYTES_TARGET - 1_000, b: INTENT_BYTES_MAX })) {
     const [attempt, onSuccess] = [{ id: name, slot: 0, since: 0 }, new Uint8Array(bytes)];
-    store.marks.transactions.set({
+    store.shardMetadata.transactions.set({
       kind: "intent",
       name,
       attempt,
@@ -118,6 +121,8 @@ test("a snapshot has room for the largest intent after an almost full chunk, wit
   storage.stageRows(store.checkpointDelta());
   storage.saveCheckpoint({ ...store.state, usage }, 1);
   const first = storage.exportChunk(undefined);
-  const marks = [first, storage.exportChunk(first.next)].flatMap(({ bytes }) => decodeSnapshotChunk(bytes).marks);
-  expect(marks.map(({ name }) => name)).toEqual(["a", "b"]);
+  const shardMetadata = [first, storage.exportChunk(first.next)].flatMap(
+    ({ bytes }) => decodeSnapshotChunk(bytes).shardMetadata,
+  );
+  expect(shardMetadata.map(({ name }) => name)).toEqual(["a", "b"]);
 });

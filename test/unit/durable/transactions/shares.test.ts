@@ -2,7 +2,7 @@
 
 import { serialize } from "node:v8";
 import { expect, test, vi } from "vitest";
-import { INTENT_PATIENCE_MS, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import { LOCK_WAITERS_MAX } from "../../../../durable/shard/transactions/lock-queue.ts";
 import { BATCH_BYTES_MAX } from "../../../../durable/shard/writes/write-queue.ts";
 import { bytesReturned } from "../../../../durable/store/sizes.ts";
@@ -87,6 +87,6 @@ test("a prepare beyond its token's share of intents is not logged, and has room 
   await shards.clock.pass(120_000);
   shards.lost = [];
   expect((await prepare("fourth", "greedy")).kind).toBe("conflict");
-  await shards.clock.pass(INTENT_PATIENCE_MS);
+  await shards.clock.pass(INTENT_TIMEOUT_MS);
   expect((await prepare("fifth", "greedy")).kind).toBe("vote");
 });

@@ -107,7 +107,7 @@ describe("a loaded value", () => {
     const later = tokenNow(shard);
     shard.do({ kind: "forget_purges", revision: 99 });
     shard.restart();
-    expect(shard.store.marks.purges).toBe(0);
+    expect(shard.store.shardMetadata.purges).toBe(0);
     expect(shard.do(fill(token, { tags: ["t"] }))).toEqual({ kind: "fill_refused" });
     expect(shard.do(fill(later, { tags: ["t"] }))).toMatchObject({ kind: "stored" });
   });
@@ -115,7 +115,7 @@ describe("a loaded value", () => {
   it("is refused if its right is from the shard that had the slot before", () => {
     const token = tokenNow({ store: new Store(shard.table, { ...EMPTY_STORE_STATE, revision: 500 }) });
     const move = { slot: SLOT, move: 1, attempt: 1 };
-    shard.do({ kind: "found_slots", slots: new Uint8Array(128) });
+    shard.do({ kind: "bootstrap_slots", slots: new Uint8Array(128) });
     shard.do({ kind: "move", step: "import", ...move, from: 1 });
     shard.do(purge(tag("t")));
     shard.do({ kind: "move", step: "seal", ...move, chunks: 0, rows: 0, digest: 0 });

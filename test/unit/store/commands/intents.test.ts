@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { INTENTS_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import { decodeBatch, encodeBatch } from "../../../../durable/store/codec/codec.ts";
-import { decodeMark, encodeMark } from "../../../../durable/store/codec/entry-codec.ts";
+import { decodeMetadataRecord, encodeMetadataRecord } from "../../../../durable/store/codec/entry-codec.ts";
 import type { Mutation, TransactionMutation } from "../../../../durable/store/command.ts";
 import { mutationBytes } from "../../../../durable/store/mutations.ts";
 import { slotBitmap } from "../../../../durable/store/slots/slots.ts";
@@ -67,9 +67,9 @@ test("steps and marks survive their encoding", () => {
     expect(decodeBatch(bytes).mutations).toEqual([step]);
     expect(bytes.byteLength).toBeLessThan(mutationBytes(step));
   }
-  const marks = shard.store.marks.all();
-  expect(marks.map(({ kind }) => kind)).toEqual(["intent", "record", "aborts"]);
-  expect(marks.map(encodeMark).map(decodeMark)).toEqual(marks);
+  const shardMetadata = shard.store.shardMetadata.all();
+  expect(shardMetadata.map(({ kind }) => kind)).toEqual(["intent", "record", "aborts"]);
+  expect(shardMetadata.map(encodeMetadataRecord).map(decodeMetadataRecord)).toEqual(shardMetadata);
 });
 
 test("an intent survives a restart, and keeps writes, purges and eviction from its keys", () => {
@@ -97,14 +97,14 @@ test("an intent that ends while a checkpoint writes it is deleted by the next on
   shard.table.write(delta);
   shard.store.markCheckpointed(delta);
   shard.restart();
-  expect(shard.store.marks.all()).toEqual([]);
+  expect(shard.store.shardMetadata.all()).toEqual([]);
 });
 
 test("late copies of prepare and finish apply nothing twice", () => {
   const shard = new OneShard();
   const commit = prepared(shard);
   shard.apply(START_MS, prepare(), commit, commit, prepare(), commit);
-  expect([shard.text(KEY), shard.store.marks.transactions.isEmpty]).toEqual(["1", true]);
+  expect([shard.text(KEY), shard.store.shardMetadata.transactions.isEmpty]).toEqual(["1", true]);
 });
 
 test("the steps of another part of the same attempt leave an intent alone", () => {
@@ -138,7 +138,7 @@ test("the first of decide and abort wins", () => {
 test("a slot leaves only without intents, and its former owner answers no more for it", () => {
   const shard = new OneShard();
   const move = { kind: "move", slot: SLOT, move: 1, attempt: 1 } as const;
-  shard.apply(START_MS, { kind: "found_slots", slots: slotBitmap([SLOT, 9]) }, { ...move, step: "begin", to: 1 });
+  shard.apply(START_MS, { kind: "bootstrap_slots", slots: slotBitmap([SLOT, 9]) }, { ...move, step: "begin", to: 1 });
   const commit = prepared(shard);
   expect(shard.do({ ...move, step: "freeze" })).toMatchObject({ isDone: false });
   shard.apply(START_MS, commit, { ...move, step: "freeze" });
@@ -151,7 +151,7 @@ test("a slot leaves only without intents, and its former owner answers no more f
 test("a slot arrives with its records, and attempts from before that cannot commit", () => {
   const shard = new OneShard();
   const move = { kind: "move", slot: SLOT, move: 1, attempt: 1 } as const;
-  shard.do({ kind: "found_slots", slots: slotBitmap([]) });
+  shard.do({ kind: "bootstrap_slots", slots: slotBitmap([]) });
   shard.do({ ...move, step: "import", from: 1 });
   shard.do({ ...move, step: "seal", chunks: 0, rows: 0, digest: 0 });
   shard.do({ ...move, step: "own", revision: 5, past: [], records: [record] });

@@ -24,7 +24,7 @@ describe("an observer", () => {
     "metrics",
     "readAuditLog",
     "readCluster",
-    "readCopies",
+    "readStandbys",
     "readCost",
     "readRegions",
     "readSlots",
@@ -48,7 +48,7 @@ describe("an observer", () => {
       await reply.body?.cancel();
     }
     // `inspectKey` also needs the scope `read`. The next test covers it.
-    expect(letIn.sort()).toEqual(SEEN.filter((id) => id !== "inspectKey"));
+    expect(letIn.sort()).toEqual(SEEN.filter((id) => id !== "inspectKey").sort());
     const carriedOut = audited.filter(({ outcome }) => outcome !== "forbidden");
     expect([port.calls.filter(({ kind }) => kind === "write"), admin.current, carriedOut]).toEqual([[], before, []]);
   });

@@ -122,10 +122,10 @@ describe("GET /admin/v1/cluster", () => {
   });
 
   test("shows what edges doubt, and a replica that is listed and does not vote", async () => {
-    const doubted = [
+    const suspected = [
       { name: "halo:test:s0:r1:g1", state: "dead" as const, suspect: 0, dead: 2, regions: [], sinceMs: 1 },
     ];
-    const { port, view } = edge({ readHealth: async () => ({ doubted, reporters: 2 }) });
+    const { port, view } = edge({ readHealth: async () => ({ suspected, reporters: 2 }) });
     port.onStatus = (address) => statusOf(address, { voters: ["0.1", "1.1"] });
     const { shards, underReplicated } = await view();
     expect(shards[0]?.replicas.map(({ health }) => health)).toEqual(["alive", "dead", "alive"]);

@@ -5,15 +5,18 @@ test.for([
   [undefined, "2"],
   [1, "3"],
   [1_000, "3"],
-])("Age never understates (RFC 9111 section 4.2.3): from a near cache entry of %s ms, it is %s", ([copyAgeMs, age]) => {
-  const entry = { version: 1, contentType: "text/plain", size: 0, modifiedMs: 1_000 };
-  const from = { shard: 0, replica: 0, role: "leader", term: 1, index: 1 } as const;
-  const answer = {
-    entry,
-    level: "eventual",
-    clockMs: 3_000,
-    from,
-    copyAgeMs: copyAgeMs as number | undefined,
-  } as const;
-  expect(entryHeaders(answer).Age).toBe(age);
-});
+])(
+  "Age never understates (RFC 9111 section 4.2.3): from a near cache entry of %s ms, it is %s",
+  ([nearCacheAgeMs, age]) => {
+    const entry = { version: 1, contentType: "text/plain", size: 0, modifiedMs: 1_000 };
+    const from = { shard: 0, replica: 0, role: "leader", term: 1, index: 1 } as const;
+    const answer = {
+      entry,
+      level: "eventual",
+      clockMs: 3_000,
+      from,
+      nearCacheAgeMs: nearCacheAgeMs as number | undefined,
+    } as const;
+    expect(entryHeaders(answer).Age).toBe(age);
+  },
+);

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { ReadOk } from "../../../../durable/wire/protocol.ts";
-import { decodeCopy, encodeCopy } from "../../../../worker/near-cache/shared-form.ts";
+import { decodeSharedEntry, encodeSharedEntry } from "../../../../worker/near-cache/shared-form.ts";
 
 const ENTRY = {
   version: 9,
@@ -25,12 +25,12 @@ const TIMES = { asOfMs: 990, changesAtMs: 60_000 };
 test("a copy keeps everything that decides which reads it may answer, and is marked as another isolate's", () => {
   for (const times of [TIMES, { asOfMs: Number.NEGATIVE_INFINITY, changesAtMs: Number.POSITIVE_INFINITY }]) {
     const copy = { ...ORIGIN, ...times, answer: ANSWER };
-    expect(decodeCopy(encodeCopy(copy))).toEqual({ ...copy, isShared: true });
+    expect(decodeSharedEntry(encodeSharedEntry(copy))).toEqual({ ...copy, isShared: true });
   }
 });
 
 test("a copy distinguishes an empty value from a missing entry", () => {
-  const back = (answer: ReadOk) => decodeCopy(encodeCopy({ ...ORIGIN, ...TIMES, answer })).answer.entry;
+  const back = (answer: ReadOk) => decodeSharedEntry(encodeSharedEntry({ ...ORIGIN, ...TIMES, answer })).answer.entry;
   const { entry: _, ...absent } = ANSWER;
   expect(back(absent)).toBeUndefined();
   expect(back({ ...ANSWER, entry: { ...ENTRY, value: new Uint8Array(), size: 0 } })?.value).toEqual(new Uint8Array());

@@ -7,7 +7,7 @@ import { Balancers } from "../../../../routing/balancing/balance-policy.ts";
 import { ReplicaLoads } from "../../../../routing/balancing/replica-loads.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
-import { COPY_MS_MAX } from "../../../../settings/near-cache-age.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "../../../../settings/near-cache-age.ts";
 import { createNearClient } from "../../../../worker/near-cache/near-client.ts";
 import type { ClientRead, ReadResult, ShardClient } from "../../../../worker/shards/operations.ts";
 import type { ReplicaAddress, ReplicaPort } from "../../../../worker/shards/ports.ts";
@@ -212,13 +212,13 @@ describe("one key at 20 times what an object may serve", () => {
     };
     const purging = purge();
     const late: number[] = [];
-    await rage(world, 2 * COPY_MS_MAX, (answer, beganMs) => {
+    await rage(world, 2 * NEAR_CACHE_AGE_MS_MAX, (answer, beganMs) => {
       if (textOf(answer) !== undefined && beganMs > purgedMs) late.push(beganMs - purgedMs);
     });
     await purging;
     // Other isolates may serve the old value as long as a copy may last. If none did, this test would show nothing.
     expect(late.length).toBeGreaterThan(0);
-    expect(Math.max(...late)).toBeLessThanOrEqual(COPY_MS_MAX);
+    expect(Math.max(...late)).toBeLessThanOrEqual(NEAR_CACHE_AGE_MS_MAX);
     expect(hosts[0]?.failures).toEqual([]);
     const own = await clock.until(world.read(0, { level: "eventual" }));
     expect(textOf(own)).toBeUndefined();

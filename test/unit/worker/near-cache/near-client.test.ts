@@ -1,10 +1,10 @@
-// L1 on a scripted cluster: which reads reach replicas, which are answered from copies, and races between fetches and
+// NearCache on a scripted cluster: which reads reach replicas, which are answered from copies, and races between fetches and
 // writes.
 
 import { describe, expect, test } from "vitest";
 import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
-import { HOT_MARK_MS, JOIN_WAIT_MS } from "../../../../worker/near-cache/near-client.ts";
+import { HOT_KEY_MS, JOIN_WAIT_MS } from "../../../../worker/near-cache/near-client.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { connectionLost, from, settle, stored } from "../fake-world.ts";
 import { NearWorld, textOf } from "./near-world.ts";
@@ -147,7 +147,7 @@ describe("reads", () => {
     world.hot = new Set();
     await world.clock.advance(EVENTUAL_MS);
     await world.near.read(want());
-    await world.clock.advance(HOT_MARK_MS);
+    await world.clock.advance(HOT_KEY_MS);
     const asked = world.reads.length;
     for (let at = 0; at < 5; at++) await world.near.read(want());
     expect(world.reads.slice(asked)).toHaveLength(5);

@@ -1,23 +1,27 @@
-// L1 on the scripted world of the shard client. A map stands in for the data centre's cache.
+// NearCache on the scripted world of the shard client. A map stands in for the data centre's cache.
 
 import type { BalancePolicy } from "../../../../routing/balancing/balance-policy.ts";
-import { type Copy, createNearClient, type SharedCopies } from "../../../../worker/near-cache/near-client.ts";
+import {
+  createNearClient,
+  type NearCacheEntry,
+  type SharedNearCache,
+} from "../../../../worker/near-cache/near-client.ts";
 import type { ReadResult, ShardClient } from "../../../../worker/shards/operations.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { createWorld } from "../fake-world.ts";
 
-export class FakeShared implements SharedCopies {
-  readonly copies = new Map<string, Copy>();
-  last: Copy | undefined;
+export class FakeShared implements SharedNearCache {
+  readonly copies = new Map<string, NearCacheEntry>();
+  last: NearCacheEntry | undefined;
   isBroken = false;
   isSilent = false;
 
-  async get(key: string): Promise<Copy | undefined> {
+  async get(key: string): Promise<NearCacheEntry | undefined> {
     this.#check();
     return this.isSilent ? new Promise(() => {}) : this.copies.get(key);
   }
 
-  async put(key: string, copy: Copy): Promise<void> {
+  async put(key: string, copy: NearCacheEntry): Promise<void> {
     this.#check();
     this.last = { ...copy, isShared: true };
     this.copies.set(key, this.last);

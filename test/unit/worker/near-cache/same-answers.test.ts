@@ -1,4 +1,4 @@
-// L1 answers as the replica would: one app with L1 and one without get the same requests for the same values.
+// NearCache answers as the replica would: one app with NearCache and one without get the same requests for the same values.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -6,13 +6,13 @@ import { shown } from "../../../../durable/shard/reads/read-path.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { Entry } from "../../../../durable/store/entry.ts";
 import type { FillReply, ReadReply, ReadRequest, WriteReply } from "../../../../durable/wire/protocol.ts";
-import { HOT_MARK_MS, L1_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-client.ts";
+import { HOT_KEY_MS, NEAR_CACHE_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-client.ts";
 import { setUp } from "../fake-edge.ts";
 import { from } from "../fake-world.ts";
 
 const ANSWER_MS = 3;
 /** After this time, the key is still hot when the read begins, and no longer when its answer arrives. */
-const COOLS_MEANWHILE_MS = HOT_MARK_MS - ANSWER_MS + 1;
+const COOLS_MEANWHILE_MS = HOT_KEY_MS - ANSWER_MS + 1;
 
 /** One key that is always hot. Like the real replica, this one leaves out what the request does not want. */
 class Replica {
@@ -50,10 +50,10 @@ class Replica {
   }
 }
 
-function edgeOn(replica: Replica, hasL1: boolean) {
+function edgeOn(replica: Replica, hasNearCache: boolean) {
   const edge = setUp(
     { HALO_DEFAULT_CONSISTENCY: "eventual" },
-    hasL1 ? { l1: { shared: undefined, background: (work) => void work } } : {},
+    hasNearCache ? { nearCache: { shared: undefined, background: (work) => void work } } : {},
   );
   // Answers take a moment, in which the key may cool down.
   edge.port.onRead = (_, request) =>
@@ -121,12 +121,12 @@ const usual = fc.record({
 const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 2,
-    arbitrary: fc.constantFrom(0, 5, L1_VALUE_BYTES_MAX + 1).map((bytes): Step => ({ kind: "put", bytes })),
+    arbitrary: fc.constantFrom(0, 5, NEAR_CACHE_VALUE_BYTES_MAX + 1).map((bytes): Step => ({ kind: "put", bytes })),
   },
   { weight: 1, arbitrary: fc.constant<Step>({ kind: "delete" }) },
   {
     weight: 3,
-    arbitrary: fc.constantFrom(1, 600, COOLS_MEANWHILE_MS, HOT_MARK_MS + 1).map((ms): Step => ({ kind: "wait", ms })),
+    arbitrary: fc.constantFrom(1, 600, COOLS_MEANWHILE_MS, HOT_KEY_MS + 1).map((ms): Step => ({ kind: "wait", ms })),
   },
   {
     weight: 6,
@@ -137,9 +137,9 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 const get = (headers: Record<string, string> = {}): Step => ({ kind: "read", reads: [{ method: "GET", headers }] });
-/** A conditional read of a value that L1 does not keep, while the key's mark expires. */
+/** A conditional read of a value that NearCache does not keep, while the key's mark expires. */
 const COOLING: Step[] = [
-  { kind: "put", bytes: L1_VALUE_BYTES_MAX + 1 },
+  { kind: "put", bytes: NEAR_CACHE_VALUE_BYTES_MAX + 1 },
   get(),
   get(),
   { kind: "wait", ms: COOLS_MEANWHILE_MS },
@@ -147,7 +147,7 @@ const COOLING: Step[] = [
   get(),
 ];
 
-test("L1 answers as the replica would, for any conditions, ranges and earlier requests", async () => {
+test("NearCache answers as the replica would, for any conditions, ranges and earlier requests", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 3, maxLength: 20 }), async (steps) => {
       const replica = new Replica();

@@ -1,11 +1,16 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { COPY_MS_MAX } from "../../../../settings/near-cache-age.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "../../../../settings/near-cache-age.ts";
 import { withEpoch } from "../../../../worker/http/bookmark.ts";
-import { type CopyOrigin, type CopyWish, mayServe, SHARED_SKEW_MS } from "../../../../worker/near-cache/serving.ts";
+import {
+  mayServe,
+  type NearCacheOrigin,
+  type NearCacheRead,
+  SHARED_SKEW_MS,
+} from "../../../../worker/near-cache/serving.ts";
 
 const NOW = 10_000;
-const COPY: CopyOrigin = {
+const COPY: NearCacheOrigin = {
   shard: 2,
   term: 3,
   index: 40,
@@ -14,10 +19,10 @@ const COPY: CopyOrigin = {
   changesAtMs: Number.POSITIVE_INFINITY,
   isShared: false,
 };
-const WISH: CopyWish = { level: "eventual", owner: 2, epoch: 5, beganMs: NOW };
+const WISH: NearCacheRead = { level: "eventual", owner: 2, epoch: 5, beganMs: NOW };
 const EVENTUAL_MS = 500;
 
-const serves = (copy: Partial<CopyOrigin>, wish: Partial<CopyWish>, nowMs = NOW) =>
+const serves = (copy: Partial<NearCacheOrigin>, wish: Partial<NearCacheRead>, nowMs = NOW) =>
   mayServe({ ...COPY, ...copy }, { ...WISH, ...wish }, nowMs, EVENTUAL_MS);
 
 describe("a copy", () => {
@@ -47,7 +52,7 @@ describe("a copy", () => {
   });
 
   test("answers a session that has seen no later position in the log of the key's shard", () => {
-    const session = (index: number | undefined, rest: Partial<CopyWish> = {}, shard = 2) =>
+    const session = (index: number | undefined, rest: Partial<NearCacheRead> = {}, shard = 2) =>
       serves(
         {},
         { level: "session", after: index === undefined ? undefined : new Map([[shard, { term: 3, index }]]), ...rest },
@@ -63,14 +68,14 @@ describe("a copy", () => {
   });
 
   test("is never served when it is too old, when its entry has expired, or when the clock was set back", () => {
-    const levels = fc.constantFrom<Partial<CopyWish>>(
+    const levels = fc.constantFrom<Partial<NearCacheRead>>(
       { level: "eventual" },
       { level: "session" },
       { level: "bounded", boundMs: 86_400_000 },
     );
     fc.assert(
       fc.property(levels, fc.integer({ min: 1, max: 100_000 }), (wish, ms) => {
-        expect(serves({ startedMs: NOW - COPY_MS_MAX - ms }, wish)).toBe(false);
+        expect(serves({ startedMs: NOW - NEAR_CACHE_AGE_MS_MAX - ms }, wish)).toBe(false);
         expect(serves({ startedMs: NOW + ms }, wish)).toBe(false);
         expect(serves({ changesAtMs: NOW - ms + 1 }, wish)).toBe(false);
       }),

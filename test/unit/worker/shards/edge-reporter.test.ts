@@ -3,16 +3,16 @@
 import { expect, test } from "vitest";
 import { EdgeReporter, kindOfCall, REPORT_CALLS_EVERY_MS } from "../../../../worker/shards/rpc/edge-reporter.ts";
 
-const founded = { regions: ["weur"], leadsFromFirst: true } as const;
+const bootstrapped = { regions: ["weur"], leadsFromFirst: true } as const;
 
 function reporter(region?: "oc") {
-  return new EdgeReporter({ region, founded, onMisplaced: () => undefined });
+  return new EdgeReporter({ region, bootstrapped, onMisplaced: () => undefined });
 }
 
 test("the first call has a report with itself, and later reports have the calls since", () => {
   const reports = reporter("oc");
   reports.begin("write");
-  expect(reports.maybeReport(0)).toEqual({ calls: { oc: { write: { calls: 1, timed: 0, ms: 0 } } }, founded });
+  expect(reports.maybeReport(0)).toEqual({ calls: { oc: { write: { calls: 1, timed: 0, ms: 0 } } }, bootstrapped });
   reports.end("write", 7);
   reports.begin("strong_read");
   expect(reports.maybeReport(REPORT_CALLS_EVERY_MS - 1)).toBeUndefined();

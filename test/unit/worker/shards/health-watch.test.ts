@@ -5,7 +5,7 @@ import type { HealthReport } from "../../../../durable/wire/health-protocol.ts";
 import { CONFIRM_MS } from "../../../../routing/health/replica-health.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { PING_DEADLINE_MS, REPORT_INTERVAL_MS, REPORT_REPEAT_MS } from "../../../../worker/shards/call/health-watch.ts";
-import { PING_DOUBTED_MS, PING_EVERY_MS, PING_REQUESTS_MIN } from "../../../../worker/shards/call/shard-group.ts";
+import { PING_EVERY_MS, PING_REQUESTS_MIN, PING_SUSPECTED_MS } from "../../../../worker/shards/call/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
@@ -102,7 +102,7 @@ describe("pings", () => {
     const toDead = pings.length - toOthers.length;
     // The breaker allows a ping every second at most, and every five seconds (its longest pause) at least.
     expect(toDead).toBeGreaterThanOrEqual(2);
-    expect(toDead).toBeLessThanOrEqual(PING_EVERY_MS / PING_DOUBTED_MS);
+    expect(toDead).toBeLessThanOrEqual(PING_EVERY_MS / PING_SUSPECTED_MS);
   });
 
   it("find a replica that is silent", async () => {
@@ -192,7 +192,7 @@ describe("reports", () => {
     fates.set(2, connectionLost());
     port.onRead = ({ replica }) => (replica === 2 ? connectionLost() : readOk(from(replica)));
     for (let read = 0; read < 6; read++) await client.read({ ...STRONG, level: "eventual" });
-    await clock.advance(PING_DOUBTED_MS);
+    await clock.advance(PING_SUSPECTED_MS);
     await traffic(1_000);
     expect(reports[0]?.replicas).toMatchObject([{ name: NAME(2), state: "suspect" }]);
   });

@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import {
   APART_MS,
   CROWD_MIN,
-  Gatherer,
   HOLD_MS,
   OPENER_LATE_MS,
-  PATIENCE_MAX,
+  RequestBatcher,
+  TIMEOUT_MAX,
   TOGETHER_MAX,
   WINDOW_MS,
 } from "../../../../worker/shards/rpc/request-batcher.ts";
@@ -13,7 +13,7 @@ import { createRequestPlatform } from "../../../support/request-platform.ts";
 
 function setUp() {
   const world = createRequestPlatform();
-  const gatherer = new Gatherer<string, string>(world.platform);
+  const batcher = new RequestBatcher<string, string>(world.platform);
   const sent: { readonly by: string; readonly requests: readonly string[] }[] = [];
   let answer = async (requests: readonly string[]): Promise<readonly (string | undefined)[]> =>
     requests.map((request) => `re ${request}`);
@@ -21,7 +21,7 @@ function setUp() {
   const fates = new Map<string, string>();
   const ask = (name: string, alone: Promise<string> = Promise.resolve("alone")): void => {
     world.as(name);
-    gatherer
+    batcher
       .call(
         name,
         () => {
@@ -86,9 +86,9 @@ describe("calls that are sent together", () => {
       expect(fates.get(`${number}`)).toBe("alone");
     }
     expect(waited).toBeGreaterThan(1);
-    expect(waited).toBeLessThan(calls / PATIENCE_MAX + Math.log2(PATIENCE_MAX) + 1);
+    expect(waited).toBeLessThan(calls / TIMEOUT_MAX + Math.log2(TIMEOUT_MAX) + 1);
     // Now requests meet. From then on, each waits for company again.
-    for (let number = 0; sent.length === 0 && number <= PATIENCE_MAX + 1; number += 1) {
+    for (let number = 0; sent.length === 0 && number <= TIMEOUT_MAX + 1; number += 1) {
       ask(`A${number}`);
       ask(`B${number}`);
       await advance(1);

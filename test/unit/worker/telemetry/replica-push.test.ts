@@ -2,9 +2,9 @@
 // replicas.
 
 import { describe, expect, test } from "vitest";
-import type { SweepRecord } from "../../../../durable/wire/health-protocol.ts";
+import type { HealthCheckRecord } from "../../../../durable/wire/health-protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
-import { type SweepPorts, sweep } from "../../../../worker/health-check/health-check.ts";
+import { type HealthCheckPorts, healthCheck } from "../../../../worker/health-check/health-check.ts";
 import { Overheard, pushReplicas, SHARDS_PER_PUSH } from "../../../../worker/telemetry/replica-push.ts";
 import { statusOf } from "../api/statuses.ts";
 
@@ -41,10 +41,10 @@ function swept(shards: number, silent?: number) {
     weights: Array.from({ length: shards }, () => 1),
   });
   const asked: string[] = [];
-  const ports: SweepPorts = {
+  const ports: HealthCheckPorts = {
     now: () => NOW_MS,
     topology: async () => topology,
-    lastRecord: async (): Promise<SweepRecord | undefined> => undefined,
+    lastRecord: async (): Promise<HealthCheckRecord | undefined> => undefined,
     record: async () => undefined,
     status: async (replica) => {
       asked.push(replica.name);
@@ -55,10 +55,10 @@ function swept(shards: number, silent?: number) {
     replace: async () => undefined,
     wipe: async () => false,
     settleWiped: async () => undefined,
-    rouse: async () => undefined,
+    wakeUp: async () => undefined,
   };
   const heard = new Overheard(ports);
-  return { heard, asked, done: sweep(heard.ports, { replaceAfterMs: 0 }) };
+  return { heard, asked, done: healthCheck(heard.ports, { replaceAfterMs: 0 }) };
 }
 
 function collector(status = 200) {

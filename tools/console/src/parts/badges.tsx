@@ -3,7 +3,7 @@
 import type { ReplicaView, ShardView } from "../../../../worker/admin/admin-schemas.ts";
 import { shardColour } from "../theme.ts";
 
-export function ShardMark({ shard }: { readonly shard: number }) {
+export function ShardBadge({ shard }: { readonly shard: number }) {
   return (
     <span class="shard-mark">
       <svg class={`swatch ${shardColour(shard)}`} viewBox="0 0 10 10" aria-hidden="true">

@@ -8,7 +8,7 @@ import type { changeReplySchema } from "../../../../worker/v1/schemas/schemas.ts
 import { ApiError, callJson } from "../api.ts";
 import { count, plural } from "../format.ts";
 import { view } from "../live.ts";
-import { ShardMark } from "./badges.tsx";
+import { ShardBadge } from "./badges.tsx";
 import { Dialog, Problem } from "./dialog.tsx";
 import { useAction } from "./hooks.ts";
 import { say } from "./notice.ts";
@@ -119,7 +119,7 @@ function Plan({ movedSlots, idealSlots, moves, shards }: ChangeReply["plan"]) {
           {shards.map(({ shard, weight, slotsBefore, slotsAfter }) => (
             <tr key={shard}>
               <th scope="row">
-                <ShardMark shard={shard} />
+                <ShardBadge shard={shard} />
               </th>
               <td class="number">{weight}</td>
               <td class="number">{count(slotsBefore)}</td>
@@ -134,10 +134,10 @@ function Plan({ movedSlots, idealSlots, moves, shards }: ChangeReply["plan"]) {
           {moves.map(({ from, to, reason, slots }) => (
             <tr key={`${from} ${to} ${reason}`}>
               <td>
-                <ShardMark shard={from} />
+                <ShardBadge shard={from} />
               </td>
               <td>
-                <ShardMark shard={to} />
+                <ShardBadge shard={to} />
               </td>
               <td class="number">{count(slots.length)}</td>
               <td>{reason.replaceAll("_", " ")}</td>

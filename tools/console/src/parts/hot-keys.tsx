@@ -2,7 +2,7 @@
 
 import type { HotKeysReply } from "../../../../worker/admin/admin-schemas.ts";
 import { rate } from "../format.ts";
-import { ShardMark } from "./badges.tsx";
+import { ShardBadge } from "./badges.tsx";
 import { usePolled } from "./hooks.ts";
 import { Empty, Table } from "./panel.tsx";
 import { PolledPanel } from "./polled-panel.tsx";
@@ -31,7 +31,7 @@ export function HotKeys() {
                 <td>{namespace === "" ? <span class="quiet">default</span> : namespace}</td>
                 <td>{kind}</td>
                 <td>
-                  <ShardMark shard={shard} />
+                  <ShardBadge shard={shard} />
                 </td>
                 <td class="number">{replica}</td>
                 <td class="number">{rate(rates.perSecond)}</td>

@@ -6,7 +6,7 @@ import { ApiError, callJson, wordsOf } from "../api.ts";
 import { bytes, count, dateTime } from "../format.ts";
 import { hasRoute } from "../routes.ts";
 import { Act } from "./act.tsx";
-import { Role, ShardMark } from "./badges.tsx";
+import { Role, ShardBadge } from "./badges.tsx";
 import { ConfirmAction, Problem } from "./dialog.tsx";
 import { KeyEditor } from "./key-editor.tsx";
 import { type Item, type Lookup, look, namespaceHeaders, purge, remove } from "./keyspace.ts";
@@ -145,7 +145,7 @@ function Where({ view: { slot, shard, replicas } }: { readonly view: KeyView }) 
   return (
     <>
       <p class="note where">
-        Slot {slot}, shard <ShardMark shard={shard} />
+        Slot {slot}, shard <ShardBadge shard={shard} />
       </p>
       <Table label="The key on each replica" head={["Replica", "Role", "Applied", "Version"]} numeric={[2, 3]}>
         {replicas.map(({ name, role, appliedIndex, version, error }) => (

@@ -2,7 +2,7 @@
 
 import { count, dateTime, plural } from "../format.ts";
 import { movesAtStart, slotsToMove, view } from "../live.ts";
-import { Bar, ShardMark } from "./badges.tsx";
+import { Bar, ShardBadge } from "./badges.tsx";
 import { Empty, Panel, Table } from "./panel.tsx";
 
 export function Moves() {
@@ -35,10 +35,10 @@ export function Moves() {
             {rows.map(({ from, to, slots, epoch, state }) => (
               <tr key={`${from} ${to} ${epoch} ${state}`}>
                 <td>
-                  <ShardMark shard={from} />
+                  <ShardBadge shard={from} />
                 </td>
                 <td>
-                  <ShardMark shard={to} />
+                  <ShardBadge shard={to} />
                 </td>
                 <td class="number">{count(slots)}</td>
                 <td class="number">{epoch}</td>

@@ -6,7 +6,7 @@ import { callJson } from "../api.ts";
 import { count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
 import { Act } from "../parts/act.tsx";
-import { ShardMark } from "../parts/badges.tsx";
+import { ShardBadge } from "../parts/badges.tsx";
 import { ConfirmAction, Problem } from "../parts/dialog.tsx";
 import { useAction } from "../parts/hooks.ts";
 import { Panel, Table } from "../parts/panel.tsx";
@@ -59,7 +59,7 @@ function Comparison() {
             replicas.map((replica) => (
               <tr key={replica.name}>
                 <td>
-                  <ShardMark shard={shard} />
+                  <ShardBadge shard={shard} />
                 </td>
                 <th scope="row">{replica.name}</th>
                 <td class="number">{count(index)}</td>
@@ -160,7 +160,8 @@ function PauseDialog({ pause, onClose }: PauseDialogProps) {
   return (
     <ConfirmAction title="Pause background work" action="Pause" work={work} onClose={onClose}>
       <p>
-        Moves that have not begun wait, and what has expired keeps its room. Reads, writes, elections and repairs go on.
+        Moves that have not begun wait, and what has expired keeps its capacity. Reads, writes, elections and repairs go
+        on.
       </p>
       <label class="field">
         For

@@ -7,7 +7,7 @@ import { Ring } from "../charts/ring.tsx";
 import { TrafficChart } from "../charts/traffic-charts.tsx";
 import { bytes, count, plural, rate, share } from "../format.ts";
 import { samples, slots, slotsToMove, view } from "../live.ts";
-import { Bar, Health, ShardMark, ShardState } from "../parts/badges.tsx";
+import { Bar, Health, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Changes } from "../parts/changes.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Figure, Panel, Table } from "../parts/panel.tsx";
@@ -81,7 +81,7 @@ function ShardTable({ cluster: { shards } }: { readonly cluster: ClusterView }) 
         {shards.map((shard) => (
           <tr key={shard.shard} data-testid={`shard-${shard.shard}`}>
             <th scope="row">
-              <ShardMark shard={shard.shard} />
+              <ShardBadge shard={shard.shard} />
             </th>
             <td>
               <ShardState state={shard.state} />

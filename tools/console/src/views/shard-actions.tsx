@@ -14,17 +14,17 @@ interface OfReplica {
   readonly replica: ReplicaView;
 }
 
-export type Deed =
+export type Action =
   | { readonly kind: "add" | "rebalance" | "cancel" }
   | { readonly kind: "weight" | "replicas" | "drain" | "remove"; readonly shard: ShardView }
   | ({ readonly kind: "transfer" | "replace" } & OfReplica);
 
-interface DeedProps {
+interface ActionProps {
   readonly onClose: () => void;
 }
 
-export function DeedDialog({ deed, onClose }: DeedProps & { readonly deed: Deed }) {
-  switch (deed.kind) {
+export function ActionDialog({ chosen, onClose }: ActionProps & { readonly chosen: Action }) {
+  switch (chosen.kind) {
     case "add":
       return <AddShard onClose={onClose} />;
     case "rebalance":
@@ -36,44 +36,44 @@ export function DeedDialog({ deed, onClose }: DeedProps & { readonly deed: Deed 
     case "cancel":
       return <CancelMoves onClose={onClose} />;
     case "weight":
-      return <Weight shard={deed.shard} onClose={onClose} />;
+      return <Weight shard={chosen.shard} onClose={onClose} />;
     case "replicas":
-      return <ReplicaCount shard={deed.shard} onClose={onClose} />;
+      return <ReplicaCount shard={chosen.shard} onClose={onClose} />;
     case "drain":
       return (
         <ChangeDialog
-          title={`Drain shard ${deed.shard.shard}`}
+          title={`Drain shard ${chosen.shard.shard}`}
           action="Drain"
           isDangerous
-          change={{ kind: "drain_shard", shard: deed.shard.shard }}
+          change={{ kind: "drain_shard", shard: chosen.shard.shard }}
           onClose={onClose}
         >
           <p>
-            All its {plural(deed.shard.slots, "slot")} move to the other shards, with {count(deed.shard.keys)} keys. It
-            can be removed when it owns nothing. Reads and writes go on meanwhile.
+            All its {plural(chosen.shard.slots, "slot")} move to the other shards, with {count(chosen.shard.keys)} keys.
+            It can be removed when it owns nothing. Reads and writes go on meanwhile.
           </p>
         </ChangeDialog>
       );
     case "remove":
       return (
         <ChangeDialog
-          title={`Remove shard ${deed.shard.shard}`}
+          title={`Remove shard ${chosen.shard.shard}`}
           action="Remove"
           isDangerous
-          change={{ kind: "remove_shard", shard: deed.shard.shard }}
+          change={{ kind: "remove_shard", shard: chosen.shard.shard }}
           onClose={onClose}
         >
           <p>It owns no slots. Its replicas delete their data.</p>
         </ChangeDialog>
       );
     case "transfer":
-      return <Transfer {...deed} onClose={onClose} />;
+      return <Transfer {...chosen} onClose={onClose} />;
     case "replace":
-      return <Replace {...deed} onClose={onClose} />;
+      return <Replace {...chosen} onClose={onClose} />;
   }
 }
 
-function AddShard({ onClose }: DeedProps) {
+function AddShard({ onClose }: ActionProps) {
   const [weight, setWeight] = useState("1");
   const [replicas, setReplicas] = useState(view.value?.shards[0]?.replicas.length ?? 3);
   const number = Number(weight);
@@ -89,7 +89,7 @@ function AddShard({ onClose }: DeedProps) {
   );
 }
 
-function Weight({ shard, onClose }: DeedProps & { readonly shard: ShardView }) {
+function Weight({ shard, onClose }: ActionProps & { readonly shard: ShardView }) {
   const [weight, setWeight] = useState(String(shard.weight));
   const number = Number(weight);
   const isFit = weight !== "" && number >= 0 && number <= 8;
@@ -104,7 +104,7 @@ function Weight({ shard, onClose }: DeedProps & { readonly shard: ShardView }) {
   );
 }
 
-function Replace({ shard, replica, onClose }: DeedProps & OfReplica) {
+function Replace({ shard, replica, onClose }: ActionProps & OfReplica) {
   const [region, setRegion] = useState(replica.region);
   const change = { kind: "replace_replica", shard: shard.shard, replica: replica.replica, region };
   return (
@@ -127,7 +127,7 @@ function Replace({ shard, replica, onClose }: DeedProps & OfReplica) {
   );
 }
 
-function ReplicaCount({ shard, onClose }: DeedProps & { readonly shard: ShardView }) {
+function ReplicaCount({ shard, onClose }: ActionProps & { readonly shard: ShardView }) {
   const now = shard.replicas.length;
   const [wanted, setWanted] = useState(now);
   const change: TopologyChange | undefined =
@@ -152,7 +152,7 @@ function ReplicaCount({ shard, onClose }: DeedProps & { readonly shard: ShardVie
   );
 }
 
-function Transfer({ shard, replica, onClose }: DeedProps & OfReplica) {
+function Transfer({ shard, replica, onClose }: ActionProps & OfReplica) {
   const work = async () => {
     const path = `/admin/v1/shards/${shard.shard}/transfer`;
     const body = { to: replica.replica };
@@ -169,7 +169,7 @@ function Transfer({ shard, replica, onClose }: DeedProps & OfReplica) {
   );
 }
 
-function CancelMoves({ onClose }: DeedProps) {
+function CancelMoves({ onClose }: ActionProps) {
   const work = async () => {
     await callJson(`/admin/v1/topology/moves?epoch=${view.value?.epoch}`, { method: "DELETE" });
     return "The pending moves are called off.";

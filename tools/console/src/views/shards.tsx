@@ -5,16 +5,16 @@ import type { ReplicaView, ShardView } from "../../../../worker/admin/admin-sche
 import { bytes, count, milliseconds, plural } from "../format.ts";
 import { slotsToMove, view } from "../live.ts";
 import { Act } from "../parts/act.tsx";
-import { Health, Role, ShardMark, ShardState } from "../parts/badges.tsx";
+import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
 import { hasRoute } from "../routes.ts";
-import { type Deed, DeedDialog } from "./shard-actions.tsx";
+import { type Action, ActionDialog } from "./shard-actions.tsx";
 
 export const TRANSFER_ROUTE = "/admin/v1/shards/{}/transfer";
 
 export function ShardsView() {
-  const [deed, setDeed] = useState<Deed | undefined>(undefined);
+  const [action, setAction] = useState<Action | undefined>(undefined);
   const { shards = [] } = view.value ?? {};
   const isMoving = slotsToMove.value > 0;
   return (
@@ -27,28 +27,28 @@ export function ShardsView() {
             "replica",
           )}
         </p>
-        <Act needs="admin" class="primary" onClick={() => setDeed({ kind: "add" })}>
+        <Act needs="admin" class="primary" onClick={() => setAction({ kind: "add" })}>
           Add shard
         </Act>
-        <Act needs="admin" disabled={isMoving} onClick={() => setDeed({ kind: "rebalance" })}>
+        <Act needs="admin" disabled={isMoving} onClick={() => setAction({ kind: "rebalance" })}>
           Rebalance
         </Act>
-        <Act needs="admin" disabled={!isMoving} onClick={() => setDeed({ kind: "cancel" })}>
+        <Act needs="admin" disabled={!isMoving} onClick={() => setAction({ kind: "cancel" })}>
           Cancel moves
         </Act>
       </div>
       {isMoving && <Moves />}
       {shards.map((shard) => (
-        <ShardPanel key={shard.shard} shard={shard} onDeed={setDeed} />
+        <ShardPanel key={shard.shard} shard={shard} onAction={setAction} />
       ))}
-      {deed !== undefined && <DeedDialog deed={deed} onClose={() => setDeed(undefined)} />}
+      {action !== undefined && <ActionDialog chosen={action} onClose={() => setAction(undefined)} />}
     </>
   );
 }
 
 interface ShardPanelProps {
   readonly shard: ShardView;
-  readonly onDeed: (deed: Deed) => void;
+  readonly onAction: (action: Action) => void;
 }
 
 const HEAD = [
@@ -67,7 +67,7 @@ const HEAD = [
   "Actions",
 ];
 
-function ShardPanel({ shard, onDeed }: ShardPanelProps) {
+function ShardPanel({ shard, onAction }: ShardPanelProps) {
   const number = shard.shard;
   const facts = `weight ${shard.weight} · ${count(shard.slots)} slots · ${count(shard.keys)} keys · ${bytes(shard.bytes)}`;
   return (
@@ -80,18 +80,18 @@ function ShardPanel({ shard, onDeed }: ShardPanelProps) {
       }
       actions={
         <>
-          <Act needs="admin" onClick={() => onDeed({ kind: "weight", shard })}>
+          <Act needs="admin" onClick={() => onAction({ kind: "weight", shard })}>
             Weight<span class="unseen"> of shard {number}</span>
           </Act>
-          <Act needs="admin" onClick={() => onDeed({ kind: "replicas", shard })}>
+          <Act needs="admin" onClick={() => onAction({ kind: "replicas", shard })}>
             Replicas<span class="unseen"> of shard {number}</span>
           </Act>
           {shard.state === "empty" && shard.weight === 0 ? (
-            <Act needs="admin" class="danger" onClick={() => onDeed({ kind: "remove", shard })}>
+            <Act needs="admin" class="danger" onClick={() => onAction({ kind: "remove", shard })}>
               Remove<span class="unseen"> shard {number}</span>
             </Act>
           ) : (
-            <Act needs="admin" disabled={shard.weight === 0} onClick={() => onDeed({ kind: "drain", shard })}>
+            <Act needs="admin" disabled={shard.weight === 0} onClick={() => onAction({ kind: "drain", shard })}>
               Drain<span class="unseen"> shard {number}</span>
             </Act>
           )}
@@ -100,21 +100,21 @@ function ShardPanel({ shard, onDeed }: ShardPanelProps) {
     >
       <Table label={`Replicas of shard ${number}`} head={HEAD} numeric={[5, 6, 7, 8, 9, 10, 11]} className="dense">
         {shard.replicas.map((replica) => (
-          <ReplicaRow key={replica.name} shard={shard} replica={replica} onDeed={onDeed} />
+          <ReplicaRow key={replica.name} shard={shard} replica={replica} onAction={onAction} />
         ))}
       </Table>
     </Panel>
   );
 }
 
-function ReplicaRow({ shard, replica, onDeed }: ShardPanelProps & { readonly replica: ReplicaView }) {
+function ReplicaRow({ shard, replica, onAction }: ShardPanelProps & { readonly replica: ReplicaView }) {
   const { name, role, error } = replica;
   const canLead = error === null && role === "follower" && hasRoute(TRANSFER_ROUTE) === true;
   return (
     <tr data-testid={`replica-${name}`}>
       <th scope="row" title={name}>
         <span class="shard-mark">
-          <ShardMark shard={shard.shard} />
+          <ShardBadge shard={shard.shard} />
         </span>
         <span class="quiet">
           .{replica.replica}
@@ -139,11 +139,11 @@ function ReplicaRow({ shard, replica, onDeed }: ShardPanelProps & { readonly rep
       <td class="number">{role === "leader" ? milliseconds(replica.leaseRemainingMs) : "–"}</td>
       <td class="row-actions">
         {canLead && (
-          <Act needs="admin" class="plain" onClick={() => onDeed({ kind: "transfer", shard, replica })}>
+          <Act needs="admin" class="plain" onClick={() => onAction({ kind: "transfer", shard, replica })}>
             Make leader<span class="unseen">: {name}</span>
           </Act>
         )}
-        <Act needs="admin" class="plain" onClick={() => onDeed({ kind: "replace", shard, replica })}>
+        <Act needs="admin" class="plain" onClick={() => onAction({ kind: "replace", shard, replica })}>
           Replace<span class="unseen"> {name}</span>
         </Act>
       </td>

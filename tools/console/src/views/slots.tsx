@@ -5,7 +5,7 @@ import { Ring } from "../charts/ring.tsx";
 import { SlotMap } from "../charts/slot-map.tsx";
 import { count, share } from "../format.ts";
 import { slots, view } from "../live.ts";
-import { Bar, ShardMark, ShardState } from "../parts/badges.tsx";
+import { Bar, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
 import { runsByOwner } from "../slots.ts";
@@ -37,7 +37,7 @@ export function SlotsView() {
                 onPointerLeave={() => setChosen(undefined)}
               >
                 <th scope="row">
-                  <ShardMark shard={shard} />
+                  <ShardBadge shard={shard} />
                 </th>
                 <td>
                   <ShardState state={state} />

@@ -5,7 +5,7 @@ import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import type { PutMutation } from "../../../durable/store/command.ts";
-import { Sweep } from "../../../durable/store/eviction/eviction-scan.ts";
+import { EvictionScan } from "../../../durable/store/eviction/eviction-scan.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -37,11 +37,11 @@ test("returns every remaining row, even if a checkpoint moves it or it changes, 
     store.apply({ stampMs: 1, mutations: stored.map(put) });
     checkpoint(1);
     store.apply({ stampMs: 1, mutations: unwritten.map(put) });
-    const sweep = new Sweep(store, storage);
+    const scan = new EvictionScan(store, storage);
     const seen = new Set<string>();
     const gone = new Set<string>();
     for (let step = 0; ; step++) {
-      const heads = sweep.next(64);
+      const heads = scan.next(64);
       if (heads === undefined) break;
       for (const head of heads) {
         expect(gone.has(head.key)).toBe(false);
