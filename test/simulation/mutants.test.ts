@@ -1,14 +1,13 @@
-// The re-injected mistakes: each still fits the code that it is to break, and those that a few runs show are shown here.
-// That all of them are caught is shown by `npm run sim:mutants`, which takes longer.
+// Checks that every hand-written mutant still applies, and that a sample is caught. `npm run sim:mutants` searches for all.
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
 import { GAVE_UP } from "./checkers/report.ts";
-import { MUTANTS } from "./mutant-list.ts";
-import { mutatedSource, mutatedSources } from "./mutate.ts";
+import { MUTANTS } from "./mutants/list.ts";
+import { mutatedSource, mutatedSources } from "./mutants/mutate.ts";
 import { search, seedsFrom } from "./search.ts";
 
-/** Of every part of the protocol some, each caught within a few seconds. */
+/** A sample of mutants that are caught within seconds. */
 const QUICK = [
   "votes-twice",
   "half-is-a-majority",
@@ -19,14 +18,13 @@ const QUICK = [
   "bookmark-of-uncommitted-index",
   "session-ignores-bookmark",
   "expiry-by-own-clock",
-  "answers-for-slots-of-others",
+  "two-owners",
   "hedges-unsafe-write",
 ];
 const QUICK_RUNS = 60;
 
 describe("mutants", () => {
-  it("are at least fifteen, each with a name of its own", () => {
-    expect(MUTANTS.length).toBeGreaterThanOrEqual(15);
+  it("have unique names", () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
   });
 

@@ -2,7 +2,7 @@
 
 import { parentPort, workerData } from "node:worker_threads";
 import type { Counts } from "./coverage.ts";
-import { loadMutated, type Mutant } from "./mutate.ts";
+import { loadMutated, type Mutant } from "./mutants/mutate.ts";
 import type { WorkloadName } from "./swarm.ts";
 
 export interface SeedTask {

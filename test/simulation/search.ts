@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import type { Mutant } from "./mutate.ts";
+import type { Mutant } from "./mutants/mutate.ts";
 import type { SeedReport, SeedTask } from "./search-worker.ts";
 import type { WorkloadName } from "./swarm.ts";
 

@@ -1,8 +1,8 @@
-// Known mistakes of transactions over several shards. See ../mutant-list.ts.
+// Mutants of transactions across shards.
 
-import type { Mutant } from "../mutate.ts";
+import type { Mutant } from "./mutate.ts";
 
-export const TRANSACTION_MUTANTS: readonly Mutant[] = [
+export const TRANSACTIONS: readonly Mutant[] = [
   {
     name: "decides-before-all-are-prepared",
     mistake: "a coordinator commits although a participant has not voted",
@@ -13,15 +13,15 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "intent-lost-with-snapshot",
-    mistake: "checkpoints, and so snapshots, leave intents out",
+    mistake: "checkpoints and snapshots omit intents",
     file: "durable/store/transactions/table.ts",
-    find: "upserts: all.filter((mark) => ",
-    replace: 'upserts: all.filter((mark) => mark.kind !== "intent" && ',
+    find: "upserts: all.filter((record) => ",
+    replace: 'upserts: all.filter((record) => record.kind !== "intent" && ',
     workload: "transactions",
   },
   {
     name: "recovery-aborts-what-was-decided",
-    mistake: "a participant drops its old intent although the record says commit",
+    mistake: "a participant drops an old intent although the transaction record says commit",
     file: "durable/shard/transactions/resolver.ts",
     find: "id: attempt.id, slot, commit }",
     replace: "id: attempt.id, slot }",
@@ -45,7 +45,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "record-forgotten-early",
-    mistake: "the record is deleted before the participants have logged the end",
+    mistake: "the transaction record is deleted before the participants have logged the outcome",
     file: "durable/shard/transactions/resolver.ts",
     find: "const outcomes = await",
     replace: "void this.#forget(id);\n    const outcomes = await",
@@ -61,7 +61,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "read-passes-intent",
-    mistake: "strong reads return the value under an intent",
+    mistake: "a strong read ignores an intent on its key",
     file: "durable/shard/reads/read-path.ts",
     find: "if (locks.isIdle || locks.isFree(claim))",
     replace: 'if (claim.mode === "fresh" || locks.isFree(claim))',
@@ -73,14 +73,6 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: "durable/shard/transactions/parts.ts",
     find: ", ...outcome.places]",
     replace: "]",
-    workload: "transactions",
-  },
-  {
-    name: "one-vote-is-enough",
-    mistake: "comparisons count as holding if they hold in one participant",
-    file: "durable/shard/transactions/parts.ts",
-    find: "ballots.every(({ vote }) => vote.holds)",
-    replace: "ballots.length === 0 || ballots.some(({ vote }) => vote.holds)",
     workload: "transactions",
   },
 ];

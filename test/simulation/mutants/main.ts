@@ -1,17 +1,16 @@
-// npm run sim:mutants [-- --json FILE] [--markdown FILE] [--only NAME,NAME] [--budget N] [--jobs N] [--first-seed S]
-// Puts every known mistake back, one at a time, and searches for a seed whose simulation notices. Prints which checker saw
-// it, at which seed, after how many runs; exit status 0 only if all were caught within the budget. `--markdown` writes the
-// table into a document, between the two marks that it has for it (docs/understand/mutants.md).
+// npm run sim:mutants [-- --markdown FILE] [--json FILE] [--only NAME,NAME] [--budget N] [--jobs N] [--first-seed S]
+// Injects each hand-written mutant in turn and searches for a seed at which a checker fails. The exit status is 0 only if
+// all are caught within the budget. `--markdown` replaces the results in docs/understand/mutants.md.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { GAVE_UP } from "./checkers/report.ts";
-import { MUTANTS } from "./mutant-list.ts";
+import { GAVE_UP } from "../checkers/report.ts";
+import { search, seedsFrom } from "../search.ts";
+import { MUTANTS, MUTANTS_BY_PROTOCOL } from "./list.ts";
 import { type Mutant, mutatedSources } from "./mutate.ts";
-import { search, seedsFrom } from "./search.ts";
 
-/** Runs in which each mistake must be noticed. */
-const BUDGET_RUNS = 1_000;
+/** Each mutant must be caught within this many runs. */
+const BUDGET_RUNS = 300;
 
 const TABLE_BEGIN = "<!-- mutants: written by npm run sim:mutants -->";
 const TABLE_END = "<!-- mutants: end -->";
@@ -23,11 +22,11 @@ interface Row {
   readonly checker?: string | undefined;
   readonly seed?: number | undefined;
   readonly runs: number;
-  /** Seeds whose histories were not judged: that shows no mistake, and is one of the simulator's own. */
+  /** Seeds at which a checker gave up. That is a defect of the simulator, and does not count as caught. */
   readonly unjudged: readonly number[];
 }
 
-/** Whether the code breaks a promise at the seed without the mistake too: then the seed says nothing about it. */
+/** Whether the seed also fails without the mutant, in which case it proves nothing. */
 async function isBrokenAnyway({ workload }: Mutant, seed: number): Promise<boolean> {
   let isBroken = false;
   await search({
@@ -80,20 +79,16 @@ function print({ mutant, caught, checker, seed, runs, unjudged }: Row): void {
   if (unjudged.length > 0) console.log(`  histories not judged at seeds ${unjudged.join(", ")}`);
 }
 
+/** One section for each protocol, with its mutants grouped by the checker that caught them. */
 function markdownOf(table: readonly Row[]): string {
-  const rows = table.map(({ mutant, mistake, caught, checker, seed, runs }) => [
-    mutant,
-    mistake,
-    (caught ? checker : undefined) ?? "**not caught**",
-    String(seed ?? ""),
-    String(runs),
-  ]);
-  const cells = [["mutant", "mistake", "caught by", "seed", "runs"], ...rows];
-  // Padded as the formatter wants it.
-  const widths = [0, 1, 2, 3, 4].map((column) => Math.max(...cells.map((row) => row[column]?.length ?? 0)));
-  const line = (row: readonly string[]) => `| ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(" | ")} |`;
-  const [head = [], ...body] = cells;
-  return [line(head), line(widths.map((width) => "-".repeat(width))), ...body.map(line)].join("\n");
+  const sections = Object.entries(MUTANTS_BY_PROTOCOL).map(([protocol, mutants]) => {
+    const rows = table.filter((row) => mutants.some(({ name }) => name === row.mutant));
+    const items = [...Map.groupBy(rows, ({ checker }) => checker ?? "**not caught**")].map(
+      ([checker, caught]) => `- ${checker}: ${caught.map(({ mutant, runs }) => `\`${mutant}\` (${runs})`).join(", ")}`,
+    );
+    return `## ${protocol}\n\n${items.join("\n")}`;
+  });
+  return sections.join("\n\n");
 }
 
 function writeInto(file: string, table: readonly Row[]): void {
@@ -129,7 +124,7 @@ if (unknown.length > 0) {
 const budget = wholeNumber("budget", values.budget);
 const jobs = wholeNumber("jobs", values.jobs);
 const firstSeed = wholeNumber("first-seed", values["first-seed"]);
-// One whose snippet does not fit would break in every world, which is not to be taken for being noticed.
+// A mutant that no longer applies would fail at every seed, which must not count as caught.
 for (const mutant of chosen) mutatedSources(mutant);
 const startMs = performance.now();
 const table: Row[] = [];

@@ -1,12 +1,11 @@
-// Puts a known mistake into one production module as it is loaded, in this process only: the source on disk and what is
-// deployed never contain a switch. A snippet that does not occur exactly once any more is an error, so that a mutant cannot
-// silently stop being one.
+// Injects a bug into production code as it is loaded, in this thread only: the source on disk never changes. A snippet
+// that does not occur exactly once is an error, so a refactoring cannot silently disable a mutant.
 
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { fileURLToPath } from "node:url";
 
-import type { WorkloadName } from "./swarm.ts";
+import type { WorkloadName } from "../swarm.ts";
 
 export interface Snippet {
   /** Path from the root of the project. */
@@ -22,11 +21,11 @@ export interface Mutant extends Snippet {
   readonly mistake: string;
   /** A second line of defence, in another file, which would hide the mistake. */
   readonly also?: Snippet | undefined;
-  /** Worlds in which it is searched for; absent: those of the default search. */
+  /** The workload to search with. Default: all of them in turn. */
   readonly workload?: WorkloadName | undefined;
 }
 
-const PROJECT = new URL("../../", import.meta.url);
+const PROJECT = new URL("../../../", import.meta.url);
 
 /** The file's source with the mistake in it. Throws where the snippet does not occur exactly once. */
 export function mutatedSource(mutant: Mutant, source?: string): string {

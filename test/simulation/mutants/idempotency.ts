@@ -1,0 +1,62 @@
+// Mutants of idempotency and retries.
+
+import type { Mutant } from "./mutate.ts";
+
+export const IDEMPOTENCY: readonly Mutant[] = [
+  {
+    name: "idempotency-forgotten-on-failover",
+    mistake: "idempotency keys are not replicated",
+    file: "durable/store/codec/header.ts",
+    find: "  idempotency: optional(",
+    replace: "  idempotency: ((field) => ({ ...field, toWire: () => undefined }))(",
+  },
+  {
+    name: "idempotency-forgotten-at-checkpoint",
+    mistake: "a checkpoint drops the idempotency records",
+    file: "durable/store/idempotency/remembered-outcomes.ts",
+    find: "return this.#unwritten.get(recordKey(key, id)) ?? this.#reader.idempotency(slot, key, id);",
+    replace: "return this.#unwritten.get(recordKey(key, id));",
+  },
+  {
+    name: "snapshot-without-idempotency",
+    mistake: "a snapshot omits the idempotency records",
+    file: "durable/store/codec/snapshot-codec.ts",
+    find: "chunk.idempotency.map(recordToWire),",
+    replace: "[],",
+  },
+  {
+    name: "unknown-reported-as-failed",
+    mistake: "a write with an unknown outcome is reported as not applied",
+    file: "durable/shard/writes/write-queue.ts",
+    find: 'write.settle({ status: "unknown", reason: "no majority answered before the deadline" });',
+    replace: 'write.settle({ status: "not_applied", reason: "no majority answered before the deadline" });',
+  },
+  {
+    name: "repeats-unsafe-write",
+    mistake: "the edge retries a write with an unknown outcome and no idempotency key",
+    file: "worker/shards/call/shard-call.ts",
+    find: "if (this.#plan.isRepeatable) this.#retry(this.#context.now());\n    else this.#finish(this.#fateUnknown(reason));",
+    replace: "this.#retry(this.#context.now());",
+  },
+  {
+    name: "hedges-unsafe-write",
+    mistake: "the edge hedges a write that has no idempotency key",
+    file: "worker/shards/call/call-round.ts",
+    find: "if (!isRepeatable) return NEVER;",
+    replace: "",
+  },
+  {
+    name: "broken-taken-for-unsent",
+    mistake: "the edge treats a broken connection as one that was never opened, and retries the write",
+    file: "worker/shards/call/transport-errors.ts",
+    find: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: true };',
+    replace: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: false };',
+  },
+  {
+    name: "timeout-reported-as-failed",
+    mistake: "the edge reports a write as not applied although an attempt got no response",
+    file: "worker/shards/call/shard-call.ts",
+    find: "this.#finish(this.#mayBeDone ? this.#fateUnknown(reason) : this.#unavailable(reason));",
+    replace: "this.#finish(this.#mayBeDone && reason === '' ? this.#fateUnknown(reason) : this.#unavailable(reason));",
+  },
+];

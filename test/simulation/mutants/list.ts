@@ -1,0 +1,27 @@
+// Hand-written mutants: protocol bugs that the simulator must detect. A mutant belongs here if it guards a protocol and a
+// few dozen seeds find it. `npm run test:mutation` measures the tests of everything else with generated mutants.
+
+import { IDEMPOTENCY } from "./idempotency.ts";
+import { LEASES } from "./leases.ts";
+import { MEMBERSHIP } from "./membership.ts";
+import { MIGRATION } from "./migration.ts";
+import type { Mutant } from "./mutate.ts";
+import { PURGES } from "./purges.ts";
+import { RAFT } from "./raft.ts";
+import { READ_REPLICAS } from "./read-replicas.ts";
+import { RECOVERY } from "./recovery.ts";
+import { TRANSACTIONS } from "./transactions.ts";
+
+export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = {
+  Raft: RAFT,
+  "Leases and reads": LEASES,
+  Membership: MEMBERSHIP,
+  "Slot migration": MIGRATION,
+  Transactions: TRANSACTIONS,
+  "Purges and fills": PURGES,
+  Idempotency: IDEMPOTENCY,
+  "Read replicas": READ_REPLICAS,
+  Recovery: RECOVERY,
+};
+
+export const MUTANTS: readonly Mutant[] = Object.values(MUTANTS_BY_PROTOCOL).flat();

@@ -1,0 +1,50 @@
+// Mutants of purges and fill leases.
+
+import type { Mutant } from "./mutate.ts";
+
+export const PURGES: readonly Mutant[] = [
+  {
+    name: "fill-token-not-checked",
+    mistake: "a fill is stored without checking its lease token",
+    file: "durable/store/commands/put.ts",
+    find: "if (work.shardMetadata.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
+    replace: "if (fillToken > 0) return undefined;",
+  },
+  {
+    name: "fill-outlives-purge",
+    mistake: "a fill lease survives a purge",
+    file: "durable/store/marks.ts",
+    find: "return tags === undefined ? this.#newestPurge() <= since : !this.isPurgedSince(key, tags, since);",
+    replace: "return true;",
+  },
+  {
+    name: "fill-outlives-deletion",
+    mistake: "deleting a missing key does not revoke its fill lease",
+    file: "durable/store/commands/delete.ts",
+    find: "work.noteChange(mutation.key, work.nextVersion());",
+    replace: "if (work.nextVersion() > 0 && current !== undefined) work.noteChange(mutation.key, work.nextVersion());",
+  },
+  {
+    name: "purges-forgotten-at-restart",
+    mistake: "tag and prefix purges are lost in a restart",
+    file: "durable/store/marks.ts",
+    find: "if (!isOfSlots(record) && !isOfTransactions(record)) this.#set(record);",
+    replace: 'if (record.kind === "namespace") this.#set(record);',
+  },
+  {
+    name: "purge-with-wrong-epoch",
+    mistake: "a purge carries the edge's newest epoch instead of the one that selected its shards",
+    file: "worker/shards/shard-requests.ts",
+    find: "...header(address, view.epoch),",
+    replace: "...header(address, this.#deps.topology.view.epoch),",
+    workload: "slow_purges",
+  },
+  {
+    name: "purge-from-stale-edge",
+    mistake: "a source shard accepts a purge from an edge that does not know about its moves",
+    file: "durable/shard/writes/purge-path.ts",
+    find: "if (isOutdated) return ownership.wrongOwner();",
+    replace: "",
+    workload: "slow_purges",
+  },
+];
