@@ -21,17 +21,12 @@ import { type BytesReply, type Core, callOf } from "./core.ts";
 import { type Entry, entryOf } from "./entry.ts";
 import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "./errors.ts";
 import { withDefaults, writeHeaders } from "./headers.ts";
-import type { CallOptions, ReadOptions } from "./options/call-options.ts";
+import type { CallOptions } from "./options/call-options.ts";
 import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./options/fill-options.ts";
 import { withDeadline } from "./retry.ts";
 
-/** The methods of the client that a fill calls. */
+/** The method of the client that a fill calls. */
 interface Cache {
-  get<T>(
-    key: string,
-    codec: Codec<T>,
-    options: ReadOptions & { readonly maxStaleSeconds: "any" },
-  ): Promise<Entry<T> | undefined>;
   delete(key: string, options: CallOptions & { readonly ifVersion: number }): Promise<boolean>;
 }
 

@@ -52,7 +52,7 @@ export type {
 } from "./options/options.ts";
 export type { FetchOptions, MatchOptions, ResponseCache } from "./options/response-options.ts";
 export type { RetryOptions } from "./retry.ts";
-export type { TransactionContext, TransactionEntry, TransactionOptions, TransactionWork } from "./transaction.ts";
+export type { TransactionContext, TransactionOptions, TransactionWork } from "./transaction.ts";
 export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./transport.ts";
 export type {
   ByteRange,

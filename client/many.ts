@@ -3,8 +3,8 @@
 import { sendAll, sendBatch } from "./batch.ts";
 import { type Codec, type CodecAndOptions, fromWire, type Json, tryDecode, type WireValue } from "./codec.ts";
 import type { CallOptions, ReadOptions, WriteOptions } from "./core.ts";
-import type { FoundEntry } from "./entry.ts";
-import type { HaloDecodeError } from "./errors.ts";
+import { decoded, type FoundEntry } from "./entry.ts";
+import { HaloDecodeError } from "./errors.ts";
 import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaults } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { type ItemResults, type Operation, op, type Results, type Stored, type WireResult } from "./operation.ts";
@@ -91,19 +91,20 @@ export class ManyClient extends ValueClient {
    *
    * @example
    * const [visits, user] = await halo.batch([op.increment("visits"), op.get<User>("user:7")]);
-   * if (visits.ok) console.log(visits.value.value);
+   * if (visits.ok) console.log(visits.value);
    */
   async batch<const O extends Operations>(operations: O, options: CallOptions = {}): Promise<ItemResults<O>> {
     const results = await sendBatch(this.core, operations, options);
     return results.map((result) => {
-      const error = result.ok ? (result.value as Partial<FoundEntry<unknown>> | undefined)?.error : undefined;
-      return error === undefined ? result : { ok: false, error };
+      // `op.get` returns a decoding error in place of the value, and `op.getEntry` within the entry.
+      const error = result.ok && ((result.value as FoundEntry<unknown> | undefined)?.error ?? result.value);
+      return error instanceof HaloDecodeError ? { ok: false, error } : result;
     }) as unknown as ItemResults<O>;
   }
 
   /**
-   * Returns an entry for each key, in order, or undefined for a key without an entry. If an entry cannot be decoded, it
-   * has an `error` instead of a value. Rejects with `HaloBatchError` if a shard did not answer.
+   * Returns the value of each key, in order, with `undefined` for a key that does not exist. Rejects with
+   * `HaloBatchError` if a read fails, and with `HaloDecodeError` if the codec cannot decode a value.
    *
    * @example
    * const [ada, bob] = await halo.getMany<User>(["user:7", "user:8"]);
@@ -111,11 +112,26 @@ export class ManyClient extends ValueClient {
   async getMany<T = Json>(
     keys: readonly string[],
     ...rest: CodecAndOptions<T, CallOptions>
+  ): Promise<(T | undefined)[]> {
+    return (await this.getEntries(keys, ...rest)).map((entry) => decoded(entry)?.value);
+  }
+
+  /**
+   * Like `getMany`, but returns each value with its metadata. An entry that cannot be decoded does not fail the call:
+   * it has an `error` instead of a value.
+   *
+   * @example
+   * const [ada, bob] = await halo.getEntries<User>(["user:7", "user:8"]);
+   * console.log(ada?.value?.name, bob?.version);
+   */
+  async getEntries<T = Json>(
+    keys: readonly string[],
+    ...rest: CodecAndOptions<T, CallOptions>
   ): Promise<(FoundEntry<T> | undefined)[]> {
     const [codec, options] = this.chosen(rest);
     return await sendAll(
       this.core,
-      keys.map((key) => op.get(key, codec)),
+      keys.map((key) => op.getEntry(key, codec)),
       options,
     );
   }
@@ -170,8 +186,8 @@ export class ManyClient extends ValueClient {
     );
     const items = page.items.map((item): ScanItem<T> => {
       const { value, key, contentType } = item;
-      const decoded = values && value && tryDecode(values, fromWire(value), contentType, key);
-      return { ...item, ...(decoded ?? { value: undefined }) };
+      const found = values && value && tryDecode(values, fromWire(value), contentType, key);
+      return { ...item, ...(found ?? { value: undefined }) };
     });
     return { ...page, items };
   }
@@ -209,15 +225,16 @@ export class ManyClient extends ValueClient {
    * @example
    * await halo.transaction(async (tx) => {
    *   const [from, to] = await tx.getMany(["account:1", "account:2"], json);
-   *   if (from.value < 10) return tx.abort();
-   *   tx.set("account:1", from.value - 10, json);
-   *   tx.set("account:2", to.value + 10, json);
+   *   if (from < 10) return tx.abort();
+   *   tx.set("account:1", from - 10, json);
+   *   tx.set("account:2", to + 10, json);
    * });
    */
   transaction<R>(work: TransactionWork<R>, options?: TransactionOptions): Promise<R>;
   /**
    * Compares entries. Then applies the operations of `onSuccess`, or those of `onFailure` if a comparison fails. If one
-   * of these operations fails, none is applied. The keys may be on any shards.
+   * of these operations fails, none is applied. The keys may be on any shards. If `op.get` finds a value that it
+   * cannot decode, its result is a `HaloDecodeError`: the call does not reject, because the transaction has committed.
    *
    * @example
    * const { succeeded } = await halo.transaction({

@@ -1,5 +1,5 @@
 // Operations for batches and transactions. Each operation knows what to send, how to read its result, and the type of
-// that result: `op.get("k", text)` is an `Operation<FoundEntry<string> | undefined>`. The results of a batch have the
+// that result: `op.get("k", text)` is an `Operation<string | undefined | HaloDecodeError>`. The results of a batch have the
 // types of its operations.
 
 import {
@@ -16,7 +16,7 @@ import {
   type WireValue,
 } from "./codec.ts";
 import type { FoundEntry, UndecodedEntry } from "./entry.ts";
-import { errorOf, type HaloError } from "./errors.ts";
+import { errorOf, type HaloDecodeError, type HaloError } from "./errors.ts";
 import { bytesOf, type Conditions, type Lifetime, type SetOptions, wireWrite } from "./headers.ts";
 
 export interface Operation<R> {
@@ -48,8 +48,8 @@ export interface Stored {
   readonly created: boolean;
 }
 
-export interface Counted {
-  readonly value: bigint;
+export interface Counted<N = bigint> {
+  readonly value: N;
   readonly version: number;
   readonly created: boolean;
 }
@@ -73,17 +73,27 @@ export type ItemResult<R> =
 export type ResultOf<O> = O extends Operation<infer R> ? R : never;
 export type Results<O extends readonly Operation<unknown>[]> = { readonly [I in keyof O]: ResultOf<O[I]> };
 export type ItemResults<O extends readonly Operation<unknown>[]> = {
-  readonly [I in keyof O]: ItemResult<Exclude<ResultOf<O[I]>, UndecodedEntry>>;
+  readonly [I in keyof O]: ItemResult<Exclude<ResultOf<O[I]>, UndecodedEntry | HaloDecodeError>>;
 };
 
 export const op = {
   /**
-   * Reads a value.
+   * Reads a value. The result is `undefined` if the key does not exist.
    *
    * @example
    * const [user] = await halo.batch([op.get<User>("user:7")]);
    */
-  get<T = Json>(key: string, codec: Codec<T> = json): Operation<FoundEntry<T> | undefined> {
+  get<T = Json>(key: string, codec: Codec<T> = json): Operation<T | undefined | HaloDecodeError> {
+    return mapped(op.getEntry(key, codec), (entry) => entry?.error ?? entry?.value);
+  },
+
+  /**
+   * Reads a value with its metadata.
+   *
+   * @example
+   * const [entry] = await halo.batch([op.getEntry<User>("user:7")]);
+   */
+  getEntry<T = Json>(key: string, codec: Codec<T> = json): Operation<FoundEntry<T> | undefined> {
     return { wire: { op: "get", key }, read: (result) => entryOf(key, codec, result) };
   },
 
@@ -122,12 +132,22 @@ export const op = {
   },
 
   /**
-   * Adds an integer to the stored number.
+   * Adds an integer to the stored number. The result is the sum.
    *
    * @example
    * const [visits] = await halo.batch([op.increment("visits")]);
    */
-  increment(key: string, by: bigint | number = 1, options: IncrementOptions = {}): Operation<Counted> {
+  increment(key: string, by?: bigint | number, options?: IncrementOptions): Operation<bigint> {
+    return mapped(op.incrementEntry(key, by, options), ({ value }) => value);
+  },
+
+  /**
+   * Like `increment`, but the result also has the entry's version, and says whether the operation created the entry.
+   *
+   * @example
+   * const [counted] = await halo.batch([op.incrementEntry("visits")]);
+   */
+  incrementEntry(key: string, by: bigint | number = 1, options: IncrementOptions = {}): Operation<Counted> {
     return { wire: { op: "increment", key, ...counterBody(by, options), ...wireWrite(options) }, read: countedOf };
   },
 
@@ -141,6 +161,10 @@ export const op = {
     return { wire: { op: "append", key, value: toWire(bytesOf(value)), ...wireWrite(options) }, read: storedOf };
   },
 };
+
+function mapped<A, B>({ wire, read }: Operation<A>, map: (result: A) => B): Operation<B> {
+  return { wire, read: (result) => map(read(result)) };
+}
 
 export function counterBody(by: bigint | number, options: IncrementOptions): Record<string, string | undefined> {
   const { initial, min, max, onBound } = options;

@@ -16,24 +16,19 @@ export interface TransactionOptions extends CallOptions {
   readonly runsMax?: number | undefined;
 }
 
-/** A key as a transaction sees it. */
-export interface TransactionEntry<T> {
-  /** Undefined: the key has no value. A stale value counts until it is removed. */
-  readonly value: T | undefined;
-}
-
 /** The reads and writes of one run. Reads are strong and repeatable, and show the run's own writes. */
 export interface TransactionContext {
   /**
-   * Reads a key. Rejects with `HaloDecodeError` if its value does not fit the codec, and with `HaloBatchError`
-   * (`value-too-large`) if it has more than 1 MiB.
+   * Returns the value, or `undefined` if the key does not exist. A stale value is returned until it is removed. Rejects
+   * with `HaloDecodeError` if the codec cannot decode the value, and with `HaloBatchError` (`value-too-large`) if the
+   * value is larger than 1 MiB.
    */
-  get<T = Json>(key: string, codec?: Codec<T>): Promise<TransactionEntry<T>>;
-  /** Reads several keys in one request. Returns an entry for each, in order. Rejects as `get` does. */
+  get<T = Json>(key: string, codec?: Codec<T>): Promise<T | undefined>;
+  /** Reads several keys in one request. Returns the value of each, in order. Rejects as `get` does. */
   getMany<T = Json, const Keys extends readonly string[] = readonly string[]>(
     keys: Keys,
     codec?: Codec<T>,
-  ): Promise<{ [At in keyof Keys]: TransactionEntry<T> }>;
+  ): Promise<{ [At in keyof Keys]: T | undefined }>;
   /** Stores a value at the commit. The client's default lifetime does not apply. */
   set<T>(key: string, value: T, ...rest: CodecAndOptions<T, Lifetime & Pick<SetOptions, "tags" | "metadata">>): void;
   /** Deletes a value at the commit. */
@@ -144,8 +139,8 @@ function begin(
       const gets = unknown.map((key) => ({ ...op.get(key), read: (found: WireResult) => note(key, found) }));
       await sendAll(core, gets, timeLeft());
       // An operation has its value and content type in the same fields as a result.
-      const entryOf = (key: string) => op.get(key, codec).read((writes.get(key) ?? reads.get(key)) as WireResult);
-      return keys.map((key) => ({ value: decoded(entryOf(key))?.value })) as never;
+      const entryOf = (key: string) => op.getEntry(key, codec).read((writes.get(key) ?? reads.get(key)) as WireResult);
+      return keys.map((key) => decoded(entryOf(key))?.value) as never;
     },
     set: (key, value, ...rest) => write(op.set(key, value, ...codecAndOptions(rest, core.options.codec))),
     delete: (key) => write(op.delete(key)),

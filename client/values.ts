@@ -52,13 +52,24 @@ export class ValueClient {
   }
 
   /**
-   * Returns a value with its metadata. Undefined: there is none.
+   * Returns the value, or `undefined` if the key does not exist. A stored `null`, `false`, `0` or `""` is returned as
+   * it is. Rejects with `HaloDecodeError` if the codec cannot decode the value.
    *
    * @example
-   * const entry = await halo.get<User>("user:7");
-   * entry?.value.name;
+   * const user = await halo.get<User>("user:7");
    */
-  async get<T = Json>(key: string, ...rest: CodecAndOptions<T, GetOptions>): Promise<Entry<T> | undefined> {
+  async get<T = Json>(key: string, ...rest: CodecAndOptions<T, GetOptions>): Promise<T | undefined> {
+    return (await this.getEntry(key, ...rest))?.value;
+  }
+
+  /**
+   * Like `get`, but returns the value with its version, age, tags and other metadata.
+   *
+   * @example
+   * const entry = await halo.getEntry<User>("user:7");
+   * console.log(entry?.value.name, entry?.version);
+   */
+  async getEntry<T = Json>(key: string, ...rest: CodecAndOptions<T, GetOptions>): Promise<Entry<T> | undefined> {
     const [codec, options] = this.chosen(rest);
     return decoded(entryOf(key, codec, await this.core.send(readCall("GET", key, options), options)));
   }
@@ -76,13 +87,24 @@ export class ValueClient {
   }
 
   /**
-   * Returns the value, or a range of it, as a stream. Read the stream to its end, or cancel it.
+   * Returns the value, or a range of it, as a stream, or `undefined` if the key does not exist. Read the stream to its
+   * end, or cancel it.
    *
    * @example
-   * const file = await halo.getStream("report.pdf");
-   * return new Response(file?.value);
+   * return new Response(await halo.getStream("report.pdf"));
    */
-  async getStream(key: string, options: GetStreamOptions = {}): Promise<StreamEntry | undefined> {
+  async getStream(key: string, options?: GetStreamOptions): Promise<ByteStream | undefined> {
+    return (await this.getStreamEntry(key, options))?.value;
+  }
+
+  /**
+   * Like `getStream`, but returns the stream with its size and the entry's metadata.
+   *
+   * @example
+   * const file = await halo.getStreamEntry("report.pdf");
+   * if (file) return new Response(file.value, { headers: { "Content-Type": file.contentType } });
+   */
+  async getStreamEntry(key: string, options: GetStreamOptions = {}): Promise<StreamEntry | undefined> {
     const call = readCall("GET", key, options);
     const headers = { ...call.headers, Range: options.range && rangeHeader(options.range) };
     const reply = await this.core.send({ ...call, headers, isStreamed: true }, options);
@@ -128,17 +150,32 @@ export class ValueClient {
   }
 
   /**
-   * Returns the value from the cache, or else loads and stores it. Only one caller loads a key at a time. After the
-   * loader has seen the data, it can change the options, or `skip` the storing.
+   * Returns the cached value. On a miss, calls `loader`, then stores and returns its result. A fill lease ensures that
+   * only one caller loads a key at a time. The loader can call `setOptions` to change how its result is stored, or
+   * `skip` to leave it out of the cache.
    *
    * @example
-   * const { value } = await halo.getOrSet("rates", async ({ signal, setOptions }) => {
+   * const rates = await halo.getOrSet("rates", async ({ signal, setOptions }) => {
    *   const rates = await fetchRates(signal);
    *   setOptions({ ttlSeconds: rates.validSeconds });
    *   return rates;
    * });
    */
-  async getOrSet<T>(key: string, loader: Loader<T>, ...rest: CodecAndOptions<T, GetOrSetOptions>): Promise<Filled<T>> {
+  async getOrSet<T>(key: string, loader: Loader<T>, ...rest: CodecAndOptions<T, GetOrSetOptions>): Promise<T> {
+    return (await this.getOrSetEntry(key, loader, ...rest)).value;
+  }
+
+  /**
+   * Like `getOrSet`, but returns the value with its version and its `source`.
+   *
+   * @example
+   * const { value, source } = await halo.getOrSetEntry("page:home", () => render("home"));
+   */
+  async getOrSetEntry<T>(
+    key: string,
+    loader: Loader<T>,
+    ...rest: CodecAndOptions<T, GetOrSetOptions>
+  ): Promise<Filled<T>> {
     const [codec, options] = this.chosen(rest);
     return await fill(this, this.core, key, loader, codec, withDefaults(this.core.options, options));
   }
@@ -170,12 +207,23 @@ export class ValueClient {
   }
 
   /**
-   * Adds an integer to the stored number, exact to 64 bits. A negative `by` subtracts.
+   * Adds an integer to the stored number and returns the sum, which is exact to 64 bits. A negative `by` subtracts.
+   * Rejects with `HaloCounterError` if the value is not a number, or if the sum is out of bounds.
    *
    * @example
-   * const { value } = await halo.increment("visits"); // a bigint
+   * const visits = await halo.increment("visits"); // a bigint
    */
-  async increment(
+  async increment(key: string, by?: bigint | number, options?: WriteOptions & IncrementOptions): Promise<bigint> {
+    return (await this.incrementEntry(key, by, options)).value;
+  }
+
+  /**
+   * Like `increment`, but returns the sum with the entry's version, and whether the call created the entry.
+   *
+   * @example
+   * const { value, created } = await halo.incrementEntry("visits");
+   */
+  async incrementEntry(
     key: string,
     by: bigint | number = 1,
     options: WriteOptions & IncrementOptions = {},
@@ -184,16 +232,26 @@ export class ValueClient {
   }
 
   /**
-   * Adds a number with a fraction to the stored number.
+   * Adds a floating-point number to the stored number and returns the sum.
    *
    * @example
-   * const { value } = await halo.incrementFloat("balance", -0.5);
+   * const balance = await halo.incrementFloat("balance", -0.5);
    */
-  async incrementFloat(
+  async incrementFloat(key: string, by: number, options?: WriteOptions & IncrementOptions): Promise<number> {
+    return (await this.incrementFloatEntry(key, by, options)).value;
+  }
+
+  /**
+   * Like `incrementFloat`, but returns the sum with the entry's version, and whether the call created the entry.
+   *
+   * @example
+   * const { value, version } = await halo.incrementFloatEntry("balance", -0.5);
+   */
+  async incrementFloatEntry(
     key: string,
     by: number,
     options: WriteOptions & IncrementOptions = {},
-  ): Promise<{ readonly value: number; readonly version: number; readonly created: boolean }> {
+  ): Promise<Counted<number>> {
     const found = await this.#count(key, { ...counterBody(by, options), float: true }, options);
     return { ...found, value: Number(found.value) };
   }
@@ -245,7 +303,8 @@ export class ValueClient {
    * no entry.
    *
    * @example
-   * const { stored } = await halo.compareAndSet("cart", entry.version, [...entry.value, "tea"]);
+   * const entry = await halo.getEntry<string[]>("cart");
+   * const { stored } = await halo.compareAndSet("cart", entry?.version, [...(entry?.value ?? []), "tea"]);
    */
   async compareAndSet<T>(
     key: string,

@@ -19,10 +19,10 @@ export default {
   async fetch(request, env, context): Promise<Response> {
     const { HaloEntrypoint: own } = context.exports as unknown as { HaloEntrypoint: HaloBinding };
     const halo = new Halo({ binding: env.HALO ?? own });
-    const entry = await halo.get(keyOf(request), bytes);
-    if (entry !== undefined) return entryReply(entry.value);
+    const value = await halo.get(keyOf(request), bytes);
+    if (value !== undefined) return entryReply(value);
     filled ??= halo.setMany(dataSet(), bytes, { deadlineMs: FILL_MS });
     await filled;
-    return entryReply((await halo.get(keyOf(request), bytes))?.value);
+    return entryReply(await halo.get(keyOf(request), bytes));
   },
 } satisfies ExportedHandler<Env>;

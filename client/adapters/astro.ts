@@ -21,8 +21,8 @@ export function haloSessionDriver({ halo, ttlSeconds = SESSION_SECONDS, waitUnti
   const keyOf = (id: string) => hashedKey("session:astro:", id);
   return () => ({
     async getItem(id: string): Promise<string | null> {
-      const entry = await halo.get(await keyOf(id), text, { consistency: "strong" });
-      return entry === undefined || entry.value === TOMBSTONE ? null : entry.value;
+      const value = await halo.get(await keyOf(id), text, { consistency: "strong" });
+      return value === undefined || value === TOMBSTONE ? null : value;
     },
 
     async setItem(id: string, value: string): Promise<void> {

@@ -13,7 +13,7 @@ interface CacheEntry {
 export function haloCache(halo: Halo) {
   return {
     name: "Halo",
-    get: async (key: string) => (await halo.get(await keyOf(key), json<CacheEntry>()))?.value,
+    get: async (key: string) => await halo.get(await keyOf(key), json<CacheEntry>()),
     set: async (key: string, entry: CacheEntry) => {
       await halo.set(await keyOf(key), entry, json(), lifetimeOf(entry));
     },

@@ -22,7 +22,7 @@ export class KeyValueStore {
 
   async get<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
     const key = await keyOf(name);
-    return (await this.#halo.get(key, codecFor(key, name, codec)))?.value;
+    return await this.#halo.get(key, codecFor(key, name, codec));
   }
 
   async getAndDelete<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
@@ -91,7 +91,7 @@ export class KeyValueStore {
 
   /** Undefined: the value was deleted after the scan, or another client has written it. */
   async #nameAt(key: string): Promise<string | undefined> {
-    const stored = (await this.#halo.get(key, bytes))?.value;
+    const stored = await this.#halo.get(key, bytes);
     try {
       return stored && String(JSON.parse(new TextDecoder().decode(stored.subarray(0, stored.indexOf(NEWLINE)))));
     } catch {

@@ -52,7 +52,7 @@ export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOpti
     async get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
       // Notes the time before the rendering that may follow.
       currentRequest();
-      const entry = (await halo().get(await keyOf(key, type), json<CacheEntry>()))?.value;
+      const entry = await halo().get(await keyOf(key, type), json<CacheEntry>());
       if (entry !== undefined) return entry.value === undefined ? null : entry;
       return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
     },
@@ -116,7 +116,7 @@ async function revalidationsOf(halo: () => Halo, tags: readonly string[]): Promi
   const known = currentRequest().revalidations;
   const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));
   const missing = keys.filter((key) => !known.has(key));
-  const entries = await halo().getMany(missing, json<Revalidation>());
+  const entries = await halo().getEntries(missing, json<Revalidation>());
   for (const [at, key] of missing.entries()) known.set(key, entries[at]?.value);
   return keys.flatMap((key) => known.get(key) ?? []);
 }

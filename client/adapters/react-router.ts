@@ -60,7 +60,7 @@ function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStra
       return id;
     },
     async readData(id) {
-      const entry = await halo.get(await keyOf(id), json, { consistency: "strong" });
+      const entry = await halo.getEntry(await keyOf(id), json, { consistency: "strong" });
       return entry === undefined || entry.isStale ? null : entry.value;
     },
     async updateData(id, data, expires) {

@@ -40,7 +40,7 @@ const options: GetOrSetOptions = {
 };
 
 async function weather() {
-  return await halo.getOrSet(
+  return await halo.getOrSetEntry(
     "weather:oslo",
     async ({ signal }) => {
       const response = await fetch(`http://127.0.0.1:${port}/`, { signal });

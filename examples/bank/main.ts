@@ -16,17 +16,17 @@ const accounts = [...customers, "shop"];
 function transfer(payer: string, payee: string, amount: number): Promise<boolean> {
   return halo.transaction(async (tx) => {
     const [from, to] = await tx.getMany([payer, payee], json);
-    if (from.value < amount) return tx.abort(false);
-    tx.set(payer, from.value - amount);
-    tx.set(payee, to.value + amount);
+    if (from < amount) return tx.abort(false);
+    tx.set(payer, from - amount);
+    tx.set(payee, to + amount);
     return true;
   });
 }
 
 async function printBalances(): Promise<void> {
   const balances = await halo.transaction((tx) => tx.getMany(accounts));
-  const sum = balances.reduce((all, { value }) => all + value, 0);
-  console.log(`${balances.map(({ value }, at) => `${accounts[at]} ${value}`).join(", ")}: ${sum} in all`);
+  const sum = balances.reduce((all, value) => all + value, 0);
+  console.log(`${balances.map((value, at) => `${accounts[at]} ${value}`).join(", ")}: ${sum} in all`);
 }
 
 async function killLeader(shard: number): Promise<void> {

@@ -27,13 +27,13 @@ function isOn({ percent }: Flag, user: string): boolean {
 }
 
 const dark = await halo.get<Flag>("{flags}dark-mode", { consistency: { boundedMs: 5_000 } });
-console.log(`dark mode for ada: ${dark !== undefined && isOn(dark.value, "ada")}`);
+console.log(`dark mode for ada: ${dark !== undefined && isOn(dark, "ada")}`);
 
-const seen = await halo.get<Flag>("{flags}new-checkout");
+const seen = await halo.getEntry<Flag>("{flags}new-checkout");
 const rollout = {
   compare: [{ key: "{flags}new-checkout", ifVersion: seen?.version ?? 0 }],
   onSuccess: [op.set("{flags}new-checkout", { percent: 10 }), op.set("{flags}new-payment", { percent: 10 })],
-  onFailure: [op.get<Flag>("{flags}new-checkout")],
+  onFailure: [op.getEntry<Flag>("{flags}new-checkout")],
 } as const;
 console.log(`rollout: ${(await halo.transaction(rollout)).succeeded}`);
 const second = await halo.transaction(rollout);

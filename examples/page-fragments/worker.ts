@@ -11,7 +11,7 @@ interface Env {
 let rendered = 0;
 
 async function fragment(halo: Halo, name: string, tags: readonly string[], context: ExecutionContext): Promise<string> {
-  const { value } = await halo.getOrSet(
+  const value = await halo.getOrSet(
     `fragment:${name}`,
     () => {
       rendered += 1;

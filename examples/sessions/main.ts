@@ -19,7 +19,7 @@ async function login(halo: Halo, id: string, user: string): Promise<void> {
 /** Reads, changes and writes the session, and repeats that if another client has changed it in the meantime. */
 async function addToCart(halo: Halo, id: string, item: string): Promise<number> {
   for (;;) {
-    const found = await halo.get<Session>(`session:${id}`, { consistency: "strong" });
+    const found = await halo.getEntry<Session>(`session:${id}`, { consistency: "strong" });
     if (found === undefined) throw new Error("the session has ended");
     const { value, version } = found;
     const next = { ...value, cart: [...value.cart, item] };
@@ -45,7 +45,7 @@ await Promise.all([addToCart(tab, "7f3a", "tea"), addToCart(tab, "7f3a", "milk")
 // only the bookmark.
 const elsewhere = halo.session(tab.bookmark);
 const found = await elsewhere.get<Session>("session:7f3a");
-console.log(`cart elsewhere: ${found?.value.cart.toSorted().join(", ")}`);
+console.log(`cart elsewhere: ${found?.cart.toSorted().join(", ")}`);
 
 await elsewhere.delete("session:7f3a");
 console.log(`after logout: ${(await elsewhere.get("session:7f3a")) === undefined ? "gone" : "still there"}`);

@@ -87,15 +87,15 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     ]);
     const halo = new Halo(to);
     expect(await halo.count()).toBe(SMALL_KEYS + 2);
-    expect((await halo.get("small/7", text))?.value).toBe("value 7");
-    expect(await halo.get("tagged", text)).toMatchObject({ value: "x", tags: ["one"], metadata: "mine" });
-    expect((await halo.get("tagged", text))?.lifetimeSeconds).toBeLessThanOrEqual(3_600);
-    expect((await halo.get("large", bytes))?.value).toEqual(LARGE);
-    expect((await halo.namespace("shop").get("\u001b[2J", text))?.value).toBe("y");
+    expect(await halo.get("small/7", text)).toBe("value 7");
+    expect(await halo.getEntry("tagged", text)).toMatchObject({ value: "x", tags: ["one"], metadata: "mine" });
+    expect((await halo.getEntry("tagged", text))?.lifetimeSeconds).toBeLessThanOrEqual(3_600);
+    expect(await halo.get("large", bytes)).toEqual(LARGE);
+    expect(await halo.namespace("shop").get("\u001b[2J", text)).toBe("y");
     await halo.set("small/7", "newer", text);
     const second = await run(to, ["import", file, "--json"]);
     expect(JSON.parse(second.stdout)).toMatchObject({ entries: 23, stored: 0, skipped: 23 });
-    expect((await halo.get("small/7", text))?.value).toBe("newer");
+    expect(await halo.get("small/7", text)).toBe("newer");
   });
 
   test("while both clusters are written to: nothing that stands still is missing, nothing acknowledged is replaced", async () => {
@@ -126,7 +126,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     expect(stored + skipped).toBe(entries);
 
     const valuesOf = async (keys: Iterable<string>) => {
-      const found = await new Halo(to).getMany([...keys], text);
+      const found = await new Halo(to).getEntries([...keys], text);
       return found.map((entry) => entry?.value);
     };
     expect(await valuesOf(still.map(([key]) => key))).toEqual(still.map(([, value]) => value));

@@ -46,10 +46,10 @@ test("metadata in any script comes back from every read", async () => {
   await halo.set("meta:put", "v", text, { metadata });
   await halo.setMany([["meta:batch", "v"]], text, { metadata });
   for (const key of ["meta:put", "meta:batch"]) {
-    expect((await halo.get(key, text))?.metadata).toBe(metadata);
+    expect((await halo.getEntry(key, text))?.metadata).toBe(metadata);
     expect((await halo.head(key))?.metadata).toBe(metadata);
   }
-  expect((await halo.getMany(["meta:put"], text))[0]?.metadata).toBe(metadata);
+  expect((await halo.getEntries(["meta:put"], text))[0]?.metadata).toBe(metadata);
   for await (const item of halo.scan({ prefix: "meta:" })) expect(item.metadata).toBe(metadata);
 });
 
@@ -57,10 +57,10 @@ test("a value that cannot be decoded is never taken away unseen, and getOrSet re
   await halo.set("bad", "no json", text, { ttlSeconds: 60, staleWhileRevalidateSeconds: 60 });
   await expect(halo.getAndDelete("bad", json())).rejects.toThrow(HaloDecodeError);
   await expect(halo.getAndSet("bad", 1, json())).rejects.toThrow(HaloDecodeError);
-  expect((await halo.get("bad", text))?.value).toBe("no json");
+  expect(await halo.get("bad", text)).toBe("no json");
   let loads = 0;
   const load = () => ({ loads: ++loads });
-  const filled = await Promise.all(Array.from({ length: 20 }, () => halo.getOrSet("bad", load, json())));
+  const filled = await Promise.all(Array.from({ length: 20 }, () => halo.getOrSetEntry("bad", load, json())));
   expect(filled.map(({ value }) => value)).toEqual(Array(20).fill({ loads: 1 }));
   expect(await halo.getAndDelete("bad", json())).toEqual({ loads: 1 });
 });
@@ -79,9 +79,9 @@ test("the edge accepts a client's defaults with every change, and what a loader 
   }
   expect(await short.count({ prefix: "defaults:" })).toBe(6);
   const load = ({ setOptions }: LoadContext) => setOptions({ ttlSeconds: 300, tags: ["fresh"] }) ?? "v";
-  expect(await short.getOrSet("decided", load)).toMatchObject({ value: "v", source: "loaded" });
-  expect(await short.get("decided")).toMatchObject({ value: "v", lifetimeSeconds: 300, tags: ["fresh"] });
-  expect((await short.getOrSet("skipped", ({ skip }) => skip())).source).toBe("unstored");
+  expect(await short.getOrSetEntry("decided", load)).toMatchObject({ value: "v", source: "loaded" });
+  expect(await short.getEntry("decided")).toMatchObject({ value: "v", lifetimeSeconds: 300, tags: ["fresh"] });
+  expect((await short.getOrSetEntry("skipped", ({ skip }) => skip())).source).toBe("unstored");
   expect(await short.head("skipped")).toBeUndefined();
 });
 
@@ -101,7 +101,7 @@ test("values of more bytes together than one request may have are all stored", a
     keys.map((key) => [key, value] as const),
     text,
   );
-  const found = await halo.batch(keys.map((key) => op.increment(key)));
+  const found = await halo.batch(keys.map((key) => op.incrementEntry(key)));
   expect(found.every((item) => !item.ok && item.error.slug === "not-a-number")).toBe(true);
 });
 

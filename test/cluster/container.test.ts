@@ -77,7 +77,7 @@ test("a runtime that crashes is started again, with its data", async () => {
   const [, pid] = await container.untilOutput(/"pid":(\d+)/);
   process.kill(Number(pid), "SIGKILL");
   await container.untilOutput(/"event":"crashed".*"event":"started"/s);
-  expect((await halo.get("before", text))?.value).toBe("the crash");
+  expect(await halo.get("before", text)).toBe("the crash");
 });
 
 test("the export of one namespace does not tell the settings of the others", async () => {

@@ -69,7 +69,7 @@ test("a cluster in use moves to another region, even if the command is stopped o
   const writes = { isOver: false, calls: 0 };
   const reading = longestOf(work, async (at) => {
     const key = KEYS[at % KEYS.length] ?? "";
-    expect((await halo.get(key, { ...text, consistency: "eventual" }))?.value).toBe(key);
+    expect(await halo.get(key, { ...text, consistency: "eventual" })).toBe(key);
   });
   const writing = longestOf(writes, async (at) => {
     await halo.set(`counted/${at}`, String(at), text);
@@ -87,7 +87,7 @@ test("a cluster in use moves to another region, even if the command is stopped o
   const [readMs, writeMs] = await Promise.all([reading, writing]);
   expect(await regionsOfShards()).toEqual(new Array(2).fill(["enam", "enam", "enam"]));
   expect(Math.max(readMs, writeMs)).toBeLessThan(WAIT_MS_MAX);
-  expect((await Promise.all(KEYS.map((key) => halo.get(key, text)))).map((entry) => entry?.value)).toEqual(KEYS);
+  expect(await Promise.all(KEYS.map((key) => halo.get(key, text)))).toEqual(KEYS);
   expect(await halo.count({ prefix: "counted/" })).toBe(writes.calls);
   expect((await run(MOVE)).stdout).toBe("nothing to change: all replicas are there\n");
 });

@@ -116,7 +116,7 @@ test("a cluster whose home is lost continues in another region, and ignores the 
 
   const next = await start(variables);
   const halo = new Halo({ url: next.url, token });
-  expect((await Promise.all(KEYS.map((key) => halo.get(key, text)))).map((entry) => entry?.value)).toEqual(KEYS);
+  expect(await Promise.all(KEYS.map((key) => halo.get(key, text)))).toEqual(KEYS);
   expect(await halo.get("late", text)).toBeUndefined();
   const headers = { Authorization: `Bearer ${token}`, "Halo-Consistency": "session", "Halo-Bookmark": late.bookmark };
   const read = await fetch(`${next.url}/v1/kv/late`, { headers });
@@ -134,6 +134,6 @@ test("a cluster whose home is lost continues in another region, and ignores the 
   await next.stop();
   await moveHome(away, objects);
   const returned = new Halo({ url: (await start(variables)).url, token });
-  expect((await returned.get("late", text))?.value).toBe("again");
+  expect(await returned.get("late", text)).toBe("again");
   expect(await returned.count({ prefix: "kept/" })).toBe(KEYS.length);
 }, 90_000);

@@ -47,7 +47,7 @@ test("a cluster in use grows and shrinks", async () => {
   const inUse = (async () => {
     for (let at = 0; !work.isOver; at++) {
       const key = KEYS[at % KEYS.length] ?? "";
-      expect((await halo.get(key, text))?.value).toBe(key);
+      expect(await halo.get(key, text)).toBe(key);
       work.reads += 1;
       await halo.set(`counted/${at}`, String(at), text);
       work.writes += 1;
@@ -71,7 +71,7 @@ test("a cluster in use grows and shrinks", async () => {
     work.isOver = true;
     await inUse;
   }
-  const found = await Promise.all(KEYS.map((key) => halo.get(key, text)));
+  const found = await Promise.all(KEYS.map((key) => halo.getEntry(key, text)));
   expect(found.map((entry) => entry?.value)).toEqual(KEYS);
   expect(await halo.count({ prefix: "counted/" })).toBe(work.writes);
   const again = await runHalo(["replica", "count", "1", "--yes"], { environment: environment() });

@@ -198,12 +198,12 @@ try {
     await promisify(execFile)("sed", ["-i", 's/"0\\.1\\.0"/"0.2.0"/', `${next}/halo/main.js`]);
     ({ container } = await start({ rootfs: next }));
     assert.match(container.output, /"version":"0\.2\.0"/);
-    assert.equal((await halo.get("slow", text))?.value, UPLOADED);
+    assert.equal(await halo.get("slow", text), UPLOADED);
     await halo.set("new", "by the next version", text, { ttlSeconds: 3_600 });
     container.signal("TERM");
     assert.equal(await container.untilEnded(), 0);
     ({ container } = await start());
-    assert.equal((await halo.get("new", text))?.value, "by the next version");
+    assert.equal(await halo.get("new", text), "by the next version");
   });
 
   await step("moves its settings and values to another cluster, and back to a new container", async () => {

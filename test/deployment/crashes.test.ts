@@ -40,7 +40,7 @@ const store = (halo: Halo) =>
     KEYS.map((key) => [key, key]),
     text,
   );
-const stored = async (halo: Halo) => (await halo.getMany(KEYS, text)).map((entry) => entry?.value);
+const stored = async (halo: Halo) => await halo.getMany(KEYS, text);
 
 describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", (point) => {
   test("found a cluster, which then refuses edited variables", () =>

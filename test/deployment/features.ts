@@ -21,8 +21,7 @@ const LONG_SECONDS = 12 * HOUR_SECONDS;
 /** Enough keys to have some on every shard. */
 const KEYS = [..."abcdefgh"];
 
-const valuesOf = async (halo: Halo, keys: readonly string[]) =>
-  (await halo.getMany(keys, text)).map((entry) => entry?.value);
+const valuesOf = async (halo: Halo, keys: readonly string[]) => await halo.getMany(keys, text);
 
 export const FEATURES: Readonly<Record<string, Feature>> = {
   async values(before) {
@@ -34,9 +33,9 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     await before.delete("deleted");
     return async (halo, { isImported }) => {
       const { tags, metadata } = options;
-      const found = await halo.get("k", text);
+      const found = await halo.getEntry("k", text);
       expect(found).toMatchObject({ value: "v", contentType: text.contentType, tags, metadata, isStale: false });
-      expect((await halo.get("empty", bytes))?.value).toEqual(new Uint8Array());
+      expect(await halo.get("empty", bytes)).toEqual(new Uint8Array());
       expect(await halo.get("deleted", text)).toBeUndefined();
       if (isImported) return;
       expect(found).toMatchObject({ version, lifetimeSeconds: LONG_SECONDS });
@@ -51,7 +50,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     for (const [key, size] of Object.entries(sizes)) await before.setStream(key, new Blob([filled(size)]));
     return async (halo) => {
       for (const [key, size] of Object.entries(sizes)) {
-        const found = await new Response((await halo.getStream(key))?.value).arrayBuffer();
+        const found = await new Response(await halo.getStream(key)).arrayBuffer();
         expect(filled(size).equals(new Uint8Array(found)), key).toBe(true);
       }
     };
@@ -63,9 +62,12 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     await before.set("expired", "v", text, { ttlSeconds: 1 });
     return async (halo, { pass }) => {
       await pass(1_000);
-      expect(await halo.get("window", text)).toMatchObject({ value: "v", isStale: true });
+      expect(await halo.getEntry("window", text)).toMatchObject({ value: "v", isStale: true });
       expect(await halo.get("error", text)).toBeUndefined();
-      expect(await halo.get("error", text, { maxStaleSeconds: "any" })).toMatchObject({ value: "v", isStale: true });
+      expect(await halo.getEntry("error", text, { maxStaleSeconds: "any" })).toMatchObject({
+        value: "v",
+        isStale: true,
+      });
       expect(await halo.get("expired", text, { maxStaleSeconds: "any" })).toBeUndefined();
     };
   },
@@ -75,21 +77,21 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     await before.incrementFloat("float", 0.25);
     await before.append("log", "a");
     return async (halo) => {
-      expect((await halo.increment("whole")).value).toBe(2n ** 62n + 1n);
-      expect((await halo.incrementFloat("float", 0.25)).value).toBe(0.5);
+      expect(await halo.increment("whole")).toBe(2n ** 62n + 1n);
+      expect(await halo.incrementFloat("float", 0.25)).toBe(0.5);
       await halo.append("log", "b");
-      expect((await halo.get("log", text))?.value).toBe("ab");
+      expect(await halo.get("log", text)).toBe("ab");
     };
   },
 
   async "idempotency records"(before) {
     const once = { idempotencyKey: "order-7" };
-    const first = await before.increment("n", 1, once);
+    const first = await before.incrementEntry("n", 1, once);
     await before.set("taken", "v", text);
     await before.getAndDelete("taken", text, once);
     return async (halo, { isImported }) => {
-      if (isImported) return expect((await halo.increment("n", 1, once)).value).toBe(2n);
-      expect(await halo.increment("n", 1, once)).toEqual(first);
+      if (isImported) return expect(await halo.increment("n", 1, once)).toBe(2n);
+      expect(await halo.incrementEntry("n", 1, once)).toEqual(first);
       expect(await halo.getAndDelete("taken", text, once)).toBe("v");
       await expect(halo.increment("n", 2, once)).rejects.toMatchObject({ slug: "idempotency-conflict" });
     };
@@ -111,7 +113,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       for (const prefix of ["hard:", "prefix:"]) expect(await valuesOf(halo, named(prefix)), prefix).toEqual(none);
       for (const prefix of ["kept:", "prefix:later:"]) expect(await valuesOf(halo, named(prefix)), prefix).toEqual(all);
       for (const key of named("soft:")) {
-        expect(await halo.get(key, text, { maxStaleSeconds: "any" })).toMatchObject({ value: "v", isStale: true });
+        expect(await halo.getEntry(key, text, { maxStaleSeconds: "any" })).toMatchObject({ value: "v", isStale: true });
       }
       await halo.purge({ tags: ["kept"] });
       expect(await valuesOf(halo, named("kept:"))).toEqual(none);
@@ -138,22 +140,22 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     for (const key of KEYS) await session.set(key, key, text);
     return async (halo, { isImported }) => {
       const continued = halo.session(isImported ? undefined : session.bookmark);
-      for (const key of KEYS) expect((await continued.get(key, text))?.value).toBe(key);
+      for (const key of KEYS) expect(await continued.get(key, text)).toBe(key);
     };
   },
 
   async "filled values"(before) {
     await before.getOrSet("k", () => "first", text, { tags: ["t"] });
     return async (halo) => {
-      expect(await halo.getOrSet("k", () => "second", text)).toMatchObject({ value: "first", source: "cache" });
+      expect(await halo.getOrSetEntry("k", () => "second", text)).toMatchObject({ value: "first", source: "cache" });
       await halo.purge({ tags: ["t"] });
-      expect(await halo.getOrSet("k", () => "third", text)).toMatchObject({ value: "third", source: "loaded" });
-      expect((await halo.get("k", text))?.value).toBe("third");
+      expect(await halo.getOrSetEntry("k", () => "third", text)).toMatchObject({ value: "third", source: "loaded" });
+      expect(await halo.get("k", text)).toBe("third");
     };
   },
 
   async transactions(before) {
-    const transaction = { onSuccess: KEYS.map((key) => op.increment(key)) };
+    const transaction = { onSuccess: KEYS.map((key) => op.incrementEntry(key)) };
     const once = { idempotencyKey: "transfer-7" };
     const first = await before.transaction(transaction, once);
     return async (halo, { isImported }) => {
@@ -205,7 +207,7 @@ export const lifetimes: Feature = async (before) => {
   return async (halo, { pass }) => {
     const keys = ["fixed", "touched", "sliding"];
     await pass(endMs - Date.now() - 60_000);
-    for (const key of keys) expect((await halo.get(key, text))?.value, key).toBe("v");
+    for (const key of keys) expect(await halo.get(key, text), key).toBe("v");
     await pass(HOUR_SECONDS * 1_000);
     expect(await valuesOf(halo, keys)).toEqual([undefined, undefined, "v"]);
   };

@@ -48,13 +48,13 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     return async () => {
       const counters = ["a", "b", "c"];
       const results = await halo.batch([
-        ...counters.flatMap((key) => [op.increment(key), op.set(`large ${key}`, LARGE, text)]),
-        op.get("a", text),
+        ...counters.flatMap((key) => [op.incrementEntry(key), op.set(`large ${key}`, LARGE, text)]),
+        op.getEntry("a", text),
       ]);
       return async () => {
         for (const [at, key] of counters.entries()) {
           const result = results[2 * at];
-          const times = Number((await halo.get(key, text))?.value ?? 0);
+          const times = Number((await halo.get(key, text)) ?? 0);
           expect(timesMade(result?.ok === false ? result.error : undefined), key).toContain(times);
         }
       };
@@ -67,7 +67,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     return async () => {
       const error = await errorOf(halo.set("k", value, text));
       return async () => {
-        const found = (await halo.get("k", text))?.value;
+        const found = await halo.get("k", text);
         expect(timesMade(error)).toContain(["old", value].indexOf(found ?? ""));
       };
     };

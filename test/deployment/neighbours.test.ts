@@ -23,7 +23,7 @@ describe.for([undefined, "user"])("in the namespace %s", (namespace) => {
 
   /** The values that reads no longer return. */
   async function gone(): Promise<string[]> {
-    const found = await Promise.all(NAMESPACES.map((name) => clientIn(name).getMany(NAMES, text)));
+    const found = await Promise.all(NAMESPACES.map((name) => clientIn(name).getEntries(NAMES, text)));
     return NAMESPACES.flatMap((name, at) => NAMES.filter((_, key) => !found[at]?.[key]).map((key) => `${name} ${key}`));
   }
 

@@ -43,7 +43,7 @@ test.for([
     await halo.set(KEY, "new", text);
     await operator.shards();
     await operator.untilSettled();
-    expect((await halo.get(KEY, text))?.value).toBe("new");
+    expect(await halo.get(KEY, text)).toBe("new");
     expect(await halo.count()).toBe(1);
     expect((await operator.admin.cluster()).ownership).toBeUndefined();
   }),
@@ -60,7 +60,7 @@ test("a shard that cannot reach the Directory after its takeover still knows the
       if ((from === "edge" || takingOver.has(from)) && to.includes("directory"))
         throw new Error("the Directory is unreachable");
     };
-    expect((await halo.get(KEY, text))?.value).toBe("old");
+    expect(await halo.get(KEY, text)).toBe("old");
     expect(await halo.count()).toBe(1);
   }));
 

@@ -17,9 +17,9 @@ const sendsOnce = ({ deployment }: Cluster) => deployment.client({ retry: { atte
 test("the first request from the other side of the planet succeeds, to a new cluster and to a hibernated one", () =>
   withCluster({}, async ({ deployment, operator }) => {
     const far = deployment.client({ retry: { attemptsMax: 1 }, idempotency: false }, "oc");
-    expect((await far.increment("n")).value).toBe(1n);
+    expect(await far.increment("n")).toBe(1n);
     await operator.untilHibernated();
-    expect((await far.increment("n")).value).toBe(2n);
+    expect(await far.increment("n")).toBe(2n);
     await operator.untilHibernated();
     expect(await far.count()).toBe(1);
   }));
@@ -58,13 +58,13 @@ test("callers wait for a slow loader and a busy lock as long as they have asked"
   withCluster(ONE_SHARD, async (cluster) => {
     const { deployment, time } = cluster;
     const slowly = () => time.pass(20_000).then(() => "slow");
-    const first = sendsOnce(cluster).getOrSet("k", slowly, text, { leaseMs: 60_000 });
+    const first = sendsOnce(cluster).getOrSetEntry("k", slowly, text, { leaseMs: 60_000 });
     const holder = sendsOnce(cluster).withLock("job", slowly, { ttlMs: 3_000 });
     await time.pass(2_000);
     const statuses: number[] = [];
     deployment.onResponse = ({ status }) => statuses.push(status);
     const [filled, lease] = await Promise.all([
-      sendsOnce(cluster).getOrSet("k", () => "impatient", text, { waitMs: 25_000 }),
+      sendsOnce(cluster).getOrSetEntry("k", () => "impatient", text, { waitMs: 25_000 }),
       sendsOnce(cluster).lock("job").acquire({ waitMs: 25_000 }),
     ]);
     expect([filled.value, (await first).source, await holder]).toEqual(["slow", "loaded", "slow"]);
@@ -84,7 +84,7 @@ test("an upload of five minutes is stored, while the shard looks for abandoned p
       },
     });
     await halo.setStream("k", body, { deadlineMs: 600_000 });
-    expect((await new Response((await halo.getStream("k"))?.value).arrayBuffer()).byteLength).toBe(15 * (MIB / 4 + 1));
+    expect((await new Response(await halo.getStream("k")).arrayBuffer()).byteLength).toBe(15 * (MIB / 4 + 1));
   }));
 
 test("a large value on a slow connection gets the time of the call's deadline", () =>
@@ -103,7 +103,7 @@ test("a download is not aborted once it has begun", () =>
       signal = init.signal;
       return deployment.fetch(url, init);
     };
-    const found = await new Halo({ url: ORIGIN, token: TOKEN, fetch }).getStream("k");
+    const found = await new Halo({ url: ORIGIN, token: TOKEN, fetch }).getStreamEntry("k");
     await time.pass(60_000);
     expect([signal?.aborted, await new Response(found?.value).text()]).toEqual([false, "v"]);
   }));

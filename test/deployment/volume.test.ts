@@ -23,7 +23,7 @@ let cluster: Cluster;
 async function count(halo: Halo): Promise<void> {
   for (let at = 0; at < REQUESTS.length; at += 100) {
     await Promise.all(
-      REQUESTS.slice(at, at + 100).map((once) => halo.namespace("counters").increment("{hot}", 1, once)),
+      REQUESTS.slice(at, at + 100).map((once) => halo.namespace("counters").incrementEntry("{hot}", 1, once)),
     );
   }
 }
@@ -43,7 +43,7 @@ async function expectValues(halo: Halo): Promise<void> {
 
 async function expectRecords(halo: Halo): Promise<void> {
   await count(halo);
-  expect(await halo.namespace("counters").get("{hot}")).toMatchObject({ value: REQUESTS.length });
+  expect(await halo.namespace("counters").getEntry("{hot}")).toMatchObject({ value: REQUESTS.length });
 }
 
 beforeAll(async () => {

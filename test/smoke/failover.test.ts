@@ -22,6 +22,6 @@ test("an acknowledged write survives the kill of its leader's process, and write
   const second = await writeAndFindLeader("after");
 
   expect(second.region).not.toBe(first.region);
-  const entries = await halo.getMany(["before", "after"], text);
+  const entries = await halo.getEntries(["before", "after"], text);
   expect(entries.map((entry) => entry?.value)).toEqual(["before", "after"]);
 });

@@ -64,12 +64,12 @@ function describeValues(connect: Connect): void {
     const { version, created } = await halo.set("k", { name: "Zoë" }, json(), { tags: ["a", "b"], metadata: "é 1" });
     expect(created).toBe(true);
     const info = { version, contentType: "application/json", isStale: false, metadata: "é 1", tags: ["a", "b"] };
-    expect(await halo.get("k", json())).toMatchObject({ ...info, value: { name: "Zoë" } });
+    expect(await halo.getEntry("k", json())).toMatchObject({ ...info, value: { name: "Zoë" } });
     expect(await halo.head("k")).toMatchObject(info);
     const second = await halo.set("k", new Uint8Array([0, 255]), bytes);
     expect(second.created).toBe(false);
     expect(second.version).toBeGreaterThan(version);
-    expect(await halo.get("k", bytes)).toMatchObject({
+    expect(await halo.getEntry("k", bytes)).toMatchObject({
       value: new Uint8Array([0, 255]),
       metadata: undefined,
       tags: [],
@@ -87,12 +87,12 @@ function describeValues(connect: Connect): void {
     const bytesOf = async (stream: ReadableStream | undefined) =>
       new Uint8Array(await new Response(stream).arrayBuffer());
     await halo.setStream("large", new Blob([value], { type: "image/png" }), { ttlSeconds: 600 });
-    const whole = await halo.getStream("large");
+    const whole = await halo.getStreamEntry("large");
     expect([whole?.size, whole?.contentType]).toEqual([2_500_000, "image/png"]);
     // `toEqual` would compare for seconds.
     const found = await bytesOf(whole?.value);
     expect([found.length, found.findIndex((byte, at) => byte !== value[at])]).toEqual([2_500_000, -1]);
-    const part = await halo.getStream("large", { range: { start: 1_500_000, end: 1_500_002 } });
+    const part = await halo.getStreamEntry("large", { range: { start: 1_500_000, end: 1_500_002 } });
     expect(part?.range).toEqual({ start: 1_500_000, end: 1_500_002, total: 2_500_000 });
     expect(await bytesOf(part?.value)).toEqual(value.slice(1_500_000, 1_500_003));
   });
@@ -102,15 +102,15 @@ function describeValues(connect: Connect): void {
     await one.set("k", "one", text);
     expect(await other.get("k", text)).toBeUndefined();
     await other.purge({ all: true });
-    expect((await one.get("k", text))?.value).toBe("one");
+    expect(await one.get("k", text)).toBe("one");
   });
 
   test("a session sees its own writes, and another client continues it", async () => {
     const { halo } = connect();
     const session = halo.session();
     await session.set("k", "v", text);
-    expect((await session.get("k", text))?.value).toBe("v");
-    expect((await halo.session(session.bookmark).get("k", text))?.value).toBe("v");
+    expect(await session.get("k", text)).toBe("v");
+    expect(await halo.session(session.bookmark).get("k", text)).toBe("v");
   });
 }
 
@@ -125,7 +125,7 @@ function describeLifetimes(connect: Connect): void {
     await pass(1_000);
     expect(await halo.get("short", text)).toBeUndefined();
     expect(await halo.touch("short", { ttlSeconds: 600 })).toBeUndefined();
-    expect((await halo.get("kept", text))?.lifetimeSeconds).toBe(600);
+    expect((await halo.getEntry("kept", text))?.lifetimeSeconds).toBe(600);
     expect(await keysOf(halo)).toEqual(["kept"]);
   });
 
@@ -134,9 +134,9 @@ function describeLifetimes(connect: Connect): void {
     await halo.set("window", "v", text, { ttlSeconds: 1, staleWhileRevalidateSeconds: 600 });
     await halo.set("error", "v", text, { ttlSeconds: 1, staleIfErrorSeconds: 600 });
     await pass(1_000);
-    expect(await halo.get("window", text)).toMatchObject({ value: "v", isStale: true });
+    expect(await halo.getEntry("window", text)).toMatchObject({ value: "v", isStale: true });
     expect(await halo.get("error", text)).toBeUndefined();
-    expect(await halo.get("error", text, { maxStaleSeconds: "any" })).toMatchObject({ value: "v", isStale: true });
+    expect(await halo.getEntry("error", text, { maxStaleSeconds: "any" })).toMatchObject({ value: "v", isStale: true });
   });
 
   test("of many callers that miss a value, one loads it", async () => {
@@ -144,18 +144,18 @@ function describeLifetimes(connect: Connect): void {
     let loads = 0;
     const load = () => `load ${++loads}`;
     const options = { ttlSeconds: 600, staleWhileRevalidateSeconds: 600 };
-    const filled = await Promise.all(Array.from({ length: 10 }, () => halo.getOrSet("k", load, text, options)));
+    const filled = await Promise.all(Array.from({ length: 10 }, () => halo.getOrSetEntry("k", load, text, options)));
     expect(filled.map(({ value }) => value)).toEqual(Array(10).fill("load 1"));
     expect(filled.filter(({ source }) => source === "loaded")).toHaveLength(1);
     await halo.purge({ keys: ["k"], soft: true });
     const refreshes: Promise<void>[] = [];
     const waitUntil = (refresh: Promise<void>) => void refreshes.push(refresh);
-    expect(await halo.getOrSet("k", load, text, { ...options, waitUntil })).toMatchObject({
+    expect(await halo.getOrSetEntry("k", load, text, { ...options, waitUntil })).toMatchObject({
       value: "load 1",
       source: "stale",
     });
     await Promise.all(refreshes);
-    expect((await halo.get("k", text))?.value).toBe("load 2");
+    expect(await halo.get("k", text)).toBe("load 2");
   });
 
   test("a value past its window is loaded before the call returns, and kept in case that fails", async () => {
@@ -164,8 +164,11 @@ function describeLifetimes(connect: Connect): void {
     await pass(1_000);
     const waitUntil = () => undefined;
     const failing = () => Promise.reject(new Error("no database"));
-    expect(await halo.getOrSet("k", failing, text, { waitUntil })).toMatchObject({ value: "old", source: "stale" });
-    expect(await halo.getOrSet("k", () => "new", text, { waitUntil })).toMatchObject({
+    expect(await halo.getOrSetEntry("k", failing, text, { waitUntil })).toMatchObject({
+      value: "old",
+      source: "stale",
+    });
+    expect(await halo.getOrSetEntry("k", () => "new", text, { waitUntil })).toMatchObject({
       value: "new",
       source: "loaded",
     });
@@ -173,9 +176,9 @@ function describeLifetimes(connect: Connect): void {
 
   test("a loader that fails leaves the key to the next caller", async () => {
     const { halo } = connect();
-    const failing = halo.getOrSet("k", () => Promise.reject(new Error("no database")), text);
+    const failing = halo.getOrSetEntry("k", () => Promise.reject(new Error("no database")), text);
     await expect(failing).rejects.toThrow("no database");
-    expect(await halo.getOrSet("k", () => "v", text)).toMatchObject({ value: "v", source: "loaded" });
+    expect(await halo.getOrSetEntry("k", () => "v", text)).toMatchObject({ value: "v", source: "loaded" });
   });
 }
 
@@ -200,21 +203,21 @@ function describeChanges(connect: Connect): void {
   test("counters are exact to 64 bits and keep their bounds", async () => {
     const { halo } = connect();
     await halo.increment("n", 2n ** 62n);
-    expect((await halo.increment("n", -1)).value).toBe(2n ** 62n - 1n);
+    expect(await halo.increment("n", -1)).toBe(2n ** 62n - 1n);
     await expect(halo.increment("m", 3, { max: 2 })).rejects.toThrow(HaloCounterError);
-    expect((await halo.increment("m", 3, { max: 2, onBound: "clamp" })).value).toBe(2n);
-    expect((await halo.incrementFloat("m", 0.5)).value).toBe(2.5);
+    expect(await halo.increment("m", 3, { max: 2, onBound: "clamp" })).toBe(2n);
+    expect(await halo.incrementFloat("m", 0.5)).toBe(2.5);
     await halo.append("log", "a");
     await halo.append("log", "b");
-    expect((await halo.get("log", text))?.value).toBe("ab");
+    expect(await halo.get("log", text)).toBe("ab");
     await expect(halo.increment("log")).rejects.toThrow(HaloCounterError);
   });
 
   test("a change that is repeated with its key is made once", async () => {
     const { halo } = connect();
     const again = { idempotencyKey: "order-7" };
-    const first = await halo.increment("n", 1, again);
-    expect(await halo.increment("n", 1, again)).toEqual(first);
+    const first = await halo.incrementEntry("n", 1, again);
+    expect(await halo.incrementEntry("n", 1, again)).toEqual(first);
     await expect(halo.increment("n", 2, again)).rejects.toMatchObject({ slug: "idempotency-conflict" });
   });
 }
@@ -229,7 +232,7 @@ function describeMany(connect: Connect): void {
     expect(await keysOf(halo)).toEqual(["b:1"]);
     await halo.purge({ all: true, soft: true });
     expect(await halo.get("b:1", text)).toBeUndefined();
-    expect((await halo.get("b:1", text, { maxStaleSeconds: "any" }))?.value).toBe("b:1");
+    expect(await halo.get("b:1", text, { maxStaleSeconds: "any" })).toBe("b:1");
     await fill();
     expect(await halo.count()).toBe(5);
   });
@@ -243,8 +246,8 @@ function describeMany(connect: Connect): void {
       op.get("k", text),
       op.get("none", text),
     ]);
-    expect([stored.ok, counted.ok && counted.value.value, refused.ok]).toEqual([true, 1n, false]);
-    expect([found.ok && found.value?.value, missed]).toEqual(["v", { ok: true, value: undefined }]);
+    expect([stored.ok, counted.ok && counted.value, refused.ok]).toEqual([true, 1n, false]);
+    expect([found.ok && found.value, missed]).toEqual(["v", { ok: true, value: undefined }]);
   });
 
   test("a scan lists the keys of a prefix, with their values on demand", async () => {
@@ -266,13 +269,13 @@ function describeMany(connect: Connect): void {
         onSuccess: [op.set("{o}state", "paid", text), op.increment("{o}payments")],
         onFailure: [op.get("{o}state", text)],
       });
-    expect(await pay()).toMatchObject({ succeeded: true, results: [{}, { value: 1n }] });
-    expect(await pay()).toMatchObject({ succeeded: false, results: [{ value: "paid" }] });
+    expect(await pay()).toMatchObject({ succeeded: true, results: [{}, 1n] });
+    expect(await pay()).toMatchObject({ succeeded: false, results: ["paid"] });
     const failing = halo.transaction({ onSuccess: [op.delete("{o}payments"), op.increment("{o}state")] });
     const error = await failing.catch((thrown) => thrown);
     expect(error).toBeInstanceOf(HaloTransactionFailedError);
     expect(error).toMatchObject({ at: 1, problem: "not-a-number" });
-    expect((await halo.get("{o}payments", text))?.value).toBe("1");
+    expect(await halo.get("{o}payments", text)).toBe("1");
   });
 }
 

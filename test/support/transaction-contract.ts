@@ -14,7 +14,7 @@ import {
 type Connect = () => { readonly halo: Halo; pass(ms: number): Promise<void> };
 
 async function valuesOf(halo: Halo, ...keys: string[]): Promise<unknown[]> {
-  return (await halo.getMany(keys)).map((entry) => entry?.value);
+  return await halo.getMany(keys);
 }
 
 export function describeTransactions(connect: Connect): void {
@@ -39,9 +39,9 @@ function describeCommits(connect: Connect): void {
     const transfer = async () => {
       await halo.transaction(async (tx) => {
         const [from, to] = await tx.getMany(["account:1", "account:2"], json);
-        if (from.value < 10) return tx.abort();
-        tx.set("account:1", from.value - 10, json);
-        tx.set("account:2", to.value + 10, json);
+        if (from < 10) return tx.abort();
+        tx.set("account:1", from - 10, json);
+        tx.set("account:2", to + 10, json);
       });
     };
     await Promise.all([transfer(), transfer(), transfer()]);
@@ -58,10 +58,31 @@ function describeCommits(connect: Connect): void {
       return [await tx.getMany(["a", "b", "c"]), await valuesOf(halo, "a", "b")];
     });
     expect(seen).toEqual([
-      [{}, { value: 2 }, {}],
+      [undefined, 2, undefined],
       [1, undefined],
     ]);
-    expect(await halo.getMany(["a", "b"])).toMatchObject([undefined, { value: 2, tags: ["new"] }]);
+    expect(await halo.getEntries(["a", "b"])).toMatchObject([undefined, { value: 2, tags: ["new"] }]);
+  });
+
+  test("every read tells a missing key from a stored null, false, 0 or empty string", async () => {
+    const { halo } = connect();
+    const stored = [null, false, 0, "", { error: "data" }];
+    const keys = [...stored.keys()].map((at) => `k${at}`);
+    await halo.setMany(keys.map((key, at) => [key, stored[at]] as const));
+    const [all, expected] = [
+      [...keys, "none"],
+      [...stored, undefined],
+    ];
+    const each = (read: (key: string) => Promise<unknown>) => Promise.all(all.map(read));
+    const gets = all.map((key) => op.get(key));
+    expect(await each((key) => halo.get(key))).toEqual(expected);
+    expect(await halo.getMany(all)).toEqual(expected);
+    expect(await halo.batch(gets)).toEqual(expected.map((value) => ({ ok: true, value })));
+    expect((await halo.transaction({ onSuccess: gets })).results).toEqual(expected);
+    expect(await halo.transaction((tx) => each((key) => tx.get(key)))).toEqual(expected);
+    expect(await each((key) => halo.getOrSet(key, () => "loaded"))).toEqual([...stored, "loaded"]);
+    await halo.delete("none");
+    expect(await each((key) => halo.getAndDelete(key))).toEqual(expected);
   });
 
   test("a transaction that aborts or throws writes nothing", async () => {
@@ -88,9 +109,9 @@ function describeConflicts(connect: Connect): void {
     const { halo } = connect();
     await halo.setMany(Object.entries({ a: 1, b: 1 }));
     const result = await halo.transaction(async (tx) => {
-      const { value } = await tx.get("a");
+      const value = await tx.get("a");
       if (value === 1) await halo.transaction({ onSuccess: [op.set("a", 2), op.set("b", 2)] });
-      return (await tx.get("b")).value === (await tx.get("a")).value ? value : end(tx);
+      return (await tx.get("b")) === (await tx.get("a")) ? value : end(tx);
     });
     expect([result, await halo.get("c")]).toEqual([2, undefined]);
   });
@@ -110,7 +131,7 @@ function describeConflicts(connect: Connect): void {
     const { halo, pass } = connect();
     await halo.set("a", 1, { ttlSeconds: 1, staleIfErrorSeconds: 600 });
     await pass(1_000);
-    await halo.transaction(async (tx) => tx.set("b", (await tx.get("a")).value ?? "missing"));
+    await halo.transaction(async (tx) => tx.set("b", (await tx.get("a")) ?? "missing"));
     expect(await valuesOf(halo, "a", "b")).toEqual([undefined, 1]);
   });
 }

@@ -52,7 +52,9 @@ export class Teller {
   /** Reads all accounts in one transaction. Returns their sum, or undefined if there was no answer. */
   async audit(ledger: Ledger): Promise<number | undefined> {
     const callMs = this.#nowMs;
-    const reply = await this.#ask((halo) => halo.transaction({ onSuccess: ledger.accounts.map((key) => op.get(key)) }));
+    const reply = await this.#ask((halo) =>
+      halo.transaction({ onSuccess: ledger.accounts.map((key) => op.getEntry(key)) }),
+    );
     if (reply instanceof HaloError) return undefined;
     this.#saw(ledger, callMs, ledger.accounts, reply.results);
     return reply.results.reduce((sum, entry) => sum + entry?.value, 0);
@@ -62,7 +64,7 @@ export class Teller {
   async readTwice(ledger: Ledger): Promise<void> {
     const read = async (key: string): Promise<void> => {
       const callMs = this.#nowMs;
-      const entry = await this.#ask((halo) => halo.get(key));
+      const entry = await this.#ask((halo) => halo.getEntry(key));
       if (!(entry instanceof HaloError)) this.#saw(ledger, callMs, [key], [entry]);
     };
     await Promise.all(ledger.accounts.map(read));
@@ -86,9 +88,9 @@ export class Teller {
     const isMoved = await this.#ask((halo) =>
       halo.transaction(async (tx) => {
         const [source, target] = await tx.getMany([from, to], json);
-        if (source.value < amount) return tx.abort(false);
-        tx.set(from, source.value - amount);
-        tx.set(to, target.value + amount);
+        if (source < amount) return tx.abort(false);
+        tx.set(from, source - amount);
+        tx.set(to, target + amount);
         return true;
       }),
     );

@@ -23,15 +23,15 @@ describe("without a codec", () => {
     const { halo, edge } = connect();
     await halo.set("k", "v");
     expect(edge.entry("k")?.value).toBe('"v"');
-    expect(await halo.get("k")).toMatchObject({ value: "v", contentType: "application/json" });
+    expect(await halo.getEntry("k")).toMatchObject({ value: "v", contentType: "application/json" });
     expect(await halo.getAndSet("k", ADA)).toBe("v");
     expect(await halo.compareAndSet("k", 2, [ADA], { ttlSeconds: 5 })).toEqual({ stored: true, version: 3 });
     expect(await halo.getAndDelete("k")).toEqual([ADA]);
-    expect((await halo.getOrSet("k", () => ADA)).value).toEqual(ADA);
-    expect((await halo.getOrSet("k", () => ({ name: "Bob" }), { ttlSeconds: 5 })).value).toEqual(ADA);
+    expect(await halo.getOrSet("k", () => ADA)).toEqual(ADA);
+    expect(await halo.getOrSet("k", () => ({ name: "Bob" }), { ttlSeconds: 5 })).toEqual(ADA);
     await halo.setMany([["many", 7]], { ttlSeconds: 5 });
-    expect((await halo.getMany(["many", "none"])).map((entry) => entry?.value)).toEqual([7, undefined]);
-    const [stored, found] = await halo.batch([op.set("op", null, { ttlSeconds: 5 }), op.get("op")]);
+    expect((await halo.getEntries(["many", "none"])).map((entry) => entry?.value)).toEqual([7, undefined]);
+    const [stored, found] = await halo.batch([op.set("op", null, { ttlSeconds: 5 }), op.getEntry("op")]);
     expect([stored.ok, found.ok && found.value?.value]).toEqual([true, null]);
     expect(edge.entry("op")?.value).toBe("null");
   });
@@ -50,10 +50,10 @@ describe("without a codec", () => {
   test("`json` works with and without a call", async () => {
     const { halo } = connect();
     await halo.set("k", ADA, json);
-    expect((await halo.get("k", json))?.value).toEqual(ADA);
-    expect((await halo.get("k", json()))?.value).toEqual(ADA);
-    expect((await halo.getMany(["k"], json))[0]?.value.name).toBe("Ada");
-    await expect(halo.get("k", json(Number.parseInt as never))).resolves.toMatchObject({ value: Number.NaN });
+    expect(await halo.get("k", json)).toEqual(ADA);
+    expect(await halo.get("k", json())).toEqual(ADA);
+    expect((await halo.getEntries(["k"], json))[0]?.value.name).toBe("Ada");
+    await expect(halo.getEntry("k", json(Number.parseInt as never))).resolves.toMatchObject({ value: Number.NaN });
   });
 
   const cyclic: unknown[] = [];
@@ -89,16 +89,16 @@ describe("without a codec", () => {
     const { halo } = connect();
     for (const value of [{}, null, Object.create(null)]) {
       await halo.set("k", value);
-      expect((await halo.get("k"))?.value).toEqual(value && {});
+      expect(await halo.get("k")).toEqual(value && {});
     }
   });
 
   test("types come from the type argument, the value or the loader", () => {
     const { halo } = connect();
-    expectTypeOf(halo.get<User>("k")).resolves.toEqualTypeOf<Entry<User> | undefined>();
+    expectTypeOf(halo.getEntry<User>("k")).resolves.toEqualTypeOf<Entry<User> | undefined>();
     expectTypeOf(halo.getAndDelete<User>("k")).resolves.toEqualTypeOf<User | undefined>();
     expectTypeOf(halo.getAndSet("k", ADA)).resolves.toEqualTypeOf<User | undefined>();
-    expectTypeOf(halo.getOrSet("k", async () => ADA, { ttlSeconds: 5 })).resolves.toEqualTypeOf<Filled<User>>();
+    expectTypeOf(halo.getOrSetEntry("k", async () => ADA, { ttlSeconds: 5 })).resolves.toEqualTypeOf<Filled<User>>();
     expectTypeOf(json).toExtend<Codec<User>>();
     // @ts-expect-error a read has no lifetime
     void (() => halo.get("k", { ttlSeconds: 5 }));
@@ -157,8 +157,8 @@ describe("defaults of a client", () => {
     const { halo, edge } = connect({ codec: text, leaseMs: 1_234, waitUntil: (refresh) => behind.push(refresh) });
     await halo.set("k", "plain");
     expect(edge.entry("k")?.value).toBe("plain");
-    expect((await halo.get("k"))?.value).toBe("plain");
-    expect((await halo.getMany(["k"]))[0]?.value).toBe("plain");
+    expect(await halo.get("k")).toBe("plain");
+    expect((await halo.getEntries(["k"]))[0]?.value).toBe("plain");
     await halo.getOrSet("none", () => Promise.reject(new Error("down"))).catch(() => undefined);
     expect(edge.seen.findLast(({ method }) => method === "GET")?.headers.get("Halo-Fill")).toBe("lease=1234");
     expect(behind).toHaveLength(1);

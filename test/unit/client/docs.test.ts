@@ -44,7 +44,7 @@ test("the documentation's code runs", async () => {
     halo,
     render: async (name) => `<h1>${name}</h1>`,
     writeReport: async () => undefined,
-    loadRates: async () => ({ isPreliminary: false, validSeconds: 60, day: "monday" }),
+    loadRates: async () => ({ day: "monday" }),
     parseUser: (found) => found as User,
   };
   for (const snippet of snippets) await snippet(given);

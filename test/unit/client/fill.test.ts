@@ -40,7 +40,7 @@ describe("a miss", () => {
     let loads = 0;
     const load = () => later(100, `loaded ${++loads}`);
     const calls = Array.from({ length: 1_000 }, (_, at) =>
-      (workers[at % 4] ?? clientOf(edge)).getOrSet("page", load, text, { ttlSeconds: 60 }),
+      (workers[at % 4] ?? clientOf(edge)).getOrSetEntry("page", load, text, { ttlSeconds: 60 }),
     );
     await vi.advanceTimersByTimeAsync(1_000);
     const values = (await Promise.all(calls)).map(({ value }) => value);
@@ -52,24 +52,26 @@ describe("a miss", () => {
   test("is loaded and stored, with lifetime, tags and metadata, and is a hit from then on", async () => {
     const { halo, edge } = connect();
     const options = { ttlSeconds: 60, tags: ["t"], metadata: "m" };
-    const first = halo.getOrSet("k", ({ key }) => `value of ${key}`, text, options);
+    const first = halo.getOrSetEntry("k", ({ key }) => `value of ${key}`, text, options);
     expectTypeOf(first).resolves.toEqualTypeOf<Filled<string>>();
     expect(await first).toEqual({ value: "value of k", source: "loaded", version: 1 });
-    expect(await halo.getOrSet("k", () => "another", text)).toEqual({
+    expect(await halo.getOrSetEntry("k", () => "another", text)).toEqual({
       value: "value of k",
       source: "cache",
       version: 1,
     });
-    expect(await halo.get("k", text)).toMatchObject({ lifetimeSeconds: 60, tags: ["t"], metadata: "m" });
+    expect(await halo.getEntry("k", text)).toMatchObject({ lifetimeSeconds: 60, tags: ["t"], metadata: "m" });
     expect(edge.requests.slice(0, 2)).toEqual(["GET /v1/kv/k", "PUT /v1/kv/k"]);
   });
 
   test("is loaded by the next caller when the lease of a dead loader ends", async () => {
     const edge = new FakeEdge();
-    const dead = clientOf(edge).getOrSet("k", () => new Promise<string>(() => undefined), text, { leaseMs: 1_000 });
+    const dead = clientOf(edge).getOrSetEntry("k", () => new Promise<string>(() => undefined), text, {
+      leaseMs: 1_000,
+    });
     const failed = dead.catch((error) => error);
     await vi.advanceTimersByTimeAsync(0);
-    const next = clientOf(edge).getOrSet("k", () => "from the next", text);
+    const next = clientOf(edge).getOrSetEntry("k", () => "from the next", text);
     await vi.advanceTimersByTimeAsync(1_100);
     expect(await next).toMatchObject({ value: "from the next", source: "loaded" });
     expect(await failed).toMatchObject({ slug: "loader-timeout" });
@@ -94,10 +96,10 @@ describe("a miss", () => {
     "that waits in vain for another's loader does what it was told: %s",
     async (then) => {
       const edge = new FakeEdge();
-      const slow = clientOf(edge).getOrSet("k", () => later(9_000, "slow"), text);
+      const slow = clientOf(edge).getOrSetEntry("k", () => later(9_000, "slow"), text);
       await vi.advanceTimersByTimeAsync(0);
       const waiting = clientOf(edge)
-        .getOrSet("k", () => "own", text, { waitMs: 200, onWaitTimeout: then })
+        .getOrSetEntry("k", () => "own", text, { waitMs: 200, onWaitTimeout: then })
         .catch((error) => error);
       await vi.advanceTimersByTimeAsync(300);
       const expected = then === "load" ? { value: "own", source: "unstored" } : { slug: "fill-wait-timeout" };
@@ -110,9 +112,9 @@ describe("a miss", () => {
 
   test("may wait longer than the limit of one attempt", async () => {
     const edge = new FakeEdge();
-    const slow = clientOf(edge).getOrSet("k", () => later(9_000, "slow"), text);
+    const slow = clientOf(edge).getOrSetEntry("k", () => later(9_000, "slow"), text);
     await vi.advanceTimersByTimeAsync(0);
-    const waiting = clientOf(edge, { attemptMs: 100, deadlineMs: 100 }).getOrSet("k", () => "own", text, {
+    const waiting = clientOf(edge, { attemptMs: 100, deadlineMs: 100 }).getOrSetEntry("k", () => "own", text, {
       waitMs: 9_500,
     });
     await vi.advanceTimersByTimeAsync(9_000);
@@ -122,7 +124,7 @@ describe("a miss", () => {
 
   test("returns the loaded value without storing it if the key was written meanwhile", async () => {
     const { halo, edge } = connect();
-    const filling = halo.getOrSet("k", () => later(100, "old"), text);
+    const filling = halo.getOrSetEntry("k", () => later(100, "old"), text);
     await vi.advanceTimersByTimeAsync(50);
     await halo.set("k", "new", text);
     await vi.advanceTimersByTimeAsync(100);
@@ -136,7 +138,7 @@ describe("a miss", () => {
     const { halo, edge } = connect();
     await halo.set("k", "first", text, { ...FRESH, tags: ["t"] });
     await vi.advanceTimersByTimeAsync(10_000);
-    const refreshing = halo.getOrSet("k", () => later(100, "from before the purge"), text, FRESH);
+    const refreshing = halo.getOrSetEntry("k", () => later(100, "from before the purge"), text, FRESH);
     await vi.advanceTimersByTimeAsync(50);
     await halo.purge({ tags: ["t"] });
     await vi.advanceTimersByTimeAsync(100);
@@ -146,7 +148,7 @@ describe("a miss", () => {
 
   test("returns the loaded value even if the cache cannot store it", async () => {
     const { halo, edge } = connect({ retry: { attemptsMax: 1 } });
-    const filling = halo.getOrSet("k", () => later(10, "v"), text);
+    const filling = halo.getOrSetEntry("k", () => later(10, "v"), text);
     await vi.advanceTimersByTimeAsync(5);
     edge.failNext({ status: 507, slug: "namespace-full" });
     await vi.advanceTimersByTimeAsync(10);
@@ -155,7 +157,7 @@ describe("a miss", () => {
 
   test("is stored once if the reply to the PUT is lost", async () => {
     const { halo, edge } = connect();
-    const filling = halo.getOrSet("k", () => later(10, "v"), text);
+    const filling = halo.getOrSetEntry("k", () => later(10, "v"), text);
     await vi.advanceTimersByTimeAsync(5);
     edge.failNext("lost");
     await vi.advanceTimersByTimeAsync(1_000);
@@ -167,7 +169,7 @@ describe("a miss", () => {
     const error = new Error("the origin is down");
     await expect(halo.getOrSet("k", () => Promise.reject(error), text)).rejects.toBe(error);
     await expect(
-      halo.getOrSet(
+      halo.getOrSetEntry(
         "j",
         () => {
           throw error;
@@ -182,10 +184,10 @@ describe("a miss", () => {
   test("is loaded by the next caller at once if the loader fails", async () => {
     const edge = new FakeEdge();
     const failing = clientOf(edge)
-      .getOrSet("k", () => later(10, "").then(() => fail("down")), text, { leaseMs: 60_000 })
+      .getOrSetEntry("k", () => later(10, "").then(() => fail("down")), text, { leaseMs: 60_000 })
       .catch((error) => error);
     await vi.advanceTimersByTimeAsync(5);
-    const next = clientOf(edge).getOrSet("k", () => "from the next", text, { waitMs: 30_000 });
+    const next = clientOf(edge).getOrSetEntry("k", () => "from the next", text, { waitMs: 30_000 });
     await vi.advanceTimersByTimeAsync(100);
     expect(await failing).toBeInstanceOf(Error);
     expect(await next).toMatchObject({ value: "from the next", source: "loaded" });
@@ -198,9 +200,9 @@ describe("a miss", () => {
     "whose value cannot be %s returns it, says why it is not stored, and passes on at once",
     async (_, codec, refusal) => {
       const edge = new FakeEdge();
-      const filling = clientOf(edge).getOrSet("k", () => later(10, "v"), codec, { leaseMs: 60_000 });
+      const filling = clientOf(edge).getOrSetEntry("k", () => later(10, "v"), codec, { leaseMs: 60_000 });
       await vi.advanceTimersByTimeAsync(5);
-      const next = clientOf(edge).getOrSet("k", () => "from the next", text, { waitMs: 30_000 });
+      const next = clientOf(edge).getOrSetEntry("k", () => "from the next", text, { waitMs: 30_000 });
       await vi.advanceTimersByTimeAsync(0);
       edge.failNext(...refusal);
       await vi.advanceTimersByTimeAsync(100);
@@ -243,7 +245,7 @@ describe("a miss", () => {
       const load = () => later(1_000, "v");
       const { signal } = controller;
       const filling = clientOf(edge)
-        .getOrSet("k", load, text, { signal, ...options })
+        .getOrSetEntry("k", load, text, { signal, ...options })
         .catch((error) => error);
       await vi.advanceTimersByTimeAsync(10);
       controller.abort();
@@ -266,7 +268,7 @@ describe("a miss", () => {
   test("gets the same lease again if the reply to the GET is lost", async () => {
     const { halo, edge } = connect();
     edge.failNext("lost");
-    const filling = halo.getOrSet("k", () => "v", text, { leaseMs: 60_000, waitMs: 0, onWaitTimeout: "throw" });
+    const filling = halo.getOrSetEntry("k", () => "v", text, { leaseMs: 60_000, waitMs: 0, onWaitTimeout: "throw" });
     await vi.advanceTimersByTimeAsync(1_000);
     expect(await filling).toMatchObject({ value: "v", source: "loaded" });
   });
@@ -288,14 +290,14 @@ describe("a loader", () => {
       setOptions({ ttlSeconds: 7, tags: ["fresh"] });
       return { expires: 7 };
     };
-    const filled = await halo.getOrSet("k", load, { ttlSeconds: 60, tags: ["t"], metadata: "of the call" });
+    const filled = await halo.getOrSetEntry("k", load, { ttlSeconds: 60, tags: ["t"], metadata: "of the call" });
     expect(filled).toMatchObject({ value: { expires: 7 }, source: "loaded" });
-    expect(await halo.get("k")).toMatchObject({ lifetimeSeconds: 7, tags: ["fresh"], metadata: "of the call" });
+    expect(await halo.getEntry("k")).toMatchObject({ lifetimeSeconds: 7, tags: ["fresh"], metadata: "of the call" });
     const lifetimes = [{ ttlSeconds: 60 }, { slidingSeconds: 60 }, { expiresAt: new Date(Date.now() + 60_000) }];
     for (const ofCall of lifetimes) {
       for (const ofLoader of lifetimes) {
         await halo.delete("k");
-        const { source } = await halo.getOrSet("k", ({ setOptions }) => setOptions(ofLoader) ?? 1, ofCall);
+        const { source } = await halo.getOrSetEntry("k", ({ setOptions }) => setOptions(ofLoader) ?? 1, ofCall);
         expect(source).toBe("loaded");
       }
     }
@@ -308,9 +310,9 @@ describe("a loader", () => {
       skip();
       return "for this caller only";
     };
-    const first = clientOf(edge).getOrSet("k", load, { ttlSeconds: 60, leaseMs: 60_000 });
+    const first = clientOf(edge).getOrSetEntry("k", load, { ttlSeconds: 60, leaseMs: 60_000 });
     await vi.advanceTimersByTimeAsync(5);
-    const next = clientOf(edge).getOrSet("k", ({ skip }) => skip(), { waitMs: 30_000 });
+    const next = clientOf(edge).getOrSetEntry("k", ({ skip }) => skip(), { waitMs: 30_000 });
     await vi.advanceTimersByTimeAsync(100);
     expect(await first).toEqual({ value: "for this caller only", source: "unstored" });
     expect(await next).toEqual({ value: undefined, source: "unstored" });
@@ -323,7 +325,7 @@ describe("a loader", () => {
     ["with a lifetime that has ended", "v", { ttlSeconds: -5 }],
   ])("whose value cannot be stored (%s) still serves it, and nothing is sent", async (_, value, options) => {
     const { halo, edge } = connect();
-    const filled = await halo.getOrSet("k", ({ setOptions }) => {
+    const filled = await halo.getOrSetEntry("k", ({ setOptions }) => {
       setOptions(options);
       return value;
     });
@@ -339,7 +341,7 @@ describe("a value that cannot be decoded", () => {
     await halo.set("k", "no json", text, { ttlSeconds: 60 });
     let loads = 0;
     const load = () => later(100, { loads: ++loads });
-    const calls = Array.from({ length: 50 }, () => clientOf(edge).getOrSet("k", load, json<{ loads: number }>()));
+    const calls = Array.from({ length: 50 }, () => clientOf(edge).getOrSetEntry("k", load, json<{ loads: number }>()));
     await vi.advanceTimersByTimeAsync(1_000);
     expect(new Set((await Promise.all(calls)).map(({ value }) => value.loads))).toEqual(new Set([1]));
     expect(edge.entry("k")?.value).toBe('{"loads":1}');
@@ -350,7 +352,10 @@ describe("a value that cannot be decoded", () => {
     await halo.set("k", "no json", text, FRESH);
     await vi.advanceTimersByTimeAsync(10_000);
     const options = { ...FRESH, waitUntil: () => undefined };
-    expect(await halo.getOrSet("k", () => 7, json<number>(), options)).toMatchObject({ value: 7, source: "loaded" });
+    expect(await halo.getOrSetEntry("k", () => 7, json<number>(), options)).toMatchObject({
+      value: 7,
+      source: "loaded",
+    });
     // The reply has a lease, so the value need not be deleted first.
     expect(edge.requests).toEqual(["PUT /v1/kv/k", "GET /v1/kv/k", "PUT /v1/kv/k"]);
   });
@@ -359,7 +364,7 @@ describe("a value that cannot be decoded", () => {
     const { halo } = connect();
     await halo.set("k", "no json", text, { ttlSeconds: 10, staleIfErrorSeconds: 60 });
     await vi.advanceTimersByTimeAsync(10_000);
-    const failing = halo.getOrSet("k", () => fail("down"), json(), { ttlSeconds: 10, staleIfErrorSeconds: 60 });
+    const failing = halo.getOrSetEntry("k", () => fail("down"), json(), { ttlSeconds: 10, staleIfErrorSeconds: 60 });
     await expect(failing).rejects.toThrow("down");
   });
 
@@ -370,7 +375,7 @@ describe("a value that cannot be decoded", () => {
       if (init.method === "DELETE") await halo.set("k", 8, json());
       return await edge.fetch(url, init);
     };
-    const found = await clientOf(edge, { fetch: fetcher }).getOrSet("k", () => 7, json<number>());
+    const found = await clientOf(edge, { fetch: fetcher }).getOrSetEntry("k", () => 7, json<number>());
     expect(found).toMatchObject({ value: 8, source: "cache" });
   });
 });
@@ -387,16 +392,19 @@ describe("a stale value", () => {
     const { halo, edge } = await stale();
     const behind: Promise<void>[] = [];
     const options = { ...FRESH, waitUntil: (refresh: Promise<void>) => behind.push(refresh) };
-    expect(await halo.getOrSet("k", () => later(100, "new"), text, options)).toMatchObject({
+    expect(await halo.getOrSetEntry("k", () => later(100, "new"), text, options)).toMatchObject({
       value: "old",
       source: "stale",
     });
-    expect(await halo.getOrSet("k", () => "unused", text, options)).toMatchObject({ value: "old", source: "stale" });
+    expect(await halo.getOrSetEntry("k", () => "unused", text, options)).toMatchObject({
+      value: "old",
+      source: "stale",
+    });
     expect(behind).toHaveLength(1);
     await vi.advanceTimersByTimeAsync(100);
     await Promise.all(behind);
     expect(edge.entry("k")?.value).toBe("new");
-    expect(await halo.getOrSet("k", () => "unused", text)).toMatchObject({ value: "new", source: "cache" });
+    expect(await halo.getOrSetEntry("k", () => "unused", text)).toMatchObject({ value: "new", source: "cache" });
   });
 
   test("is refreshed although the caller's request has ended", async () => {
@@ -417,7 +425,7 @@ describe("a stale value", () => {
 
   test("without waitUntil is refreshed before the reply, which nothing could cancel", async () => {
     const { halo } = await stale();
-    expect(await halo.getOrSet("k", () => "new", text, FRESH)).toMatchObject({ value: "new", source: "loaded" });
+    expect(await halo.getOrSetEntry("k", () => "new", text, FRESH)).toMatchObject({ value: "new", source: "loaded" });
   });
 
   test("is returned if its refresh fails, and the failure is reported", async () => {
@@ -425,7 +433,7 @@ describe("a stale value", () => {
     const errors: unknown[] = [];
     const options = { ...FRESH, onRefreshError: (error: unknown) => errors.push(error) };
     const error = new Error("the origin is down");
-    const filled = await halo.getOrSet("k", () => Promise.reject(error), text, options);
+    const filled = await halo.getOrSetEntry("k", () => Promise.reject(error), text, options);
     expect(filled).toMatchObject({ value: "old", source: "stale" });
     expect(errors).toEqual([error]);
   });
@@ -447,9 +455,11 @@ describe("a stale value", () => {
     const { halo } = await stale();
     await vi.advanceTimersByTimeAsync(20_000);
     const down = () => Promise.reject(new Error("down"));
-    expect(await halo.getOrSet("k", down, text, FRESH)).toMatchObject({ value: "old", source: "stale" });
+    expect(await halo.getOrSetEntry("k", down, text, FRESH)).toMatchObject({ value: "old", source: "stale" });
     const waitUntil = () => undefined;
-    expect(await halo.getOrSet("k", () => "new", text, { ...FRESH, waitUntil })).toMatchObject({ source: "loaded" });
+    expect(await halo.getOrSetEntry("k", () => "new", text, { ...FRESH, waitUntil })).toMatchObject({
+      source: "loaded",
+    });
     await vi.advanceTimersByTimeAsync(100_000);
     await expect(halo.getOrSet("k", down, text, FRESH)).rejects.toThrow("down");
   });
@@ -460,7 +470,10 @@ test("an early refresh returns the fresh value and loads afterwards", async () =
   await halo.set("k", "fresh", text, FRESH);
   const behind: Promise<void>[] = [];
   const options = { ...FRESH, earlyRefresh: 1, waitUntil: (refresh: Promise<void>) => behind.push(refresh) };
-  expect(await halo.getOrSet("k", () => "newer", text, options)).toMatchObject({ value: "fresh", source: "cache" });
+  expect(await halo.getOrSetEntry("k", () => "newer", text, options)).toMatchObject({
+    value: "fresh",
+    source: "cache",
+  });
   await Promise.all(behind);
   expect(edge.entry("k")?.value).toBe("newer");
 });

@@ -30,9 +30,9 @@ describe("a batch", () => {
     const { halo } = connect();
     await halo.set("word", "x", text);
     const results = await halo.batch([
-      op.get("word", text),
-      op.increment("n", 2),
-      op.increment("word"),
+      op.getEntry("word", text),
+      op.incrementEntry("n", 2),
+      op.incrementEntry("word"),
       op.delete("none"),
     ]);
     expectTypeOf(results[0]).toEqualTypeOf<ItemResult<Entry<string> | undefined>>();
@@ -50,7 +50,7 @@ describe("a batch", () => {
       { status: 503, problem: "unavailable" },
       { status: 503, problem: "unknown-outcome" },
     ]);
-    const done = halo.batch([op.increment("a"), op.increment("b"), op.increment("c")]);
+    const done = halo.batch([op.incrementEntry("a"), op.incrementEntry("b"), op.incrementEntry("c")]);
     await vi.runAllTimersAsync();
     expect((await done).map((result) => result.ok && result.value.value)).toEqual([1n, 1n, 1n]);
     const sent = edge.seen.map(({ body }) => JSON.parse(new TextDecoder().decode(body)).operations.length);
@@ -60,7 +60,7 @@ describe("a batch", () => {
   test("that was lost is repeated with the idempotency keys of its operations", async () => {
     const { halo, edge } = connect();
     edge.failNext("lost");
-    const done = halo.batch([op.increment("a"), op.increment("b")]);
+    const done = halo.batch([op.incrementEntry("a"), op.incrementEntry("b")]);
     await vi.runAllTimersAsync();
     await done;
     expect([edge.entry("a")?.value, edge.entry("b")?.value]).toEqual(["1", "1"]);
@@ -75,17 +75,17 @@ describe("a batch", () => {
       { ttlSeconds: 60 },
     );
     expect(edge.seen).toHaveLength(3);
-    const entries = await halo.getMany([...keys, "none"], bytes);
+    const entries = await halo.getEntries([...keys, "none"], bytes);
     expect(entries).toHaveLength(2_501);
     expect(entries[2_499]?.value).toEqual(Uint8Array.of(2_499, 0xff));
     expect(entries[2_500]).toBeUndefined();
-    expect(await halo.getMany([], text)).toEqual([]);
+    expect(await halo.getEntries([], text)).toEqual([]);
   });
 
   test("rejects with all results if some operations failed", async () => {
     const { halo, edge } = connect();
     edge.itemFailures.set("b", Array(9).fill({ status: 503, problem: "unavailable" }));
-    const done = halo.getMany(["a", "b"], text).catch((found) => found);
+    const done = halo.getEntries(["a", "b"], text).catch((found) => found);
     await vi.runAllTimersAsync();
     const error = await done;
     expect(error).toBeInstanceOf(HaloBatchError);
@@ -140,13 +140,22 @@ test("a value that cannot be decoded has an error in its place, and the others a
   const scanned: unknown[] = [];
   for await (const item of halo.scan({ values: user, pageSize: 1 })) scanned.push(item);
   expect(scanned).toMatchObject([bad, good]);
-  expect(await halo.getMany(["{a}1", "none", "{a}2"], user)).toMatchObject([bad, undefined, good]);
-  expect(await halo.batch([op.get("{a}1", user), op.get("{a}2", user)])).toMatchObject([
+  expect(await halo.getEntries(["{a}1", "none", "{a}2"], user)).toMatchObject([bad, undefined, good]);
+  expect(await halo.batch([op.getEntry("{a}1", user), op.getEntry("{a}2", user)])).toMatchObject([
     { ok: false, error: bad.error },
     { ok: true, value: good },
   ]);
+  await expect(halo.getMany(["{a}1", "{a}2"], user)).rejects.toThrow(HaloDecodeError);
+  const gets = [op.get("{a}1", user), op.get("{a}2", user)];
+  expect(await halo.batch(gets)).toEqual([
+    { ok: false, error: bad.error },
+    { ok: true, value: good.value },
+  ]);
+  expect((await halo.transaction({ onSuccess: gets })).results).toEqual([bad.error, good.value]);
   // What the transaction has done is done: it must not look like one that failed.
-  const done = await halo.transaction({ onSuccess: [op.get("{a}1", user), op.delete("{a}1"), op.get("{a}2", user)] });
+  const done = await halo.transaction({
+    onSuccess: [op.getEntry("{a}1", user), op.delete("{a}1"), op.getEntry("{a}2", user)],
+  });
   expect(done).toMatchObject({ succeeded: true, results: [bad, true, good] });
   expect(new TextDecoder().decode((done.results[0] as { error: HaloDecodeError }).error.bytes)).toBe("no json");
   expect(edge.entry("{a}1")).toBeUndefined();
@@ -168,8 +177,8 @@ describe("a transaction", () => {
     const { version } = await halo.set("{a}x", "v", text);
     const request = {
       compare: [{ key: "{a}x", ifVersion: version }],
-      onSuccess: [op.increment("{a}n"), op.set("{a}x", "w", text)],
-      onFailure: [op.get("{a}x", text)],
+      onSuccess: [op.incrementEntry("{a}n"), op.set("{a}x", "w", text)],
+      onFailure: [op.getEntry("{a}x", text)],
     } as const;
     const done = await halo.transaction(request);
     if (!done.succeeded) throw new Error("expected it to succeed");
@@ -186,7 +195,7 @@ describe("a transaction", () => {
     const { halo, edge } = connect();
     await halo.set("{a}x", "word", text);
     const error = await halo
-      .transaction({ onSuccess: [op.set("{a}y", "1", text), op.increment("{a}x")] })
+      .transaction({ onSuccess: [op.set("{a}y", "1", text), op.incrementEntry("{a}x")] })
       .catch((found) => found);
     expect(error).toBeInstanceOf(HaloTransactionFailedError);
     expect(error).toMatchObject({ at: 1, problem: "not-a-number" });
@@ -196,7 +205,7 @@ describe("a transaction", () => {
   test("whose reply is lost is done once", async () => {
     const { halo, edge } = connect();
     edge.failNext("lost");
-    const done = halo.transaction({ onSuccess: [op.increment("{a}n")] });
+    const done = halo.transaction({ onSuccess: [op.incrementEntry("{a}n")] });
     await vi.runAllTimersAsync();
     expect((await done).results[0]?.value).toBe(1n);
   });

@@ -10,7 +10,7 @@ import { projectRoot } from "../../../tools/local/project.ts";
 import { connect } from "./connect.ts";
 
 /** The limit for the client, minified and compressed, without what it loads later. */
-const GZIP_BYTES_MAX = 10_920;
+const GZIP_BYTES_MAX = 11_100;
 /** The code for whole responses, which the client loads at its first use. */
 const RESPONSES = "./responses/client.ts";
 

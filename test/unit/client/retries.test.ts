@@ -42,7 +42,7 @@ describe("a request is sent again", () => {
   ])("where %s, and a change is made once", async (_, failure) => {
     const { halo, edge } = connect();
     edge.failNext(failure);
-    expect(await outcomeOf(halo.increment("n"))).toMatchObject({ value: 1n });
+    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1n });
     expect(edge.seen).toHaveLength(2);
     expect(edge.entry("n")?.value).toBe("1");
     const keys = edge.seen.map(({ headers }) => headers.get("Idempotency-Key"));
@@ -64,7 +64,7 @@ describe("a request is sent again", () => {
   test("not before the server's Retry-After", async () => {
     const { halo, edge } = connect();
     edge.failNext({ ...UNAVAILABLE, retryAfter: 3 });
-    const got = halo.get("k", text);
+    const got = halo.getEntry("k", text);
     await vi.advanceTimersByTimeAsync(2_999);
     expect(edge.seen).toHaveLength(1);
     await vi.advanceTimersByTimeAsync(60);
@@ -122,7 +122,7 @@ describe("a change with an unknown outcome", () => {
   test("is not repeated without an idempotency key, and is said to be unknown", async () => {
     const { halo, edge } = connect({ idempotency: false });
     edge.failNext("lost");
-    const error = await outcomeOf(halo.increment("n"));
+    const error = await outcomeOf(halo.incrementEntry("n"));
     expect(error).toBeInstanceOf(HaloUnknownOutcomeError);
     expect((error as HaloError).cause).toBeInstanceOf(HaloNetworkError);
     expect(edge.seen).toHaveLength(1);
@@ -132,15 +132,15 @@ describe("a change with an unknown outcome", () => {
   test("without a key is repeated where nothing was done", async () => {
     const { halo, edge } = connect({ idempotency: false });
     edge.failNext(UNAVAILABLE);
-    expect(await outcomeOf(halo.increment("n"))).toMatchObject({ value: 1n });
+    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1n });
   });
 
   test("stays unknown when a later attempt certainly did nothing", async () => {
     const { halo, edge } = connect({ retry: { attemptsMax: 2 } });
     edge.failNext("lost", UNAVAILABLE);
-    expect(await outcomeOf(halo.increment("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
+    expect(await outcomeOf(halo.incrementEntry("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
     edge.failNext("lost", { status: 401, slug: "unauthorized" });
-    expect(await outcomeOf(halo.increment("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
+    expect(await outcomeOf(halo.incrementEntry("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
   });
 
   test("is settled by a reply under its idempotency key", async () => {
@@ -155,7 +155,7 @@ describe("a change with an unknown outcome", () => {
     edge.failNext("refused");
     await expect(halo.get("k", text)).rejects.toThrow(HaloNetworkError);
     edge.failNext("hang");
-    expect(await outcomeOf(halo.get("k", text))).toBeInstanceOf(HaloTimeoutError);
+    expect(await outcomeOf(halo.getEntry("k", text))).toBeInstanceOf(HaloTimeoutError);
   });
 });
 
@@ -180,7 +180,7 @@ describe("an abort", () => {
     const { halo, edge } = connect();
     const controller = new AbortController();
     edge.failNext("hang");
-    const got = halo.get("k", text, { signal: controller.signal });
+    const got = halo.getEntry("k", text, { signal: controller.signal });
     const reason = new Error("the user went away");
     controller.abort(reason);
     await expect(got).rejects.toBe(reason);

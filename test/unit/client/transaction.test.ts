@@ -11,7 +11,7 @@ import {
 } from "../../../client/index.ts";
 import { createTestHalo } from "../../../tools/testing/index.ts";
 
-const counting = () => vi.fn(async (tx: TransactionContext) => tx.set("a", ((await tx.get("a")).value ?? 0) + 1));
+const counting = () => vi.fn(async (tx: TransactionContext) => tx.set("a", ((await tx.get("a")) ?? 0) + 1));
 
 test("a commit whose reply is lost is sent again, and the function does not run again", async () => {
   const halo = createTestHalo({ retry: { attemptsMax: 2, backoffMs: 0 } });
@@ -20,7 +20,7 @@ test("a commit whose reply is lost is sent again, and the function does not run 
   await halo.transaction(work);
   halo.faults.loseReply({ times: 2, on: "write" });
   await expect(halo.transaction(work)).rejects.toThrow(HaloUnknownOutcomeError);
-  expect([work.mock.calls.length, (await halo.get("a"))?.value]).toEqual([2, 2]);
+  expect([work.mock.calls.length, await halo.get("a")]).toEqual([2, 2]);
 });
 
 test("reads that could not be validated are not returned, and their outcome is not unknown", async () => {
@@ -36,10 +36,10 @@ test("two reads of one key that overlap show the version that is compared", asyn
   const work = async (tx: TransactionContext) => {
     halo.faults.delay(1_000_000, { times: 1 });
     const slow = tx.get("a");
-    seen.push((await tx.get("a")).value);
+    seen.push(await tx.get("a"));
     await halo.set("a", 2);
     halo.clock.advance(1_000_000);
-    seen.push((await slow).value);
+    seen.push(await slow);
   };
   await expect(halo.transaction(work, { runsMax: 1 })).rejects.toMatchObject({ slug: "transaction-conflict" });
   expect(seen).toEqual([1, 1]);
@@ -71,18 +71,18 @@ test("a transaction takes the client's codec, but neither its consistency level 
   const request = vi.fn(createTestHalo().binding.request);
   const halo = new Halo({ binding: { request }, codec: text, consistency: "eventual", ttlSeconds: 1 });
   await halo.transaction(async (tx) => {
-    const [{ value }] = await tx.getMany(["b"], json<number>());
+    const [value] = await tx.getMany(["b"], json<number>());
     expectTypeOf(value).toEqualTypeOf<number | undefined>();
     tx.set("a", "plain");
   });
   expect(request.mock.calls[0]?.[0].headers).toMatchObject({ "Halo-Consistency": "strong" });
-  expect(await halo.get("a")).toMatchObject({ value: "plain", lifetimeSeconds: undefined });
+  expect(await halo.getEntry("a")).toMatchObject({ value: "plain", lifetimeSeconds: undefined });
 });
 
 test("a function runs again if the keys that it has missed get values too large for one reply", async () => {
   const halo = createTestHalo();
   const length = await halo.transaction(async (tx) => {
-    const [{ value }] = await tx.getMany(["a", "b"], text);
+    const [value] = await tx.getMany(["a", "b"], text);
     if (value === undefined) for (const key of ["a", "b"]) await halo.set(key, "x".repeat(600_000), text);
     return value?.length;
   });

@@ -32,7 +32,7 @@ describe("values", () => {
       metadata: "from the test",
     });
     expect(stored).toEqual({ version: 1, created: true });
-    expect(await halo.get("user:1", user)).toEqual({
+    expect(await halo.getEntry("user:1", user)).toEqual({
       value: { name: "Ada" },
       version: 1,
       contentType: "application/json",
@@ -53,9 +53,9 @@ describe("values", () => {
     const { halo } = connect();
     const all = Uint8Array.from({ length: 256 }, (_, at) => at);
     await halo.set("bytes", all, bytes);
-    expect((await halo.get("bytes", bytes))?.value).toEqual(all);
+    expect(await halo.get("bytes", bytes)).toEqual(all);
     await halo.set("text", "\ufeffä😀", text);
-    expect((await halo.get("text", text))?.value).toBe("\ufeffä😀");
+    expect(await halo.get("text", text)).toBe("\ufeffä😀");
   });
 
   test("that are not what the codec expects reject as such, with the codec's own error", async () => {
@@ -83,7 +83,7 @@ describe("values", () => {
   test.each(["", ".", "a/../b", "a/.", "\ud800"])("cannot have the key %j, and nothing is sent", async (key) => {
     const { halo, edge } = connect();
     await expect(halo.set(key, "x", text)).rejects.toThrow(HaloInvalidRequestError);
-    await expect(halo.getMany([key], text)).rejects.toThrow(HaloInvalidRequestError);
+    await expect(halo.getEntries([key], text)).rejects.toThrow(HaloInvalidRequestError);
     expect(edge.seen).toEqual([]);
   });
 
@@ -124,18 +124,18 @@ describe("values", () => {
   test("stream in and out, whole and in ranges", async () => {
     const { halo } = connect();
     await halo.setStream("file", new Blob(["0123456789"], { type: "text/plain" }));
-    const whole = await halo.getStream("file");
+    const whole = await halo.getStreamEntry("file");
     expect(whole?.contentType).toBe("text/plain");
     expect(await new Response(whole?.value).text()).toBe("0123456789");
-    const part = await halo.getStream("file", { range: { start: 2, end: 4 } });
+    const part = await halo.getStreamEntry("file", { range: { start: 2, end: 4 } });
     expect(part?.range).toEqual({ start: 2, end: 4, total: 10 });
     expect(await new Response(part?.value).text()).toBe("234");
-    const tail = await halo.getStream("file", { range: { start: -3 } });
+    const tail = await halo.getStreamEntry("file", { range: { start: -3 } });
     expect(await new Response(tail?.value).text()).toBe("789");
     await expect(halo.getStream("file", { range: { start: 10 } })).rejects.toMatchObject({ status: 416 });
     await expect(halo.getStream("file", { range: { start: 4, end: 2 } })).rejects.toThrow(HaloInvalidRequestError);
     await halo.setStream("made", () => new Response("again").body ?? new ReadableStream());
-    expect((await halo.get("made", text))?.value).toBe("again");
+    expect(await halo.get("made", text)).toBe("again");
     expect(await halo.getStream("none")).toBeUndefined();
   });
 });
@@ -154,7 +154,7 @@ describe("metadata", () => {
     const { halo, edge } = connect();
     await halo.set("k", "v", text, { metadata });
     expect(edge.seen[0]?.headers.get("Halo-Metadata")).toBe(header);
-    expect((await halo.get("k", text))?.metadata).toBe(metadata);
+    expect((await halo.getEntry("k", text))?.metadata).toBe(metadata);
     expect((await halo.head("k"))?.metadata).toBe(metadata);
   });
 });
@@ -216,18 +216,18 @@ describe("a lifetime", () => {
     const calls = [
       () => halo.set("k", "v", text, lifetime),
       () => halo.setStream("k", new Blob(["v"]), lifetime),
-      () => halo.getOrSet("k", () => "v", text, lifetime),
+      () => halo.getOrSetEntry("k", () => "v", text, lifetime),
       () => halo.getAndSet("k", "v", text, lifetime),
       () => halo.compareAndSet("k", 1, "v", text, lifetime),
       () => halo.touch("k", lifetime),
       () => halo.append("k", "v", lifetime),
-      () => halo.increment("k", 1, lifetime),
-      () => halo.incrementFloat("k", 1, lifetime),
+      () => halo.incrementEntry("k", 1, lifetime),
+      () => halo.incrementFloatEntry("k", 1, lifetime),
       () => halo.setMany([["k", "v"]], text, lifetime),
       async () => halo.batch([op.set("k", "v", text, lifetime)]),
       async () => halo.batch([op.touch("k", lifetime)]),
       async () => halo.batch([op.append("k", "v", lifetime)]),
-      async () => halo.transaction({ onSuccess: [op.increment("k", 1, lifetime)] }),
+      async () => halo.transaction({ onSuccess: [op.incrementEntry("k", 1, lifetime)] }),
     ];
     for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject({ slug: "malformed-ttl" });
     expect(edge.seen).toEqual([]);
@@ -275,10 +275,10 @@ describe("changes", () => {
 
   test("count exactly past what a number holds, and with fractions where asked", async () => {
     const { halo } = connect();
-    expect(await halo.increment("n", 2n ** 62n)).toEqual({ value: 2n ** 62n, version: 1, created: true });
-    expect((await halo.increment("n")).value).toBe(2n ** 62n + 1n);
-    expect((await halo.increment("n", -1)).value).toBe(2n ** 62n);
-    expect((await halo.incrementFloat("f", 0.5)).value).toBe(0.5);
+    expect(await halo.incrementEntry("n", 2n ** 62n)).toEqual({ value: 2n ** 62n, version: 1, created: true });
+    expect(await halo.increment("n")).toBe(2n ** 62n + 1n);
+    expect(await halo.increment("n", -1)).toBe(2n ** 62n);
+    expect(await halo.incrementFloat("f", 0.5)).toBe(0.5);
     await halo.set("word", "x", text);
     await expect(halo.increment("word")).rejects.toThrow(HaloCounterError);
     await expect(halo.increment("n", 1, { max: 5 })).rejects.toMatchObject({ slug: "out-of-range" });
@@ -327,11 +327,11 @@ describe("a client", () => {
     const page = async () => new Response("<h1>Home</h1>", { headers: { ETag: '"67a1f2b3-264"' } });
     const { halo } = connect({ fetch: page, codec: text });
     const calls: Readonly<Record<string, () => Promise<unknown>>> = {
-      get: () => halo.get("k"),
+      get: () => halo.getEntry("k"),
       head: () => halo.head("k"),
-      getStream: () => halo.getStream("k"),
-      getOrSet: () => halo.getOrSet("k", () => "v"),
-      getMany: () => halo.getMany(["k"]),
+      getStream: () => halo.getStreamEntry("k"),
+      getOrSet: () => halo.getOrSetEntry("k", () => "v"),
+      getMany: () => halo.getEntries(["k"]),
       getAndSet: () => halo.getAndSet("k", "v"),
       getAndDelete: () => halo.getAndDelete("k"),
       set: () => halo.set("k", "v"),
@@ -339,7 +339,7 @@ describe("a client", () => {
       append: () => halo.append("k", "v"),
       touch: () => halo.touch("k"),
       delete: () => halo.delete("k"),
-      increment: () => halo.increment("k"),
+      increment: () => halo.incrementEntry("k"),
     };
     for (const [name, call] of Object.entries(calls)) {
       test(`rejects ${name} instead of taking the page for a reply`, async () => {
@@ -383,10 +383,10 @@ describe("a client", () => {
 
 test("types follow the codec", () => {
   const { halo } = connect();
-  expectTypeOf(halo.get("k", user)).resolves.toEqualTypeOf<Entry<User> | undefined>();
-  expectTypeOf(halo.get("k", text)).resolves.toEqualTypeOf<Entry<string> | undefined>();
+  expectTypeOf(halo.getEntry("k", user)).resolves.toEqualTypeOf<Entry<User> | undefined>();
+  expectTypeOf(halo.getEntry("k", text)).resolves.toEqualTypeOf<Entry<string> | undefined>();
   expectTypeOf(halo.getAndDelete("k", bytes)).resolves.toEqualTypeOf<Uint8Array | undefined>();
-  expectTypeOf(halo.getMany(["k"], user)).resolves.toEqualTypeOf<(FoundEntry<User> | undefined)[]>();
+  expectTypeOf(halo.getEntries(["k"], user)).resolves.toEqualTypeOf<(FoundEntry<User> | undefined)[]>();
   expectTypeOf(halo.set("k", { name: "Ada" }, user)).resolves.toEqualTypeOf<Stored>();
   expectTypeOf(json<User>()).toEqualTypeOf<Codec<User>>();
   // @ts-expect-error a number is no user

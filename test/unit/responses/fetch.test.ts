@@ -19,7 +19,7 @@ const TAGGED = { ...FRESH, ETag: '"a"', "Cache-Tag": "tea" };
 const CSV = { headers: { Accept: "text/csv" } };
 const together = (site: Site) => Promise.all(Array.from({ length: CALLERS }, () => site.visit()));
 const notModified = (headers: Record<string, string> = {}) => new Response(null, { status: 304, headers });
-const storedText = async ({ halo }: Site, key: string) => (await halo.get(key, textCodec))?.value ?? "";
+const storedText = async ({ halo }: Site, key: string) => (await halo.get(key, textCodec)) ?? "";
 const down = () => Promise.reject(new TypeError("fetch failed"));
 
 describe("callers that miss together", () => {

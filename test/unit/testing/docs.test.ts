@@ -10,7 +10,7 @@ import { createTestHalo } from "../../../tools/testing/index.ts";
 const worker = {
   async fetch(_: Request, env: { readonly HALO: HaloBinding }): Promise<Response> {
     const halo = new Halo({ binding: env.HALO });
-    return new Response(`visit ${(await halo.increment("visits")).value}`);
+    return new Response(`visit ${await halo.increment("visits")}`);
   },
 };
 
@@ -32,7 +32,7 @@ test("visits are counted once, even if the reply is lost", async () => {
   halo.faults.loseReply({ times: 1, key: /^visits/ });
   const response = await worker.fetch(new Request("https://example.com/"), { HALO: halo.binding });
   expect(response.status).toBe(200);
-  expect((await halo.increment("visits", 0)).value).toBe(1n);
+  expect(await halo.increment("visits", 0)).toBe(1n);
 });
 
 test("the page has the tests of this file", async () => {

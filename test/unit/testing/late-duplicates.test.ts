@@ -30,7 +30,7 @@ test.each(SCOPES.flatMap((scope) => [scope, { ...scope, soft: true }]))(
     expect(await halo.get("k")).toBeUndefined();
     await halo.set("k", "after", { tags: ["t"] });
     expect(await deliver()).toBe(200);
-    expect(await halo.get("k")).toMatchObject({ value: "after", isStale: false });
+    expect(await halo.getEntry("k")).toMatchObject({ value: "after", isStale: false });
     await client.purge(scope);
     expect(await halo.get("k")).toBeUndefined();
   },

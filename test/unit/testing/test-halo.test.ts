@@ -18,7 +18,7 @@ beforeEach(() => halo.clear());
 afterEach(() => void vi.useRealTimers());
 
 async function stored(key: string): Promise<string | undefined> {
-  return (await halo.get(key, text))?.value;
+  return await halo.get(key, text);
 }
 
 describe("the clock", () => {
@@ -48,9 +48,9 @@ describe("the clock", () => {
       started.resolve();
       return loading.promise;
     };
-    const first = halo.getOrSet("k", load, text);
+    const first = halo.getOrSetEntry("k", load, text);
     await started.promise;
-    const second = halo.getOrSet("k", () => "second", text);
+    const second = halo.getOrSetEntry("k", () => "second", text);
     await setImmediate();
     halo.clock.advance(3_600_000);
     expect(await second).toMatchObject({ value: "second", source: "loaded" });
@@ -65,10 +65,10 @@ describe("the clock", () => {
 
 test("needs no timer for calls that have nothing to wait for, and leaves none behind", async () => {
   vi.useFakeTimers();
-  await halo.batch([op.increment("a"), op.increment("b")]);
+  await halo.batch([op.incrementEntry("a"), op.incrementEntry("b")]);
   // After writes that came together, a replica would wait for others like them.
   await halo.set("c", "3", text);
-  await Promise.all([halo.increment("a"), halo.purge({ keys: ["b"] })]);
+  await Promise.all([halo.incrementEntry("a"), halo.purge({ keys: ["b"] })]);
   expect([await stored("a"), await stored("b"), await stored("c")]).toEqual(["2", undefined, "3"]);
   expect(vi.getTimerCount()).toBe(0);
 });
@@ -109,8 +109,10 @@ describe("faults", () => {
   ] as const)("are for %s, alone and in batches", async (_, options, refused) => {
     const keys = ["a/1 é", "a2", "b"];
     halo.faults.unavailable(options);
-    const one = await Promise.allSettled(keys.map((key) => halo.increment(key)));
-    const batches = await Promise.allSettled(keys.map((key) => halo.batch([op.increment(key), op.get("c", text)])));
+    const one = await Promise.allSettled(keys.map((key) => halo.incrementEntry(key)));
+    const batches = await Promise.allSettled(
+      keys.map((key) => halo.batch([op.incrementEntry(key), op.getEntry("c", text)])),
+    );
     const expected = keys.map((key) => ((refused as readonly string[]).includes(key) ? "rejected" : "fulfilled"));
     expect(one.map(({ status }) => status)).toEqual(expected);
     expect(batches.map(({ status }) => status)).toEqual(expected);
@@ -119,7 +121,11 @@ describe("faults", () => {
   test("tell reads from writes", async () => {
     halo.faults.unavailable({ on: "read" });
     await halo.set("k", "v", text);
-    for (const read of [() => halo.get("k", text), () => halo.batch([op.get("k", text)]), () => halo.count()]) {
+    for (const read of [
+      () => halo.getEntry("k", text),
+      () => halo.batch([op.getEntry("k", text)]),
+      () => halo.count(),
+    ]) {
       await expect(read()).rejects.toThrow(HaloUnavailableError);
     }
   });
@@ -127,8 +133,8 @@ describe("faults", () => {
   test("meet the keys of transactions and purges", async () => {
     halo.faults.unavailable({ key: "{o}n" });
     const calls = [
-      () => halo.transaction({ onSuccess: [op.increment("{o}n")] }),
-      () => halo.transaction({ compare: [{ key: "{o}n" }], onSuccess: [op.increment("{o}m")] }),
+      () => halo.transaction({ onSuccess: [op.incrementEntry("{o}n")] }),
+      () => halo.transaction({ compare: [{ key: "{o}n" }], onSuccess: [op.incrementEntry("{o}m")] }),
       () => halo.purge({ keys: ["{o}n"] }),
     ];
     for (const call of calls) await expect(call()).rejects.toThrow(HaloUnavailableError);
@@ -139,7 +145,7 @@ describe("faults", () => {
 test("another client uses the binding, and repeats requests as in production", async () => {
   const bound = new Halo({ binding: halo.binding });
   halo.faults.loseReply({ times: 1 });
-  expect((await bound.increment("n")).value).toBe(1n);
+  expect(await bound.increment("n")).toBe(1n);
   expect(await stored("n")).toBe("1");
 });
 
@@ -175,7 +181,7 @@ test("values that are changed after a call stay as they were stored", async () =
   await halo.setStream("k", new Blob([value]));
   const read = async () => {
     const chunks: Uint8Array[] = [];
-    const stream = (await halo.getStream("k"))?.value;
+    const stream = await halo.getStream("k");
     if (stream !== undefined)
       for await (const chunk of stream as unknown as AsyncIterable<Uint8Array>) chunks.push(chunk);
     return chunks;

@@ -122,15 +122,15 @@ async function get(session: Session, key: string, options: GetOptions): Promise<
     return out.isJson ? out.json({ key, ...info }) : out.pairs(infoPairs(info));
   }
   if (output !== undefined) {
-    const { value, ...info } = found(key, await halo.getStream(key, { consistency, signal }));
+    const { value, ...info } = found(key, await halo.getStreamEntry(key, { consistency, signal }));
     await pipeline(Readable.fromWeb(value as never), createWriteStream(output));
     return out.isJson ? out.json({ key, ...info, output }) : out.note(`version ${info.version} → ${printable(output)}`);
   }
   if (out.isJson || (out.stdout.isTTY && options.raw !== true)) {
-    const { value, ...info } = found(key, await halo.get(key, bytes, { consistency, signal }));
+    const { value, ...info } = found(key, await halo.getEntry(key, bytes, { consistency, signal }));
     return out.isJson ? out.json({ key, ...info, value: toWire(new Uint8Array(value)) }) : showValue(session, value);
   }
-  const { value } = found(key, await halo.getStream(key, { consistency, signal }));
+  const value = found(key, await halo.getStream(key, { consistency, signal }));
   await pipeline(Readable.fromWeb(value as never), out.stdout, { end: false });
 }
 

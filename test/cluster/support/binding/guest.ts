@@ -36,8 +36,8 @@ export default {
       (error: HaloError) => error.slug,
     );
     if (refused !== undefined) return new Response(refused, { status: 400 });
-    const whole = await halo.get("k", bytes);
-    const streamed = await halo.getStream("k");
+    const whole = await halo.getEntry("k", bytes);
+    const streamed = await halo.getStreamEntry("k");
     return new Response(streamed?.value, {
       headers: { "X-Whole": String(whole?.value.length), "X-Seen": whole?.metadata ?? "" },
     });

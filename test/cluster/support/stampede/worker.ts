@@ -14,7 +14,7 @@ export default {
     const key = searchParams.get("key") ?? "";
     const halo = new Halo({ binding: env.HALO });
     const load = async ({ signal }: { readonly signal: AbortSignal }) => (await fetch(origin, { signal })).text();
-    const { value, source } = await halo.getOrSet(key, load, text, {
+    const { value, source } = await halo.getOrSetEntry(key, load, text, {
       waitMs: 30_000,
       leaseMs: 60_000,
       onWaitTimeout: "throw",

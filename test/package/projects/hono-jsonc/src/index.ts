@@ -17,7 +17,7 @@ app.put("/prices/:name", async (c) => {
 app.get("/prices/:name", async (c) => {
   const halo = new Halo({ binding: c.executionCtx.exports.HaloEntrypoint, cf: c.req.raw.cf });
   const price = await halo.get<number>(`price:${c.req.param("name")}`);
-  return c.json({ price: price?.value, currency: c.env.CURRENCY });
+  return c.json({ price, currency: c.env.CURRENCY });
 });
 
 const haloOf = (c: Context) => new Halo({ binding: c.executionCtx.exports.HaloEntrypoint });
