@@ -1,7 +1,7 @@
 // The edge's configuration, made from the deployment's settings once per isolate.
 
 import type { TelemetryConfig } from "../common/telemetry/config.ts";
-import type { Bootstrapped } from "../durable/wire/edge-report.ts";
+import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
 import type { ClusterConfig } from "../routing/topology/cluster-config.ts";
 import type { SigningKey } from "../settings/access.ts";
 import { clusterOf } from "../settings/cluster.ts";
@@ -21,7 +21,7 @@ export interface EdgeConfig {
 }
 
 /** `bootstrapped`: the regions with which the cluster was founded, if they are known not to be those of the settings. */
-export function edgeConfigOf(settings: Settings, bootstrapped?: Bootstrapped): EdgeConfig {
+export function edgeConfigOf(settings: Settings, bootstrapped?: BootstrapRegions): EdgeConfig {
   const { HALO_TOKEN, HALO_TOKEN_PREVIOUS, HALO_TOKENS, HALO_SIGNING_KEY, HALO_SIGNING_KEY_PREVIOUS } = settings;
   return {
     settings,
@@ -37,7 +37,7 @@ export function edgeConfigOf(settings: Settings, bootstrapped?: Bootstrapped): E
   };
 }
 
-function bootstrappedIn(bootstrapped: Bootstrapped | undefined, config: ClusterConfig): ClusterConfig {
+function bootstrappedIn(bootstrapped: BootstrapRegions | undefined, config: ClusterConfig): ClusterConfig {
   if (bootstrapped === undefined) return config;
   return { ...config, regions: bootstrapped.regions, leadsFromFirst: bootstrapped.leadsFromFirst };
 }

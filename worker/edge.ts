@@ -6,7 +6,7 @@ import type { Hono } from "hono";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
-import type { Bootstrapped } from "../durable/wire/edge-report.ts";
+import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
 import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
 import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
@@ -26,7 +26,7 @@ import { dataCentreCache } from "./near-cache/data-centre.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
 import { replyAfterBody } from "./router/unread-body.ts";
 import type { Timers } from "./shards/ports.ts";
-import { EdgeReporter } from "./shards/rpc/edge-reporter.ts";
+import { RegionCheck } from "./shards/rpc/region-check.ts";
 import { createReplicaPort } from "./shards/rpc/replica-port.ts";
 import { SharedTimers, type TimerPlatform } from "./shards/rpc/shared-timers.ts";
 import { TopologyHolder } from "./shards/topology-holder.ts";
@@ -78,7 +78,7 @@ let edge: Edge | undefined;
 let region: Region | undefined;
 
 /** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
-let bootstrapped: Bootstrapped | undefined;
+let bootstrapped: BootstrapRegions | undefined;
 
 /** Loads the routes for operators. Undefined until a request comes through a handler that has them. */
 let operatorRoutes: AppDeps["operatorRoutes"];
@@ -122,20 +122,16 @@ function createEdge(env: Env): Edge {
   const balancers = new Balancers({ from, loads, weights: settings.HALO_REGION_WEIGHTS });
   const { regions, leadsFromFirst } = config.cluster;
   const topology = new TopologyHolder(new TopologyView(bootstrapTopologyOf(config.cluster)));
-  const reporter = new EdgeReporter({
-    region,
-    bootstrapped: { regions, leadsFromFirst },
-    onMisplaced: (known) => {
-      if (known.bootstrapped === undefined) {
-        topology.maybeInstall(known.newer);
-        return;
-      }
-      // The regions are part of most of the edge's state, so the next request creates a new edge.
-      bootstrapped = known.bootstrapped;
-      edge = undefined;
-    },
+  const regionCheck = new RegionCheck({ regions, leadsFromFirst }, (correction) => {
+    if (correction.bootstrapped === undefined) {
+      topology.maybeInstall(correction.newer);
+      return;
+    }
+    // The regions are part of most of the edge's state, so the next request creates a new edge.
+    bootstrapped = correction.bootstrapped;
+    edge = undefined;
   });
-  const port = createReplicaPort(env, platform, reporter);
+  const port = createReplicaPort(env, platform, regionCheck);
   const directory = createDirectoryClient(env, config.cluster.cluster);
   return createApp({
     config,
@@ -165,9 +161,7 @@ function createEdge(env: Env): Edge {
     nearCache: { shared: dataCentreCache(config.cluster.cluster), background: (work) => waitUntil(work) },
     health: {
       ping: (address) => port.ping(address),
-      report: (report) => directory.reportHealth(report),
       background: (work) => waitUntil(work),
-      region: from,
     },
     readHealth: () => directory.health(),
     readSlowLog: (address) => port.slowLog(address),

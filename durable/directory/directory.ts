@@ -27,11 +27,10 @@ import { parseMoves, parseTopology, type TopologyResult } from "../../routing/to
 import { clusterOf } from "../../settings/cluster.ts";
 import { objectSettings, type Variables } from "../../settings/read.ts";
 import type { MovesReply } from "../shard/ports.ts";
-import { type HealthCheckRecord, type HealthView, healthReportSchema } from "../wire/health-protocol.ts";
+import type { HealthCheckRecord, HealthView } from "../wire/health-protocol.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
 import type { PublishReply } from "../wire/topology-replies.ts";
-import { HealthBoard } from "./health-board.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
 const HEALTH_CHECK_KEY = "healthCheck";
@@ -125,7 +124,6 @@ type DirectoryMethod = "read" | "begin" | "publish" | "completeMoves" | "settleC
 export class Directory extends DurableObject<Variables> implements DirectoryRpc {
   readonly #document: DirectoryDocument;
   readonly #timers = createTimers();
-  readonly #health = new HealthBoard();
   readonly #bootstrapConfig: BootstrapConfig;
   readonly #config: ClusterConfig;
   readonly #incarnation: Incarnation;
@@ -163,19 +161,11 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("publish", [document, expectedEpoch])) as PublishReply;
   }
 
-  /** Keeps an edge's view of the replicas in memory for a while. Returns false if the report is malformed. */
-  async reportHealth(report: unknown): Promise<boolean> {
-    const read = healthReportSchema().safeParse(report);
-    if (read.success) this.#health.note(read.data, this.#timers.now());
-    return read.success;
-  }
-
   async health(): Promise<HealthView> {
     const healthCheck = this.ctx.storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
     const nowMs = this.#timers.now();
     const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
     return {
-      ...this.#health.view(nowMs),
       ...(healthCheck === undefined ? {} : { healthCheck }),
       ...(pausedUntilMs > nowMs ? { pausedUntilMs } : {}),
     };

@@ -19,9 +19,8 @@ import { DamagedStorageError } from "../shard/damage.ts";
 import { Ownership } from "../shard/ownership.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyDebt } from "../shard/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
-import { TrafficCount } from "../shard/telemetry/traffic-count.ts";
+import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
 import { type Packed, pack, unpack } from "../wire/codec.ts";
-import type { EdgeReport, ReportReply } from "../wire/edge-report.ts";
 import {
   EDGE_CALLS,
   type EdgeCall,
@@ -74,7 +73,6 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   readonly #topology: TopologyWatch;
   readonly #colo: ObservedColo;
   readonly #timers = createTimers();
-  readonly #traffic = new TrafficCount(this.#timers.now());
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
@@ -118,12 +116,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (!EDGE_CALLS.includes(call)) throw new Error(`expected one of ${EDGE_CALLS.join(", ")}, got ${call}`);
     const startedMs = this.#timers.now();
     const request = unpack<ShardHeader>(packed);
-    const heard = request.edge && this.#heard(request.edge, request.epoch);
+    const correction = request.assumedRegions && this.#correctRegions(request.assumedRegions);
     const replica = await this.#routed(request.to, request.epoch);
     // The cast is safe: an edge sends the type of request that belongs to its `call`.
     const reply = await replica[call](request as never);
     const timed = call === "read" ? this.#timed(reply as ReadReply, startedMs) : reply;
-    return pack(heard === undefined ? timed : { ...timed, ...heard });
+    return pack({ ...timed, ...correction });
   }
 
   async reads(packed: Packed): Promise<Packed> {
@@ -131,18 +129,16 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const requests = unpack<readonly ReadRequest[]>(packed);
     const [first] = requests;
     if (first === undefined) return pack([]);
-    for (const { edge } of requests) if (edge !== undefined) this.#traffic.add(edge.calls);
     const epoch = requests.reduce((newest, request) => Math.max(newest, request.epoch), 0);
     const replies = await (await this.#routed(first.to, epoch)).readTogether(requests);
     return pack(replies.map((reply) => (reply === undefined ? null : this.#timed(reply, startedMs))));
   }
 
-  /** Adds up where requests come from. Corrects an edge whose variables name other regions than the first ones did. */
-  #heard({ calls, bootstrapped }: EdgeReport, epoch: number): ReportReply {
-    this.#traffic.add(calls);
+  /** Corrects an edge at epoch 0 whose settings name other regions than the bootstrap configuration. */
+  #correctRegions(assumed: BootstrapRegions): RegionCorrection {
     const kept = this.ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
     const { view } = this.#ownership;
-    if (epoch > 0 || kept === undefined || isSamePlacement(kept, bootstrapped)) return {};
+    if (kept === undefined || isSamePlacement(kept, assumed)) return {};
     if (view.epoch > 0) return { newer: view.topology };
     return { bootstrapped: { regions: kept.regions, leadsFromFirst: kept.leadsFromFirst } };
   }
@@ -209,7 +205,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const colo = this.#colo.known(request.wantsColo === true);
     // In a local cluster with a process for each region, all replicas of a region share an isolate.
     const isolate = areRegionsApart(this.env) ? undefined : isolateSeenFrom(request.isolate);
-    return { ...status, colo, isolate, traffic: this.#traffic.read(this.#timers.now(), request.takesTraffic) };
+    return { ...status, colo, isolate };
   }
 
   async readReplica(name: string): Promise<ReadReplicaReport | null> {
@@ -255,8 +251,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     );
   }
 
-  async ping(name: string, edge?: EdgeReport): Promise<Pong> {
-    if (edge !== undefined) this.#traffic.add(edge.calls);
+  async ping(name: string): Promise<Pong> {
     return (await this.#replica(name)).ping();
   }
 

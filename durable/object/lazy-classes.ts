@@ -35,7 +35,6 @@ export const LazyDirectory = lazyObject<Directory>(
     read: true,
     bootstrap: true,
     publish: true,
-    reportHealth: true,
     health: true,
     pauseBackground: true,
     noteHealthCheck: true,

@@ -12,7 +12,7 @@ import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras, RowPosition } from "../store/entry.ts";
 import type { GetOperation, Outcome, PurgeAttempt, PurgeScope, ShardPosition } from "../store/mutation.ts";
 import type { ImportMutation, MoveMutation } from "../store/slots/slot-mutation.ts";
-import type { EdgeReport } from "./edge-report.ts";
+import type { BootstrapRegions } from "./bootstrap-regions.ts";
 import type { ReplicaRole } from "./status.ts";
 
 export type * from "./status.ts";
@@ -51,8 +51,8 @@ export interface ShardHeader {
   readonly urgency?: number | undefined;
   /** `traceparent` header of a recorded trace, with the sender's span as the parent. Absent: no trace is recorded. */
   readonly trace?: string | undefined;
-  /** What the edge says about itself. Absent in most requests: an edge says it every few seconds. */
-  readonly edge?: EdgeReport | undefined;
+  /** The regions that the edge assumes at epoch 0, for the replica to check. Absent in most requests. */
+  readonly assumedRegions?: BootstrapRegions | undefined;
 }
 
 export interface RequestHeader extends ShardHeader {

@@ -1,7 +1,6 @@
 // Pure. Messages about the state of a replica: its own report, and an edge's suspicion that it is dead.
 
 import type { HistogramReading } from "../../common/telemetry/histogram.ts";
-import type { Traffic } from "../../routing/regions/traffic.ts";
 import type { SlotClaim } from "../../routing/topology/recovery.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { HotKey } from "../shard/reads/hot-keys.ts";
@@ -35,8 +34,6 @@ export interface StatusRequest {
   readonly wantsStates?: true | undefined;
   /** Asks the leader of a sleeping group to wake it, so that all replicas soon apply the whole log. */
   readonly wakes?: true | undefined;
-  /** Takes the counts in `traffic` from the replica, which then begins anew. */
-  readonly takesTraffic?: true | undefined;
 }
 
 /**
@@ -90,8 +87,6 @@ export interface ReplicaStatus {
    * or on a developer's machine, where all objects share one isolate.
    */
   readonly isolate?: string | undefined;
-  /** The calls of edges since the replica started, or since the last sweep. Absent: there were none. */
-  readonly traffic?: Traffic | undefined;
   readonly logBytes: number;
   /** Number of changes that the next checkpoint has to write: entries, removals, outcomes and marks. */
   readonly dirtyKeys: number;

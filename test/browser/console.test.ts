@@ -200,13 +200,10 @@ describe("an operator", () => {
     await table.getByRole("row", { name: "shop 4 75.0% 0.0%" }).first().waitFor();
   });
 
-  test("sees where calls come from, and that no region has a read replica", async () => {
+  test("sees the home, and that no region has a read replica", async () => {
     const { page } = opened;
-    await put("counted", "x");
     await showView(page, "Traffic");
-    // The edge of this cluster is in its first region.
-    const calls = page.getByRole("region", { name: "Where calls come from" });
-    await calls.getByRole("row").filter({ hasText: /^weur/ }).waitFor();
+    await page.getByText("home: weur").waitFor();
     await page.getByText("No region has a read replica").waitFor();
   });
 

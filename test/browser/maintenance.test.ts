@@ -1,9 +1,8 @@
-// What an operator does now and then, in a real Chromium: compare the replicas, pause, take the data out and put it in, change how many
+// What an operator does now and then, in a real Chromium: compare the replicas, pause, change how many
 // replicas a shard has; and what somebody sees who may only look.
 
 import { createHash } from "node:crypto";
-import { readFile } from "node:fs/promises";
-import type { Browser, Page } from "playwright-core";
+import type { Browser } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { readStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
@@ -111,54 +110,6 @@ describe("an operator", () => {
     await state.getByText("Background work is running.").waitFor();
   });
 
-  test("takes everything out as a file, and puts back what was lost, and nothing over what is there", async () => {
-    const { page } = opened;
-    await showView(page, "Maintenance");
-    const [download] = await Promise.all([
-      page.waitForEvent("download"),
-      page.getByRole("button", { name: "Export", exact: true }).click(),
-    ]);
-    expect(download.suggestedFilename()).toMatch(/^halo-.+-\d{4}-\d\d-\d\d\.ndjson$/);
-    await page.getByTestId("export").getByText("30 entries").waitFor();
-    const file = {
-      name: "backup.ndjson",
-      mimeType: "application/x-ndjson",
-      buffer: await readFile(await download.path()),
-    };
-
-    await call("DELETE", "/v1/kv/city%2F1");
-    await put("city/2", "written meanwhile");
-    await chooseFile(page, file);
-    await page
-      .getByTestId("import")
-      .getByText(/30 entries of cluster .+: whole\./)
-      .waitFor();
-    expect(await storedAt("city/1")).toBeUndefined();
-    await page.getByRole("button", { name: "Import", exact: true }).click();
-    const dialog = page.getByRole("dialog", { name: "Import" });
-    await dialog.getByText("keep what is there").waitFor();
-    await dialog.getByRole("button", { name: "Import" }).click();
-    await page.getByTestId("import").getByText("1 stored, 29 kept as they were, 0 had expired.").waitFor();
-    expect([await storedAt("city/1"), await storedAt("city/2")]).toEqual(["value 1", "written meanwhile"]);
-  });
-
-  test("is told of a file that is cut, altered or newer before anything of it is sent", async () => {
-    const { page } = opened;
-    const whole = await (await call("GET", "/admin/v1/export")).text();
-    await call("DELETE", "/v1/kv/city%2F3");
-    await showView(page, "Maintenance");
-    for (const [text, words] of [
-      [whole.slice(0, -20), /cut/],
-      [whole.replace('"key":"city/3"', '"key":"city/X"'), /another digest/],
-      [whole.replace('"version":1', '"version":9'), /version 9/],
-    ] as const) {
-      await chooseFile(page, { name: "bad.ndjson", mimeType: "application/x-ndjson", buffer: Buffer.from(text) });
-      await page.getByRole("alert").filter({ hasText: words }).waitFor();
-      expect(await page.getByRole("button", { name: "Import", exact: true }).isDisabled()).toBe(true);
-    }
-    expect([await storedAt("city/3"), await storedAt("city/X")]).toEqual([undefined, undefined]);
-  });
-
   test("sets how many replicas a shard has, after having seen the plan", async () => {
     const { page } = opened;
     await showView(page, "Shards");
@@ -225,7 +176,3 @@ describe("somebody who may only look", () => {
     expect(await page.getByRole("navigation").count()).toBe(0);
   });
 });
-
-async function chooseFile(page: Page, file: { name: string; mimeType: string; buffer: Buffer }): Promise<void> {
-  await page.getByLabel("File").setInputFiles(file);
-}

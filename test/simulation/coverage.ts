@@ -136,8 +136,6 @@ export const COUNTED = [
   "request shed by a replica",
   // Health.
   "replica pinged by an edge",
-  "health reported",
-  "replica reported as dead",
   "healthCheck",
   "sweep without a result",
   "shard found under-replicated",

@@ -200,9 +200,7 @@ export class Edge {
         readEverywhere: this.#world.config.readEverywhere,
       },
       loads,
-      health: this.#world.config.watchesHealth
-        ? { ping: this.#ping(caller), report: this.#report(caller), background, region: this.#region }
-        : undefined,
+      health: this.#world.config.watchesHealth ? { ping: this.#ping(caller), background } : undefined,
       now,
       random: () => this.#random.next(),
       region: this.#region,
@@ -236,10 +234,6 @@ export class Edge {
       const options = { label: "ping", kind: "other", isRepeatable: true } as const;
       return rpc.call(caller, this.#hostOf(address), { ...options, run: (instance) => instance.replica.ping() });
     };
-  }
-
-  #report(caller: EdgeInstance): HealthPorts["report"] {
-    return (report) => this.#world.reportHealth(caller, report);
   }
 
   #hostOf(address: ReplicaAddress): ReplicaHost {

@@ -1,6 +1,6 @@
 // Worlds that last for days (`--workload ages`): from time to time all clocks leap by minutes or hours, and nothing else moves. So the long
 // periods end while requests are under way: outcomes are remembered for a day, parts of uploads are swept after ten minutes, purges are
-// forgotten, the Directory drops its doubts after a minute. To an object, a leap is a long pause: its timers are overdue afterwards.
+// forgotten. To an object, a leap is a long pause: its timers are overdue afterwards.
 
 import type { Report } from "./checkers/report.ts";
 import { smallWorld } from "./dense-worlds.ts";

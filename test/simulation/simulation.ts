@@ -5,7 +5,7 @@ import { isMembershipOf } from "../../durable/raft/membership/membership-plan.ts
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { SETTLED_AFTER_MS } from "../../settings/read-lease.ts";
-import { checkAtRest, type Resting } from "./checkers/at-rest.ts";
+import { checkAtRest } from "./checkers/at-rest.ts";
 import type { Violation } from "./checkers/report.ts";
 import { Client } from "./clients.ts";
 import type { Counts } from "./coverage.ts";
@@ -356,17 +356,17 @@ class SimulationRun {
   }
 
   async #demandRest(): Promise<void> {
-    const { loop, checks, hosts, health } = this.#world;
+    const { loop, checks, hosts } = this.#world;
     if (this.#sweeping !== undefined) this.#sweeping.isStopped = true;
     // The standby's alarm may start new work up to `seconds` after the last request.
     await loop.run(loop.nowMs + REST_MS_MAX + 1_000 * (this.#config.standby?.seconds ?? 0));
     if (this.#hasFailed) return;
-    // The Directory drops a doubt that is not reported again within REPORT_VALID_MS.
     loop.skip(120_000);
-    const { suspected, reporters } = health.view(loop.nowMs);
-    const board: Resting = { name: "the Directory", waiting: { "doubted replicas": suspected.length, reporters } };
     const running = [...hosts.flatMap(({ current }) => current ?? []), ...this.#edges];
-    checkAtRest([board, ...running.map(({ resting }) => resting)], checks.reportOf("at rest"));
+    checkAtRest(
+      running.map(({ resting }) => resting),
+      checks.reportOf("at rest"),
+    );
   }
 
   async #readEverything(): Promise<void> {

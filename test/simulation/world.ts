@@ -1,6 +1,5 @@
 // Everything of one simulation that its parts share: time, randomness, network, machines, checkers and trace.
 
-import { HealthBoard } from "../../durable/directory/health-board.ts";
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import type { Message } from "../../durable/raft/message.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
@@ -8,7 +7,6 @@ import { placedIn } from "../../durable/shard/ownership.ts";
 import type { MovesReply } from "../../durable/shard/ports.ts";
 import { memberId, replicaOf } from "../../durable/shard/replica-context.ts";
 import type { StorageOptions } from "../../durable/shard/writes/admission.ts";
-import { type HealthReport, healthReportSchema } from "../../durable/wire/health-protocol.ts";
 import type { MoveReply, MoveRequest } from "../../durable/wire/protocol.ts";
 import { BALANCE_POLICIES } from "../../routing/balancing/balance-policy.ts";
 import { isReadReplica, readReplicaNumbered } from "../../routing/regions/read-replicas.ts";
@@ -91,8 +89,6 @@ export class World {
   readonly movingSlots: readonly number[];
   /** What the Directory holds. */
   directory: Topology;
-  /** And what it has heard of the replicas' health. */
-  readonly health = new HealthBoard();
   /** All that were ever placed. */
   readonly hosts: ReplicaHost[] = [];
   readonly #hostsByShard = new Map<number, ReplicaHost[]>();
@@ -256,16 +252,6 @@ export class World {
           send(DIRECTORY, caller.name, () => resolve(answer));
         });
       });
-    });
-  }
-
-  /** An edge says whom it doubts. */
-  reportHealth(caller: Caller, report: HealthReport): Promise<void> {
-    return this.askDirectory(caller, () => {
-      const { replicas } = healthReportSchema().parse(report);
-      this.health.note(report, this.loop.nowMs);
-      this.coverage.count("health reported");
-      if (replicas.some(({ state }) => state === "dead")) this.coverage.count("replica reported as dead");
     });
   }
 

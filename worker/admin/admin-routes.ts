@@ -319,10 +319,10 @@ export const ADMIN_ROUTES: readonly Route[] = [
       GET: {
         handle: handleRegions,
         id: "readRegions",
-        summary: "Where requests come from, which regions have read replicas, and whether another home would be better",
+        summary: "List the home region and the regions that have read replicas",
         scope: OBSERVING,
         headers: [],
-        replies: { 200: { description: "As counted in up to two days", body: regionsSchema } },
+        replies: { 200: { description: "The home region and the read replicas", body: regionsSchema } },
         problems: ["malformed-query"],
       },
     },

@@ -29,7 +29,9 @@ export const replicaViewSchema = named(
       region: z.string().meta({ description: "The region where it was placed" }),
       colo: known(z.string()).meta({ description: "Code of the data centre where it runs; null: unknown" }),
       isolate: known(z.string()).meta({ description: "Replicas with the same one die together; null: unknown" }),
-      health: z.enum(["alive", "suspect", "dead"]),
+      health: z.enum(["alive", "suspect", "dead"]).meta({
+        description: "suspect: the replica did not answer. dead: it did not answer the last health check either.",
+      }),
       error: known(z.string()).meta({ description: "It did not answer; the rest is null then" }),
       role: known(z.enum(["leader", "follower", "candidate", "learner"])),
       term: known(z.int()),
@@ -382,33 +384,11 @@ export type CostView = z.infer<typeof costSchema>;
 
 // --- regions ---
 
-const timed = z.object({
-  calls: z.int().meta({ description: "From edges to replicas" }),
-  ms: known(z.number()).meta({ description: "On average, from the edge; null: none was timed" }),
-});
-const homeFigures = z.object({
-  region: z.string(),
-  ms: z.number().meta({ description: "Average time of a call, measured or estimated from the distances" }),
-  readReplicas: z.array(z.string()).readonly().meta({ description: "Regions that would have one" }),
-  usdPerDay: dollars.meta({ description: "What these cost at most" }),
-});
-
 export const regionsSchema = named(
   "RegionsView",
   z.object({
     atMs: time,
-    sinceMs: known(time).meta({ description: "Since when calls were counted; null: there were none" }),
     home: z.string().meta({ description: "The region of most voters" }),
-    origins: z
-      .array(z.object({ region: z.string(), strongReads: timed, weakReads: timed, writes: timed }))
-      .meta({ description: "Where calls come from, most first; region unknown: a binding did not say it" }),
-    homes: known(
-      z.object({
-        current: homeFigures,
-        better: known(homeFigures).meta({ description: "null: no region is clearly better" }),
-        movingUsd: dollars.meta({ description: "What moving all replicas costs, once" }),
-      }),
-    ).meta({ description: "null: too few calls have said where they came from" }),
     readReplicas: z
       .array(
         z.object({

@@ -23,7 +23,6 @@ import { hasMajorityWithFormerVoters, newestStatus } from "../../durable/wire/st
 import { homeOf, isSpread } from "../../routing/regions/home.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { regionsByDistance } from "../../routing/regions/region-distance.ts";
-import { addedTraffic, agedTraffic } from "../../routing/regions/traffic.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { memberId, replicaName } from "../../routing/topology/replica-name.ts";
 import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
@@ -110,7 +109,6 @@ export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckO
     underReplicated: [...(last?.underReplicated ?? []).filter(isKept), ...heard.flatMap(underReplicated)],
     diverged: [...(last?.diverged ?? []).filter(isKept), ...heard.flatMap(divergedIn)],
     ...(last?.replaced === undefined ? {} : { replaced: last.replaced }),
-    ...trafficIn(heard, last, nowMs),
   };
   const repaired = await maybeRepair(ports, options, { ...found, separated: last?.separated?.filter(isListed) }, heard);
   const wiping = await wipeRetired(ports, view.topology, heard, last?.nextWipe ?? 0);
@@ -156,17 +154,6 @@ function unreachableIn(
       name,
       sinceMs: last?.unreachable.find((before) => before.name === name)?.sinceMs ?? nowMs,
     }));
-}
-
-/** Adds what the replicas have counted since the last sweep. This costs no row, because each sweep writes its record. */
-function trafficIn(
-  heard: readonly Heard[],
-  last: HealthCheckRecord | undefined,
-  nowMs: number,
-): Pick<HealthCheckRecord, "traffic"> {
-  const counted = heard.flatMap(({ answers }) => [...answers.values()].flatMap(({ traffic }) => traffic ?? []));
-  const traffic = addedTraffic([...(last?.traffic === undefined ? [] : [last.traffic]), ...counted]);
-  return traffic === undefined ? {} : { traffic: agedTraffic(traffic, nowMs) };
 }
 
 /** The shard, if some of its listed replicas do not answer or are not voters; otherwise an empty list. */

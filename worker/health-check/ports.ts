@@ -26,7 +26,7 @@ export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPort
         console.error(JSON.stringify({ event: "replicas_diverged", ...found }));
       return directory.noteHealthCheck(record);
     },
-    status: statusOn(env, timers, { wantsStates: true, takesTraffic: true }),
+    status: statusOn(env, timers, { wantsStates: true }),
     reaches: async (probe, member) => (await call(stubOf(env, probe).reaches(probe.name, member))) === true,
     wipe: async (replica, epoch) => (await call(stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
     settleWiped: async (wiped) => {

@@ -95,7 +95,7 @@ export interface ShardClientDeps {
   readonly readTopology?: (() => Promise<unknown>) | undefined;
   /** Counts the calls, for the metrics; absent: they are not exported. */
   readonly counts?: CallCounts | undefined;
-  /** Sends pings, and reports on the health of replicas; absent: neither is sent. */
+  /** Sends health pings. Absent: none are sent. */
   readonly health?: HealthPorts | undefined;
   readonly options?: Partial<ShardClientOptions>;
 }
@@ -185,7 +185,7 @@ function createCallContext(
   groups: Map<number, ShardGroup>,
 ): CallContext {
   const { port, topology, loads, timers, now, random, region, health } = deps;
-  const watch = health && new HealthWatch({ ports: health, port, timers, groups: () => groups.values(), now, random });
+  const watch = health && new HealthWatch({ ports: health, port, timers, now, random });
   let lastTopologyReadMs = Number.NEGATIVE_INFINITY;
 
   const groupIn = (shard: ShardView): ShardGroup => {

@@ -7,7 +7,7 @@ import type { RetiredReplica } from "../../../routing/topology/retired-shards.ts
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { readSetting, type Variables } from "../../../settings/read.ts";
 import type { MoveRecord, MovesReply } from "../../shard/ports.ts";
-import type { HealthCheckRecord, HealthReport, HealthView } from "../health-protocol.ts";
+import type { HealthCheckRecord, HealthView } from "../health-protocol.ts";
 import type { PublishReply } from "../topology-replies.ts";
 import { directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
@@ -23,8 +23,6 @@ export interface DirectoryClient extends MoveRecord {
    * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
    */
   bootstrap(bootstrapConfig: BootstrapConfig): Promise<BootstrapConfig>;
-  /** Reports which replicas an edge considers suspect or dead. Returns false if the report is malformed. */
-  reportHealth(report: HealthReport): Promise<boolean>;
   health(): Promise<HealthView>;
   noteHealthCheck(record: HealthCheckRecord): Promise<void>;
   /** Records that these objects of removed shards were wiped. May be repeated. */
@@ -42,7 +40,6 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
     bootstrap: async (bootstrapConfig) => (await stub().bootstrap(bootstrapConfig)) as BootstrapConfig,
     noteHealthCheck: async (record) => stub().noteHealthCheck(record),
     pauseBackground: async (forMs) => stub().pauseBackground(forMs),
-    reportHealth: async (report) => stub().reportHealth(report),
     // The cast restores plain data: the platform's own type wraps every field in promises.
     health: async () => (await stub().health()) as HealthView,
     settleWiped: async (wiped) => (await stub().settleWiped(wiped)) as MovesReply,

@@ -11,7 +11,6 @@ export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
   bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
-  reportHealth(report: unknown): Promise<boolean>;
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;
   noteHealthCheck(record: HealthCheckRecord): Promise<void>;

@@ -6,7 +6,6 @@ import type { Message } from "../../raft/message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../../shard/ports.ts";
 import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
-import type { EdgeReport } from "../edge-report.ts";
 import type {
   EdgeCall,
   MoveReply,
@@ -56,8 +55,7 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    * for a second opinion. Wakes no group.
    */
   reaches(name: string, member: string): Promise<boolean>;
-  /** `edge`: as in a request, if the caller is an edge. */
-  ping(name: string, edge?: EdgeReport): Promise<Pong>;
+  ping(name: string): Promise<Pong>;
   /**
    * Tells the replica that a topology with `epoch` exists. Its group begins to adopt the newest topology before this
    * returns.

@@ -61,7 +61,7 @@ export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaVi
 export function statusOn(
   env: HaloEnv,
   timers: ReplicaTimers,
-  wanted: Pick<StatusRequest, "wantsStates" | "takesTraffic"> = {},
+  wanted: Pick<StatusRequest, "wantsStates"> = {},
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
     const status = stubOf(env, replica).status({

@@ -73,7 +73,6 @@ describe("what is wrong", () => {
       /5 of 6 are well; dead: .*r2:g1 \(no answer\)/,
     ],
     ["replicas", withReplica({ health: "suspect" }), {}, "warn", /in doubt/],
-    ["replicas", withReplica({ error: "no answer" }), {}, "warn", /in doubt/],
     ["leaders", { shards: [shardView({ leader: null }), shardView({ shard: 1 })] }, {}, "fail", /none in shard 0/],
     ["lag", withReplica({ lag: 1_001 }), {}, "warn", /1001 entries behind/],
     [

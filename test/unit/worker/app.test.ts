@@ -632,8 +632,7 @@ describe("GET /v1/status", () => {
 
   it("shows the health of the replicas as the Directory knows it, and does not wait for a frozen Directory", async () => {
     const health: HealthView = {
-      reporters: 1,
-      suspected: [{ name: "halo:test:s0:r2:g1", state: "dead", suspect: 0, dead: 1, regions: ["weur"], sinceMs: 5 }],
+      healthCheck: { atMs: 5, epoch: 0, nextShard: 0, unreachable: [], underReplicated: [], diverged: [] },
     };
     const known = setUp({}, { readHealth: () => Promise.resolve(health) });
     known.port.onStatus = () => new Error("gone");

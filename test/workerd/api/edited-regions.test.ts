@@ -5,8 +5,8 @@ import { createExecutionContext, reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, expect, test } from "vitest";
 import { READS_MIN } from "../../../durable/shard/read-replicas/region-reads.ts";
+import type { BootstrapRegions, RegionCorrection } from "../../../durable/wire/bootstrap-regions.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
-import type { EdgeReport, ReportReply } from "../../../durable/wire/edge-report.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { FIRST_READ_REPLICA } from "../../../routing/regions/read-replicas.ts";
 import { placeIn } from "../../../routing/regions/region-distance.ts";
@@ -44,12 +44,12 @@ test("beside the voters, it asks them, and gets no read replica", async () => {
 test("a replica answers it with the first regions, and later with the topology that lists them", async () => {
   await put("k", "value");
   const { name } = shardOf("k").replicas[0] ?? { name: "" };
-  const report = async (bootstrapped: EdgeReport["bootstrapped"]): Promise<ReportReply> => {
+  const report = async (assumedRegions: BootstrapRegions): Promise<RegionCorrection> => {
     const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf("k"), key: "k", level: "eventual" };
-    return unpack(await stubOf(name).ask("read", pack({ ...request, edge: { calls: {}, bootstrapped } })));
+    return unpack(await stubOf(name).ask("read", pack({ ...request, assumedRegions })));
   };
   const first = { regions: ["weur", "weur", "weur"], leadsFromFirst: true } as const;
-  const edited: EdgeReport["bootstrapped"] = { regions: ["apac"] };
+  const edited: BootstrapRegions = { regions: ["apac"] };
   // A new object first asks the Directory for the first variables.
   expect(
     await until(

@@ -1,15 +1,12 @@
-// What operators see of the regions: where requests come from, and the read replicas, on real objects.
+// What operators see of the regions: the home and the read replicas, on real objects.
 
-import { evictDurableObject, reset, SELF } from "cloudflare:test";
-import { env } from "cloudflare:workers";
+import { evictDurableObject, reset } from "cloudflare:test";
 import { afterEach, expect, test } from "vitest";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
-import { placeIn } from "../../../routing/regions/region-distance.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { costSchema, type RegionsView, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
-import { runHealthCheck } from "../../../worker/health-check/run.ts";
-import { readFrom, shardOf, stubOf, TOKEN, topologyView, until } from "../replica/cluster.ts";
+import { readFrom, shardOf, stubOf, topologyView, until } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 
 afterEach(async () => {
@@ -22,23 +19,13 @@ async function regions(): Promise<RegionsView> {
   return regionsSchema.parse(await jsonOf(await call("GET", "/admin/v1/regions")));
 }
 
-test("writes count for the region of their edge, also after the replicas have restarted", async () => {
-  const init = { method: "PUT", body: "v", headers: { Authorization: `Bearer ${TOKEN}` }, cf: { ...placeIn("oc") } };
-  await ignore(await SELF.fetch(`https://halo.test/v1/kv/${KEY}`, init as RequestInit));
-  const counted = await regions();
-  expect(counted).toMatchObject({ home: "weur", homes: null, readReplicas: [], unanswered: [] });
-  expect(counted.origins).toMatchObject([{ region: "oc", writes: { calls: 1 } }]);
-  await runHealthCheck(env);
-  for (const { name } of shardOf(KEY).replicas) await evictDurableObject(stubOf(name));
-  expect((await regions()).origins).toMatchObject([{ region: "oc", writes: { calls: 1 } }]);
-});
-
 test("a read replica is listed, awake and asleep, and looking for it creates none", async () => {
   await ignore(await call("PUT", `/v1/kv/${KEY}`, { body: "v" }));
   const { shard } = shardOf(KEY);
   const { name } = readReplicaIn("apac", { cluster: topologyView().topology.cluster, shard });
   await readFrom(name, { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(KEY), key: KEY, level: "eventual" });
   const listed = await until(regions, ({ readReplicas }) => readReplicas.length > 0);
+  expect(listed).toMatchObject({ home: "weur", unanswered: [] });
   expect(listed.readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: 0 }]);
   const { requestsPerDay } = costSchema.parse(await jsonOf(await call("GET", "/admin/v1/cost")));
   // One write at the leader and one read at the read replica, within a minute.

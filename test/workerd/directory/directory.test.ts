@@ -240,7 +240,6 @@ describe("the guard", () => {
       "pauseBackground",
       "publish",
       "read",
-      "reportHealth",
       "settleCancelled",
       "settleWiped",
     ]);
@@ -253,18 +252,6 @@ describe("the guard", () => {
 });
 
 describe("health", () => {
-  const dead = { name: "halo:halo:s0:r1:g1", state: "dead", forMs: 5_000 } as const;
-
-  test("is what edges have reported, and nothing of it is stored", async () => {
-    await client.reportHealth({ reporter: "one", region: "weur", replicas: [dead] });
-    await client.reportHealth({ reporter: "two", region: "enam", replicas: [] });
-    const { suspected, reporters } = await client.health();
-    expect(reporters).toBe(2);
-    expect(suspected).toMatchObject([{ name: dead.name, state: "dead", dead: 1, suspect: 0, regions: ["weur"] }]);
-    const stored = await runInDurableObject(directoryStub(), (_, state) => state.storage.list());
-    expect([...stored.keys()]).toEqual([]);
-  });
-
   test("keeps what a sweep has found, also when the object loses its memory", async () => {
     const record = {
       atMs: 1,
@@ -276,7 +263,7 @@ describe("health", () => {
     };
     await client.noteHealthCheck(record);
     await evictDurableObject(directoryStub());
-    expect(await client.health()).toEqual({ suspected: [], reporters: 0, healthCheck: record });
+    expect(await client.health()).toEqual({ healthCheck: record });
     expect(await client.read()).toEqual(seedTopology());
   });
 
@@ -288,10 +275,5 @@ describe("health", () => {
     expect((await client.health()).healthCheck).toEqual({ ...record, atMs: 5, replaced });
     await client.noteHealthCheck({ ...record, atMs: 7 });
     expect((await client.health()).healthCheck).toEqual({ ...record, atMs: 7, replaced });
-  });
-
-  test("refuses what is no report", async () => {
-    expect(await client.reportHealth({ reporter: "", region: "weur", replicas: [] })).toBe(false);
-    expect(await client.health()).toMatchObject({ reporters: 0 });
   });
 });

@@ -116,9 +116,7 @@ function checkReplication({ underReplicated }: ClusterView): Check {
 function checkReplicas({ shards }: ClusterView): Check[] {
   const replicas = shards.flatMap((shard) => shard.replicas);
   const dead = replicas.filter(({ health }) => health === "dead");
-  const suspected = replicas.filter(
-    ({ health, error }) => health === "suspect" || (health === "alive" && error !== null),
-  );
+  const suspected = replicas.filter(({ health }) => health === "suspect");
   const alive = replicas.length - dead.length - suspected.length;
   const advice =
     "`npx halo-cache replica replace <shard> <replica>` if it stays so; the sweep does it after HALO_REPLACE_AFTER_SECONDS";

@@ -5,7 +5,6 @@ import path from "node:path";
 import { z } from "zod";
 import { HaloError, HaloUnauthorizedError } from "../../../client/errors.ts";
 import { VERSION } from "../../../common/version.ts";
-import { isSpread } from "../../../routing/regions/home.ts";
 import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
 import type { Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
@@ -20,7 +19,7 @@ import { checkCluster, type LocalConfig } from "./cluster.ts";
 import { type Configured, checkConfiguration } from "./configuration.ts";
 import { checkPlan } from "./free-plan.ts";
 import { checkProxy } from "./proxy.ts";
-import { checkRegions } from "./regions.ts";
+import { checkReadReplicas } from "./regions.ts";
 
 export interface DoctorOptions {
   readonly config?: string;
@@ -111,7 +110,7 @@ async function checkDeployment(session: Session, configured: Configured, options
     const regions = await admin.read("/admin/v1/regions", regionsSchema, { signal: session.signal });
     checks.push(
       ...checkCluster({ view, askedMs, answeredMs, healthCheck, local, localVersion: VERSION }),
-      ...checkRegions(regions, isSpread(view.shards)),
+      checkReadReplicas(regions),
       ...(await checkProxy(await session.halo())),
     );
     return options.plan === "paid" ? checks : [...checks, checkPlan(cost)];

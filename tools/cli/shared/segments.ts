@@ -1,7 +1,6 @@
 // Checks the file of an export (docs/operate/backup.md) and finds its segments. A cluster exports and imports each
-// segment separately. The CLI and the console share this module. So it uses only web APIs, and no schema library, which
-// the page would have to load. It holds one block of lines in memory. It checks digests and order. The importing
-// cluster checks what the lines say.
+// segment separately. This module holds one block of lines in memory, and checks digests and order. The importing cluster
+// checks what the lines say.
 
 import { linesOf } from "../../../worker/admin/backup/lines.ts";
 import {

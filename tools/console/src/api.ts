@@ -31,7 +31,7 @@ export interface Call {
   readonly method?: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
   readonly headers?: Readonly<Record<string, string>>;
   /** The body of the request. An object is sent as JSON. */
-  readonly body?: object | Uint8Array<ArrayBuffer> | Blob;
+  readonly body?: object | Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
   /** The token to send. Default: the token of this tab. */
   readonly token?: string;
@@ -43,7 +43,7 @@ export async function call(
   { method = "GET", headers = {}, body, ...options }: Call = {},
 ): Promise<Response> {
   const bearer = options.token ?? token.value;
-  const isBytes = body instanceof Uint8Array || body instanceof Blob;
+  const isBytes = body instanceof Uint8Array;
   let response: Response;
   try {
     response = await fetch(`${BASE_PATH}${path}`, {

@@ -35,7 +35,7 @@ export interface CostLine {
   readonly usd: number;
 }
 
-/** One of the dearest parts of the bill, and what would make it cheaper. */
+/** One of the most expensive items of the bill, and how to reduce it. */
 export interface CostCause {
   readonly what: CostWhat;
   /** Share of the whole cost, from 0 to 1. */
@@ -46,7 +46,7 @@ export interface CostCause {
 export interface Cost {
   /** Cost of 30 days at the present rate, in US dollars. */
   readonly month: number;
-  /** The dearest parts first, CAUSES_MAX at most. */
+  /** The most expensive items first, CAUSES_MAX at most. */
   readonly causes: readonly CostCause[];
   /** When the oldest of the counts began, by the clock of its replica. Null: no replica has answered. */
   readonly sinceMs: number | null;
@@ -102,6 +102,21 @@ export function costOf(replicas: readonly ReplicaStatus[]): Cost {
     lines,
     prices: { asOf: prices.asOf, plan: prices.plan, sources: prices.sources },
   };
+}
+
+/** How long a read replica must have been in memory before its counts give a meaningful daily rate. */
+const READ_REPLICA_PERIOD_MS_MIN = 600_000;
+
+/**
+ * US dollars a day for these read replicas, at their rate since they were loaded. Excludes the reads themselves, which
+ * would cost the same at any replica. Null: none has been in memory for long enough.
+ */
+export function readReplicasUsd(replicas: readonly ReplicaStatus[]): number | null {
+  const measured = replicas.filter(({ nowMs, startedMs }) => nowMs - startedMs >= READ_REPLICA_PERIOD_MS_MIN);
+  if (measured.length === 0) return null;
+  const { perDay, requestsPerDay } = costOf(measured);
+  const readsUsd = Math.min(perDay.object_requests, (requestsPerDay * prices.objectMillionRequests) / MILLION);
+  return perDay.total - perDay.worker_requests - perDay.worker_cpu - readsUsd;
 }
 
 function line(what: CostWhat, units: number, unit: string, usdPerUnit: number): CostLine {

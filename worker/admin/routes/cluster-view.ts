@@ -76,8 +76,8 @@ export function clusterViewOf({
   health,
 }: Findings): Omit<ClusterView, "version" | "defaults" | "atMs" | "background"> {
   const { topology, epoch } = view;
-  const suspicions = new Map((health?.suspected ?? []).map(({ name, state }) => [name, state]));
-  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, suspicions));
+  const unreachable = new Set(health?.healthCheck?.unreachable.map(({ name }) => name));
+  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, unreachable));
   return {
     cluster: topology.cluster,
     epoch,
@@ -124,13 +124,11 @@ function waitingAmong(view: TopologyView, reports: Findings["reports"]): Pick<Cl
   return waiting.length === 0 ? {} : { waiting };
 }
 
-type Suspicions = ReadonlyMap<string, "suspect" | "dead">;
-
 function shardViewOf(
   listed: ListedShard,
   { slots }: Topology,
   reports: Findings["reports"],
-  suspicions: Suspicions,
+  unreachable: ReadonlySet<string>,
 ): ShardView {
   const { shard, weight, replicas } = listed;
   const owned = slots.filter((owner) => owner === shard).length;
@@ -148,7 +146,7 @@ function shardViewOf(
     keys: best?.keys ?? 0,
     bytes: best?.bytes ?? 0,
     standby: standbyAmong(statuses),
-    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, suspicions)),
+    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, unreachable)),
   };
 }
 
@@ -176,11 +174,11 @@ function replicaViewOf(
   { name, replica, generation, region }: Placed,
   report: ReplicaReport | undefined,
   leader: ReplicaStatus | undefined,
-  suspicions: Suspicions,
+  unreachable: ReadonlySet<string>,
 ): ReplicaView {
   const placed = { name, shard, replica, generation, region };
   if (report === undefined || "error" in report) {
-    const health = suspicions.get(name) ?? "suspect";
+    const health = unreachable.has(name) ? "dead" : "suspect";
     return { ...placed, ...NOTHING_KNOWN, health, error: report?.error ?? "was not asked" };
   }
   const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, checkpointIndex } = report;
@@ -188,8 +186,7 @@ function replicaViewOf(
     ...placed,
     colo: report.colo ?? null,
     isolate: report.isolate ?? null,
-    // This replica has answered this edge, but other edges may have failed to reach it.
-    health: suspicions.get(name) ?? "alive",
+    health: "alive",
     error: null,
     role,
     term,

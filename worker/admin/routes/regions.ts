@@ -1,56 +1,35 @@
-// GET /admin/v1/regions: where requests come from, which regions have read replicas, and whether another home would be
-// better.
+// GET /admin/v1/regions: the home region, and the regions that have read replicas.
 
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { homeOf } from "../../../routing/regions/home.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
-import {
-  addedTraffic,
-  type CallCount,
-  type CallsByKind,
-  ORIGINS,
-  type Traffic,
-} from "../../../routing/regions/traffic.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
-import type { KvDeps } from "../../v1/kv/kv-context.ts";
 import { readQuery } from "../../v1/schemas/request-body.ts";
 import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
 import type { RegionsView } from "../admin-schemas.ts";
-import { compareHomes, movingUsd, readReplicasUsd } from "../cost/home-comparison.ts";
+import { readReplicasUsd } from "../cost/cost-meter.ts";
 import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
 import { type FoundReadReplica, findReadReplicas, type ReadReplicaDeps } from "./read-replicas.ts";
-import { healthReport, replicaReport } from "./status.ts";
+import { replicaReport } from "./status.ts";
 
 export const REGIONS_PATH = "/admin/v1/regions";
 
-export interface RegionsDeps extends ClusterViewDeps, ReadReplicaDeps {
-  readonly settings: Pick<KvDeps["settings"], "HALO_READ_REPLICAS">;
-}
+export type RegionsDeps = ClusterViewDeps & ReadReplicaDeps;
 
 export async function handleRegions(deps: RegionsDeps, request: Request): Promise<Response> {
   const query = readQuery(request.url, noQuerySchema);
   if (!query.ok) return problemReply(query.problem);
   const { shards } = await readTopology(deps);
   const voters = shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
-  const [health, reports, found] = await Promise.all([
-    healthReport(deps),
+  const [reports, found] = await Promise.all([
     Promise.all(voters.map((address) => replicaReport(deps, address))),
     findReadReplicas(deps),
   ]);
   const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
   const unanswered = reports.flatMap((report) => ("error" in report ? [report.name] : []));
-  const traffic = addedTraffic(
-    [health?.healthCheck?.traffic, ...statuses.map((status) => status.traffic)].flatMap((part) => part ?? []),
-  );
-  const nowMs = deps.now();
-  const home = homeOf(voters);
-  const homes = traffic && compareHomes(traffic, { home, allowed: deps.settings.HALO_READ_REPLICAS, nowMs });
   const view: RegionsView = {
-    atMs: nowMs,
-    sinceMs: traffic === undefined ? null : Math.round(traffic.sinceMs),
-    home,
-    origins: originsOf(traffic),
-    homes: homes === undefined ? null : { ...homes, movingUsd: movingUsd(statuses) },
+    atMs: deps.now(),
+    home: homeOf(voters),
     readReplicas: readReplicaRows(found, statuses),
     unanswered,
   };
@@ -78,23 +57,4 @@ function readReplicaRows(
       },
     ];
   }).toSorted((one, other) => other.readMs - one.readMs);
-}
-
-function originsOf(traffic: Traffic | undefined): RegionsView["origins"] {
-  const total = (kinds: CallsByKind) => Object.values(kinds).reduce((sum, { calls }) => sum + calls, 0);
-  return ORIGINS.flatMap((region) => {
-    const kinds = traffic?.calls[region];
-    return kinds === undefined ? [] : [{ region, kinds }];
-  })
-    .toSorted((one, other) => total(other.kinds) - total(one.kinds))
-    .map(({ region, kinds: { strong_read, weak_read, write } }) => ({
-      region,
-      strongReads: timedOf(strong_read),
-      weakReads: timedOf(weak_read),
-      writes: timedOf(write),
-    }));
-}
-
-function timedOf({ calls, timed, ms }: CallCount = { calls: 0, timed: 0, ms: 0 }) {
-  return { calls: Math.round(calls), ms: timed === 0 ? null : ms / timed };
 }

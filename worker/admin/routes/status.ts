@@ -32,7 +32,7 @@ export type ReplicaReport =
 export interface ClusterReport {
   readonly cluster: string;
   readonly epoch: number;
-  /** The health of the replicas, as edges and the health sweep have found it. Null: the Directory did not answer. */
+  /** The result of the last health check. Null: the Directory did not answer. */
   readonly health: HealthView | null;
   readonly shards: readonly {
     readonly shard: number;

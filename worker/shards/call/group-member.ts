@@ -3,7 +3,6 @@
 import type { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
 import type { AnswerTimer } from "../../../routing/health/answer-timer.ts";
 import type { CircuitBreaker } from "../../../routing/health/circuit-breaker.ts";
-import type { ReplicaHealth } from "../../../routing/health/replica-health.ts";
 import type { ReplicaAddress } from "../ports.ts";
 
 export interface GroupMember {
@@ -29,6 +28,4 @@ export interface GroupMember {
    */
   shedUntilMs: number;
   shedFrom: number;
-  /** The state of the replica, as reports to the Directory name it. Routing does not use it. */
-  readonly health: ReplicaHealth;
 }

@@ -6,7 +6,6 @@ import { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
 import { LatencyQuantile } from "../../../routing/balancing/latency-quantile.ts";
 import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
 import { CircuitBreaker, type FailureKind } from "../../../routing/health/circuit-breaker.ts";
-import { ReplicaHealth } from "../../../routing/health/replica-health.ts";
 import { readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { majorityRoundTripMs, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
@@ -199,8 +198,8 @@ export class ShardGroup {
   }
 
   /** Whether the replica may be down. If so, pings find out. */
-  isSuspected({ breaker, health }: GroupMember, nowMs: number): boolean {
-    return breaker.state(nowMs) !== "closed" || health.state !== "alive";
+  isSuspected({ breaker }: GroupMember, nowMs: number): boolean {
+    return breaker.state(nowMs) !== "closed";
   }
 
   /** Whether the edge expects the replica to answer. */
@@ -301,7 +300,6 @@ function newMember(address: ReplicaAddress, regions: readonly Region[], from: Gr
     shedUntilMs: Number.NEGATIVE_INFINITY,
     shedFrom: 0,
     missedMs: Number.NEGATIVE_INFINITY,
-    health: new ReplicaHealth(),
   };
 }
 

@@ -3,21 +3,22 @@
 
 import { waitUntil } from "cloudflare:workers";
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
+import type { RegionCorrection } from "../../../durable/wire/bootstrap-regions.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
-import type { ReportReply } from "../../../durable/wire/edge-report.ts";
 import {
   type EdgeCall,
   PROTOCOL_VERSION,
   type ReadReplicaReport,
   type ReadReply,
   type ReadRequest,
+  type ShardHeader,
 } from "../../../durable/wire/protocol.ts";
 import { type HaloEnv, type ReplicaNamespace, replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import type { ReplicaRpc } from "../../../durable/wire/stubs/replica-rpc.ts";
 import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import type { HealthPorts } from "../call/health-watch.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../ports.ts";
-import { type EdgeReporter, kindOfCall, kindOfRead } from "./edge-reporter.ts";
+import type { RegionCheck } from "./region-check.ts";
 import { RequestBatcher } from "./request-batcher.ts";
 import type { TimerPlatform } from "./shared-timers.ts";
 
@@ -78,42 +79,26 @@ function createObjectCache(env: HaloEnv, platform: TimerPlatform | undefined) {
   };
 }
 
-/** `reporter`: counts the calls. Absent: they are not counted. */
 export function createReplicaPort(
   env: HaloEnv,
   platform: TimerPlatform | undefined,
-  reporter?: EdgeReporter,
+  regionCheck?: RegionCheck,
 ): ReplicaPort & AdminPort & Pick<HealthPorts, "ping"> & SlowLogPort & ReadReplicaPort {
   const objectOf = createObjectCache(env, platform);
   const stubOf = ({ namespace, id, options }: ReplicaObject): DurableObjectStub<ReplicaRpc> =>
     namespace.get(id, options);
 
-  // Read replicas get no reports, because sweeps do not ask them for what they have counted.
-  const reportFor = (object: ReplicaObject, nowMs: number) =>
-    object.isReadReplica ? undefined : reporter?.maybeReport(nowMs);
-
-  const ask = async <Reply>(object: ReplicaObject, call: EdgeCall, request: object): Promise<Reply> => {
-    const kind = kindOfCall(call, request, object.isReadReplica);
-    const startedMs = Date.now();
-    if (kind !== undefined) reporter?.begin(kind);
-    const edge = reportFor(object, startedMs);
-    const packed = await stubOf(object).ask(call, pack(edge === undefined ? request : { ...request, edge }));
+  const ask = async <Reply>(object: ReplicaObject, call: EdgeCall, request: ShardHeader): Promise<Reply> => {
+    const assumedRegions = object.isReadReplica ? undefined : regionCheck?.maybeBegin(request.epoch, Date.now());
+    const packed = await stubOf(object).ask(call, pack({ ...request, assumedRegions }));
     object.options = EXISTING;
-    // A fill may wait until another caller has loaded the value, which says nothing about distances.
-    if (kind !== undefined && call !== "fill") reporter?.end(kind, Date.now() - startedMs);
-    const reply = unpack<Reply & ReportReply>(packed);
-    if (edge !== undefined) reporter?.heard(reply);
+    const reply = unpack<Reply & RegionCorrection>(packed);
+    if (assumedRegions !== undefined) regionCheck?.onReply(reply);
     return reply;
   };
 
   const readTogether = async (object: ReplicaObject, requests: readonly ReadRequest[]) => {
-    const startedMs = Date.now();
-    for (const { level } of requests) reporter?.begin(kindOfRead(level, object.isReadReplica));
-    const edge = reportFor(object, startedMs);
-    const sent =
-      edge === undefined ? requests : requests.map((request, at) => (at === 0 ? { ...request, edge } : request));
-    const replies = unpack<readonly (ReadReply | null)[]>(await stubOf(object).reads(pack(sent)));
-    for (const { level } of requests) reporter?.end(kindOfRead(level, object.isReadReplica), Date.now() - startedMs);
+    const replies = unpack<readonly (ReadReply | null)[]>(await stubOf(object).reads(pack(requests)));
     return replies.map((reply) => reply ?? undefined);
   };
 
@@ -147,10 +132,6 @@ export function createReplicaPort(
     readReplica: (address) =>
       stubOf(objectOf(address)).readReplica(address.name) as unknown as ReturnType<ReadReplicaPort["readReplica"]>,
     transferLeadership: (address, to) => stubOf(objectOf(address)).transferLeadership(address.name, to),
-    ping: async (address) => {
-      const object = objectOf(address);
-      // An edge whose reads all go to a read replica has no other call for its reports.
-      await stubOf(object).ping(address.name, reportFor(object, Date.now()));
-    },
+    ping: (address) => stubOf(objectOf(address)).ping(address.name),
   };
 }

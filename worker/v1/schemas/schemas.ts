@@ -257,7 +257,7 @@ export const statusReplySchema = named(
   z.looseObject({
     cluster: z.string(),
     epoch: z.int(),
-    health: z.looseObject({ suspected: z.array(z.looseObject({ name: z.string(), state: z.string() })) }).nullable(),
+    health: z.looseObject({ healthCheck: z.looseObject({ atMs: z.number() }).optional() }).nullable(),
     shards: z.array(z.looseObject({ shard: shardNumber })),
   }),
 );

@@ -121,14 +121,18 @@ describe("GET /admin/v1/cluster", () => {
     expect((await view()).shards[0]).toMatchObject({ leader: "halo:test:s0:r1:g1", term: 2 });
   });
 
-  test("shows what edges doubt, and a replica that is listed and does not vote", async () => {
-    const suspected = [
-      { name: "halo:test:s0:r1:g1", state: "dead" as const, suspect: 0, dead: 2, regions: [], sinceMs: 1 },
-    ];
-    const { port, view } = edge({ readHealth: async () => ({ suspected, reporters: 2 }) });
+  test("shows a silent replica as suspect, and as dead if the last health check did not reach it either", async () => {
+    const unreachable = [0, 1].map((replica) => ({ shard: 0, name: `halo:test:s0:r${replica}:g1`, sinceMs: 1 }));
+    const healthCheck = { atMs: 1, epoch: 0, nextShard: 0, unreachable, underReplicated: [], diverged: [] };
+    const { port, view } = edge({ readHealth: async () => ({ healthCheck }) });
+    port.onStatus = (address) => (address.replica === 0 ? statusOf(address) : new Error("gone"));
+    expect((await view()).shards[0]?.replicas.map(({ health }) => health)).toEqual(["alive", "dead", "suspect"]);
+  });
+
+  test("shows a replica that is listed and does not vote", async () => {
+    const { port, view } = edge();
     port.onStatus = (address) => statusOf(address, { voters: ["0.1", "1.1"] });
-    const { shards, underReplicated } = await view();
-    expect(shards[0]?.replicas.map(({ health }) => health)).toEqual(["alive", "dead", "alive"]);
+    const { underReplicated } = await view();
     expect(underReplicated).toEqual([{ shard: 0, missing: ["halo:test:s0:r2:g1"] }]);
   });
 

@@ -2,9 +2,10 @@
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
-import { costOf, costOfToday, PERIOD_MS_MIN } from "../../../../worker/admin/cost/cost-meter.ts";
+import { costOf, costOfToday, PERIOD_MS_MIN, readReplicasUsd } from "../../../../worker/admin/cost/cost-meter.ts";
 
 const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 function replica(counters: Record<string, number>, hours: number, rest: Partial<ReplicaStatus> = {}): ReplicaStatus {
   const startedMs = 1_000_000_000;
@@ -82,4 +83,12 @@ describe("the cost meter", () => {
     const { startedMs: _, nowMs: __, ...older } = replica({ client_requests: 1, requests: 1 }, 1);
     expect(costOf([older as ReplicaStatus]).requestsPerDay).toBe(0);
   });
+});
+
+test("a read replica costs what it does besides answering reads, once it has run for ten minutes", () => {
+  const counters = { client_requests: 1_000_000, requests: 1_100_000, rows_written: 100_000 };
+  const replica = { startedMs: 0, nowMs: DAY_MS, counters } as unknown as ReplicaStatus;
+  // 100,000 calls of the leader, and as many rows.
+  expect(readReplicasUsd([replica])).toBeCloseTo(0.015 + 0.1, 10);
+  expect(readReplicasUsd([{ ...replica, startedMs: DAY_MS - 60_000 }])).toBeNull();
 });

@@ -1,4 +1,4 @@
-// Occasional work on a cluster: comparing replicas, pausing background work, and exporting and importing data.
+// Occasional work on a cluster: comparing replicas and pausing background work.
 
 import { useState } from "preact/hooks";
 import type { BackgroundReply, ClusterView, VerifyView } from "../../../../worker/admin/admin-schemas.ts";
@@ -10,8 +10,6 @@ import { ShardBadge } from "../parts/badges.tsx";
 import { ConfirmAction, Problem } from "../parts/dialog.tsx";
 import { useAction } from "../parts/hooks.ts";
 import { Panel, Table } from "../parts/panel.tsx";
-import { ExportPanel } from "./export-panel.tsx";
-import { ImportPanel } from "./import-panel.tsx";
 
 export function MaintenanceView() {
   const cluster = view.value;
@@ -20,10 +18,6 @@ export function MaintenanceView() {
     <>
       <Comparison />
       <Background cluster={cluster} />
-      <div class="columns even">
-        <ExportPanel cluster={cluster.cluster} />
-        <ImportPanel cluster={cluster.cluster} />
-      </div>
     </>
   );
 }

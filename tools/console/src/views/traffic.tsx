@@ -1,4 +1,4 @@
-// The cluster's traffic: rates over time, where it comes from, hit ratios, and the keys that are read most.
+// The cluster's traffic: rates over time, read replicas, hit ratios, and the keys that are read most.
 
 import { LatencyPanels } from "../charts/latency-charts.tsx";
 import { BatchChart, LagChart, ShardChart, TrafficChart } from "../charts/traffic-charts.tsx";
