@@ -20,7 +20,8 @@ const isText = (text: string, min: number, max: number) =>
 
 /** A root token. An empty variable means that there is none. */
 export const rootToken: Kind<string> = {
-  expected: `${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} visible ASCII characters; \`openssl rand -base64 32\` makes a good one`,
+  expected: `${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} visible ASCII characters; generate one with \`openssl rand -base64 32\``,
+  summary: `${TOKEN_CHARS_MIN}–${TOKEN_CHARS_MAX} visible ASCII characters`,
   read: (text) =>
     text === "" || isText(text, TOKEN_CHARS_MIN, TOKEN_CHARS_MAX) ? { ok: true, value: text } : { ok: false },
 };
@@ -50,7 +51,8 @@ const publicKey = json(
 export const signingKey: Kind<SigningKey> = {
   expected:
     `${SIGNING_KEY_CHARS_MIN} to ${SIGNING_KEY_CHARS_MAX} visible ASCII characters, ` +
-    "or the public JWK of an Ed25519 key (kty OKP, crv Ed25519, x, no d)",
+    "or an Ed25519 public key as a JWK (kty OKP, crv Ed25519, x, no d)",
+  summary: "an HS256 secret or Ed25519 public JWK",
   read: (text): Read<SigningKey> => {
     if (!text.startsWith("{")) {
       const isSecret = isText(text, SIGNING_KEY_CHARS_MIN, SIGNING_KEY_CHARS_MAX);
@@ -88,9 +90,9 @@ export const namespacesSchema = once(() =>
     .array(
       z
         .string()
-        .refine((name) => name === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(name), "expected a namespace's name"),
+        .refine((name) => name === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(name), "expected a namespace name"),
     )
-    .min(1, "expected at least one namespace, or leave it out for all")
+    .min(1, "expected at least one namespace, or omit the field to allow all")
     .max(PERMISSIONS_MAX, `expected at most ${PERMISSIONS_MAX} namespaces`),
 );
 export const prefixesSchema = once(() =>
@@ -98,7 +100,7 @@ export const prefixesSchema = once(() =>
     .array(
       z.string().min(1, "expected a prefix").max(PREFIX_CHARS_MAX, `expected at most ${PREFIX_CHARS_MAX} characters`),
     )
-    .min(1, "expected at least one prefix, or leave it out for all")
+    .min(1, "expected at least one prefix, or omit the field to allow all")
     .max(PERMISSIONS_MAX, `expected at most ${PERMISSIONS_MAX} prefixes`),
 );
 
@@ -106,7 +108,7 @@ const entrySchema = () =>
   z
     .strictObject({
       id: z.string().regex(ID, "expected 1 to 32 of a-z, 0-9 and '-'"),
-      sha256: z.string().regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits in lower case"),
+      sha256: z.string().regex(/^[0-9a-f]{64}$/, "expected 64 lowercase hexadecimal digits"),
       scopes: scopesSchema(),
       namespaces: namespacesSchema().optional(),
       prefixes: prefixesSchema().optional(),
@@ -151,7 +153,7 @@ export const scopedTokens: Kind<readonly TokenEntry[]> = json(
           [...Map.groupBy(entries, ({ id }) => id).values()].every(({ length }) => length <= ENTRIES_OF_ONE_ID_MAX),
         "expected at most two entries with the same id, the old and the new token",
       ),
-  "a JSON list of tokens, as `npx halo-cache token new` writes it",
+  "a JSON array from `npx halo-cache token new`",
 );
 
 export const CORS_ORIGINS_MAX = 32;
@@ -161,7 +163,7 @@ const ORIGIN_CHARS_MAX = 256;
 export type CorsOrigins = "*" | ReadonlySet<string>;
 
 export const corsOrigins: Kind<CorsOrigins | undefined> = {
-  expected: `* or at most ${CORS_ORIGINS_MAX} origins between commas, as in https://app.example.com`,
+  expected: `* or up to ${CORS_ORIGINS_MAX} comma-separated origins, such as https://app.example.com`,
   read: (text) => {
     if (text === "" || text === "*") return { ok: true, value: text === "" ? undefined : "*" };
     const origins = text.split(",").map((origin) => origin.trim());

@@ -6,21 +6,25 @@ import { REGIONS, type Region } from "../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../routing/regions/standby.ts";
 import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../routing/topology/cluster-config.ts";
 import { FIRST_INCARNATION, INCARNATIONS_MAX, type Incarnation } from "../routing/topology/incarnation.ts";
-import { among, choice, decimal, type Kind, list, type Read, whole } from "./kinds.ts";
+import { among, choice, decimal, integer, type Kind, list, type Read } from "./kinds.ts";
 
 export const replicaCount = among(REPLICA_COUNTS);
-export const region = choice(REGIONS);
-export const regionList = list(region, `one for each replica, or one for all, between commas: ${REGIONS.join(", ")}`);
+export const region: Kind<Region> = { ...choice(REGIONS), summary: "a region" };
+export const regionList: Kind<readonly Region[]> = {
+  ...list(region, `one region, or a comma-separated list with one per replica: ${REGIONS.join(", ")}`),
+  summary: "one region, or one per replica",
+};
 export const weightList = list(
   decimal({ min: 0, max: WEIGHT_MAX }),
-  `a number from 0 to ${WEIGHT_MAX} for each shard, between commas`,
+  `comma-separated numbers from 0 to ${WEIGHT_MAX}, one per shard`,
 );
 
 /** The regions that may have read replicas. `auto`: all regions, once they read often enough. */
 export type ReadReplicaRegions = "auto" | readonly Region[];
 
 export const readReplicaRegions: Kind<ReadReplicaRegions> = {
-  expected: `auto, none, or regions between commas: ${REGIONS.join(", ")}`,
+  expected: `auto, none, or comma-separated regions: ${REGIONS.join(", ")}`,
+  summary: "auto, none, or comma-separated regions",
   read: (text): Read<ReadReplicaRegions> => {
     if (text === "auto") return { ok: true, value: text };
     return text === "none" ? { ok: true, value: [] } : list(region, "").read(text);
@@ -29,13 +33,14 @@ export const readReplicaRegions: Kind<ReadReplicaRegions> = {
 
 export const standbyRegion: Kind<StandbyRegion> = choice(["auto", "off", ...STANDBY_REGIONS]);
 
-/** The era, with the region of the copies from which it began, as in `2:enam`. The first era is `1`. */
+/** The incarnation and the region that it was recovered from, as in `2:enam`. The first incarnation is `1`. */
 export const incarnation: Kind<Incarnation> = {
-  expected: `1, or what \`npx halo-cache recover\` writes, as in 2:enam (at most era ${INCARNATIONS_MAX})`,
+  expected: `1, or the value written by \`npx halo-cache recover\`, such as 2:enam (up to ${INCARNATIONS_MAX})`,
+  summary: "1, or <number>:<region>",
   read: (text): Read<Incarnation> => {
     if (text === "1") return { ok: true, value: FIRST_INCARNATION };
     const [number = "", from = "", ...more] = text.split(":");
-    const [counted, placed] = [whole({ min: 2, max: INCARNATIONS_MAX }).read(number), standbyRegion.read(from)];
+    const [counted, placed] = [integer({ min: 2, max: INCARNATIONS_MAX }).read(number), standbyRegion.read(from)];
     if (!counted.ok || !placed.ok || placed.value === "auto" || placed.value === "off" || more.length > 0)
       return { ok: false };
     return { ok: true, value: { number: counted.value, from: placed.value } };
@@ -44,11 +49,11 @@ export const incarnation: Kind<Incarnation> = {
 
 /** The highest weight of a region. A higher one is probably a typing error. */
 const REGION_WEIGHT_MAX = 1_000;
-const regionWeight = whole({ min: 0, max: REGION_WEIGHT_MAX });
+const regionWeight = integer({ min: 0, max: REGION_WEIGHT_MAX });
 
 /** The weights of regions. A region that is not listed has weight 1. */
 export const regionWeights: Kind<RegionWeights> = {
-  expected: `<region>=<0 to ${REGION_WEIGHT_MAX}> between commas, a region once at most`,
+  expected: `comma-separated <region>=<0 to ${REGION_WEIGHT_MAX}> pairs, each region once`,
   read: (text): Read<RegionWeights> => {
     const weights = new Map<Region, number>();
     for (const item of text === "" ? [] : text.split(",")) {

@@ -11,6 +11,8 @@ export type Read<T> =
 export interface Kind<T> {
   /** Completes the sentence "expected …". */
   readonly expected: string;
+  /** A shorter form of `expected` for the settings reference. Default: `expected`. */
+  readonly summary?: string;
   /** Parses the text of a variable, which has no spaces around it. */
   read(text: string): Read<T>;
 }
@@ -29,10 +31,11 @@ export interface Range {
 }
 
 /** Accepts only digits, so neither "1e3" nor "1GB". */
-export function whole({ unit, min, max, zero }: Range): Kind<number> {
+export function integer({ unit, min, max, zero }: Range): Kind<number> {
   const expected = `a whole number${ofUnit(unit)} from ${min} to ${max}`;
   return {
     expected: zero === undefined ? expected : `0 for ${zero.means}, or ${expected}`,
+    summary: zero === undefined ? `${min}–${max}` : `${min}–${max}, or 0 for ${zero.means}`,
     read: (text) => {
       if (zero !== undefined && text === "0") return { ok: true, value: zero.value };
       const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
@@ -45,6 +48,7 @@ export function whole({ unit, min, max, zero }: Range): Kind<number> {
 export function decimal({ unit, min, max }: Range): Kind<number> {
   return {
     expected: `a number${ofUnit(unit)} from ${min} to ${max}`,
+    summary: `${min}–${max}`,
     read: (text) => {
       const value = /^\d{1,15}(\.\d{1,15})?$/.test(text) ? Number(text) : Number.NaN;
       return value >= min && value <= max ? { ok: true, value } : WRONG;
@@ -83,8 +87,8 @@ export function matching(pattern: RegExp, expected: string): Kind<string> {
 }
 
 /** Reads an empty variable as undefined. */
-export function optional<T>({ expected, read }: Kind<T>): Kind<T | undefined> {
-  return { expected, read: (text) => (text === "" ? { ok: true, value: undefined } : read(text)) };
+export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
+  return { ...kind, read: (text) => (text === "" ? { ok: true, value: undefined } : kind.read(text)) };
 }
 
 /** Accepts items separated by commas. An empty variable is an empty list. */

@@ -39,7 +39,7 @@ export function isPortable(name: string): name is SettingName {
 /** Returns the portable settings that differ from their defaults. */
 export function portableSettings(variables: Variables): SettingTexts {
   const texts = SETTING_NAMES.filter(isPortable).map((name) => [name, oneLine(textOf(variables[name]))] as const);
-  return Object.fromEntries(texts.filter(([name, text]) => text !== "" && text !== SETTINGS[name].usual));
+  return Object.fromEntries(texts.filter(([name, text]) => text !== "" && text !== SETTINGS[name].default));
 }
 
 /** Returns what must be set so that `present` has the portable settings of `wanted`. An empty text means the default. */

@@ -1,4 +1,4 @@
-// Pure. Settings of the caching proxy (docs/use/responses.md, "In front of an origin").
+// Pure. Settings of the caching proxy (docs/use/responses.md, "Reverse proxy").
 
 import * as z from "zod";
 import { TTL_SECONDS_MAX } from "../common/http/cache-control.ts";
@@ -20,7 +20,7 @@ export interface ProxyRule extends ResponsePolicy {
 
 /** Accepts no path, because a request could leave it in ways that only the origin understands. */
 export const originUrl: Kind<string> = {
-  expected: "an https or http URL without user, path and query",
+  expected: "an https or http URL without credentials, path or query",
   read: (text) => {
     const value = /^(https?:\/\/[^/?#@]+)\/$/.exec(normalizedUrl(text) ?? "")?.[1];
     return value === undefined ? { ok: false } : { ok: true, value };
@@ -28,8 +28,8 @@ export const originUrl: Kind<string> = {
 };
 
 export const hostList = list(
-  matching(/^[a-z0-9-]+(?:\.[a-z0-9-]+)*$/, "a host name in lower case"),
-  "host names in lower case, without ports, between commas",
+  matching(/^[a-z0-9-]+(?:\.[a-z0-9-]+)*$/, "a lowercase hostname"),
+  "comma-separated lowercase hostnames without ports",
 );
 
 export const addressRanges = list<AddressRange>(
@@ -40,12 +40,12 @@ export const addressRanges = list<AddressRange>(
       return value === undefined ? { ok: false } : { ok: true, value };
     },
   },
-  "IP addresses or ranges like 10.0.0.0/8, between commas",
+  "comma-separated IP addresses or CIDR ranges",
 );
 
 export const proxyRules: Kind<readonly ProxyRule[]> = json(() => {
   const seconds = z.int().min(0).max(TTL_SECONDS_MAX).optional();
-  const names = z.array(z.string().regex(/^[\w-]+$/, "expected the name of a header")).optional();
+  const names = z.array(z.string().regex(/^[\w-]+$/, "expected a header name")).optional();
   const rule = z.strictObject({
     path: z.string().regex(/^\/[!-)+->@-~]*\*?$/, 'expected a percent-encoded path like "/about" or "/assets/*"'),
     bypass: z.boolean().optional(),

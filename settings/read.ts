@@ -72,9 +72,9 @@ export type SettingResult =
 
 /** Reads a single variable. */
 export function readSetting(name: SettingName, variable: unknown): SettingResult {
-  const { kind, usual, isSecret }: Setting = SETTINGS[name];
+  const { kind, default: fallback, isSecret }: Setting = SETTINGS[name];
   const text = textOf(variable);
-  const read = kind.read(text === "" ? usual : text);
+  const read = kind.read(text === "" ? fallback : text);
   if (read.ok) return read;
   if (read.problem !== undefined) return { ok: false, problem: `${name}: ${read.problem}` };
   const subject = isSecret === true ? `${name} is invalid` : `${name} is ${quoted(text)}`;

@@ -9,7 +9,7 @@ import { type Kind, matching, normalizedUrl, type Read } from "./kinds.ts";
 const COLLECTOR = /^(https:\/\/|http:\/\/(localhost|127\.0\.0\.1|\[::1\])[:/])[^?#@]*$/;
 
 export const collectorUrl: Kind<string> = {
-  expected: "an https URL (http for this machine only) without user, query and fragment",
+  expected: "an https URL (or http on localhost) without credentials, query or fragment",
   read: (text) => {
     const url = normalizedUrl(text);
     return url !== undefined && COLLECTOR.test(url) ? { ok: true, value: text.replace(/\/+$/, "") } : { ok: false };
@@ -22,15 +22,15 @@ export const secureUrl: Kind<string> = {
 };
 
 const HEADERS_CHARS_MAX = 4_096;
-/** The characters that RFC 9110 allows in a header's name (section 5.6.2) and in its value (section 5.5). */
-const headerName = matching(/^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/, "a header's name");
-const headerValue = matching(/^[\t\x20-\x7e\x80-\xff]*$/, "a header's value");
+/** The characters that RFC 9110 allows in a header name (section 5.6.2) and in its value (section 5.5). */
+const headerName = matching(/^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/, "a header name");
+const headerValue = matching(/^[\t\x20-\x7e\x80-\xff]*$/, "a header value");
 
 export type HeaderSettings = Readonly<Record<string, string>>;
 
 /** Names and values of headers, in the format of OTEL_EXPORTER_OTLP_HEADERS. */
 export const headerPairs: Kind<HeaderSettings> = {
-  expected: `name=value between commas, values percent-encoded, at most ${HEADERS_CHARS_MAX} characters`,
+  expected: `comma-separated name=value pairs, percent-encoded, up to ${HEADERS_CHARS_MAX} characters`,
   read: (text): Read<HeaderSettings> => {
     const headers: Record<string, string> = {};
     if (text.length > HEADERS_CHARS_MAX) return { ok: false };

@@ -71,7 +71,7 @@ export function parseRegions(text: string | undefined): readonly string[] | numb
 
 function regionsOf(regions: ClusterOptions["regions"], homeText: string | undefined): readonly string[] | undefined {
   if (typeof regions !== "number") return regions;
-  const home = REGIONS.find((region) => region === (homeText || SETTINGS.HALO_HOME.usual));
+  const home = REGIONS.find((region) => region === (homeText || SETTINGS.HALO_HOME.default));
   // Ignores an invalid home here. The parser of the variable refuses it later, and says what is expected.
   return home === undefined ? undefined : regionsOfShard(home, "spread", regions);
 }

@@ -17,8 +17,8 @@ export const TABLES: Readonly<Record<string, Readonly<Record<string, () => strin
   "docs/use/api.md": { routes, headers, problems },
   "docs/operate/cli.md": { commands },
   "docs/operate/metrics.md": {
-    "metrics of an isolate": () => metrics("halo_edge_"),
-    "metrics of replicas": () => metrics("halo_replica_"),
+    "edge metrics": () => metrics("halo_edge_"),
+    "replica metrics": () => metrics("halo_replica_", ["shard", "replica"]),
   },
 };
 
@@ -71,7 +71,7 @@ function takersOf({ path, methods }: Route, header: HeaderName): string[] {
 
 function problems(): string {
   const rows = Object.entries(PROBLEMS).map(([slug, { status, title }]) => [`\`${slug}\``, String(status), title]);
-  return markdownTable(["type", "status", "meaning"], rows);
+  return markdownTable(["Name", "Status", "Meaning"], rows);
 }
 
 /** Commands that the table leaves out. The completion library adds `complete`, which users never type. */
@@ -83,7 +83,7 @@ function commands(): string {
   const program = createProgram({ stdin, stdout, stderr, environment: {}, signal });
   const listed = program.commands.filter((command) => !HIDDEN.includes(command.name()));
   return markdownTable(
-    ["command", "does", "options"],
+    ["Command", "Description"],
     listed.flatMap((command) => commandRows(command, "")),
   );
 }
@@ -95,18 +95,18 @@ function commandRows(command: Command, before: string): string[][] {
     const words = `${argument.name()}${argument.variadic ? "..." : ""}`;
     return argument.required ? ` <${words}>` : ` [${words}]`;
   });
-  const options = command.options.map(({ long }) => `\`${long}\``);
-  return [[`\`${name}${taken.join("")}\``, command.description(), options.join(" ")]];
+  return [[`\`${name}${taken.join("")}\``, command.description()]];
 }
 
-function metrics(prefix: string): string {
+/** Omits `prefix` and `commonLabels`, which the page states once for the whole table. */
+function metrics(prefix: string, commonLabels: readonly string[] = []): string {
   const rows = Object.entries(METRICS)
     .filter(([name]) => name.startsWith(prefix))
     .map(([name, { kind, labels, help }]) => [
-      `\`${name}\``,
+      `\`${name.slice(prefix.length)}\``,
       kind,
-      labels.map((label) => `\`${label}\``).join(", "),
+      labels.filter((label) => !commonLabels.includes(label)).join(", "),
       help,
     ]);
-  return markdownTable(["metric", "kind", "labels", "meaning"], rows);
+  return markdownTable(["Metric", "Type", "Labels", "Description"], rows);
 }

@@ -1,20 +1,22 @@
 // Pure. Generates two texts from the table of settings: docs/operate/settings.md, and the descriptions in package.json,
 // which "Deploy to Cloudflare" shows beside each field.
 
+import { REGIONS } from "../../routing/regions/region.ts";
 import { SETTING_NAMES, type SettingName } from "../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../settings/table.ts";
 import { markdownTable } from "./markdown-table.ts";
 
 const HEAD = `# Settings
 
-Set variables under \`[vars]\` in \`wrangler.toml\`, and secrets with \`npx wrangler secret put <name>\`. Local clusters
-(\`npm start\`) read both from the environment, except the root tokens. An empty variable means its default. If a value is
-wrong, the deployment refuses every request; \`npx halo-cache doctor\` says which one and why.
+Set variables in your Wrangler configuration, and secrets with \`npx wrangler secret put <name>\`. Local clusters read
+the environment, except for root tokens. An invalid value makes every request fail; \`npx halo-cache doctor\` explains why.
 
-\`npm run generate\` writes this page from \`settings/table.ts\`.
+Regions: ${REGIONS.join(", ")}.
+
+<!-- Written by npm run generate from settings/table.ts -->
 `;
 
-const TITLES = ["setting", "default", "expected", "meaning"] as const;
+const TITLES = ["Setting", "Default", "Values", "Description"] as const;
 
 export function settingsPage(): string {
   const [variables, secrets] = [false, true].map((wanted) =>
@@ -40,8 +42,8 @@ function settingOf(name: SettingName): Setting {
 
 function table(names: readonly SettingName[] = []): string {
   const rows = names.map((name) => {
-    const { usual, kind, help } = settingOf(name);
-    return [`\`${name}\``, usual === "" ? "" : `\`${usual}\``, kind.expected, help];
+    const { default: fallback, kind, help } = settingOf(name);
+    return [`\`${name}\``, fallback === "" ? "" : `\`${fallback}\``, kind.summary ?? kind.expected, help];
   });
   return markdownTable(TITLES, rows);
 }

@@ -20,7 +20,7 @@ type PlainCounter = Extract<MetricName, `halo_replica_${string}_total`>;
 const COUNTERS: readonly (readonly [counter: string, metric: Exclude<PlainCounter, "halo_replica_reads_total">])[] = [
   ["requests", "halo_replica_requests_total"],
   ["client_requests", "halo_replica_client_requests_total"],
-  ["reads_copied", "halo_replica_reads_copied_total"],
+  ["reads_copied", "halo_replica_near_cache_hits_total"],
   ["mutations", "halo_replica_mutations_total"],
   ["batches", "halo_replica_batches_total"],
   ["elections", "halo_replica_elections_total"],
@@ -34,9 +34,9 @@ const COUNTERS: readonly (readonly [counter: string, metric: Exclude<PlainCounte
   ["purges", "halo_replica_purges_total"],
   ["requests_shed", "halo_replica_shed_total"],
   ["slow", "halo_replica_slow_requests_total"],
-  ["slots_given", "halo_replica_slots_given_total"],
-  ["slots_taken", "halo_replica_slots_taken_total"],
-  ["moves_broken_off", "halo_replica_moves_broken_off_total"],
+  ["slots_given", "halo_replica_slots_migrated_out_total"],
+  ["slots_taken", "halo_replica_slots_migrated_in_total"],
+  ["moves_broken_off", "halo_replica_migrations_aborted_total"],
   ["rpcs_sent", "halo_replica_rpcs_sent_total"],
   ["rows_written", "halo_replica_rows_written_total"],
   ["rows_read", "halo_replica_rows_read_total"],
@@ -74,7 +74,7 @@ function addReplica(
   set.add("halo_replica_topology_epoch", labels, status.epoch);
   set.add("halo_replica_keys", labels, status.keys);
   set.add("halo_replica_store_bytes", labels, status.bytes);
-  set.add("halo_replica_stored_bytes", labels, status.storedBytes);
+  set.add("halo_replica_database_bytes", labels, status.storedBytes);
   set.add("halo_replica_log_bytes", labels, status.logBytes);
   set.add("halo_replica_dirty_keys", labels, status.dirtyKeys);
   set.add("halo_replica_intents", labels, status.transactions?.intents ?? 0);
@@ -82,8 +82,8 @@ function addReplica(
   set.add("halo_replica_hot_keys", labels, hotKeys.length);
   const hottest = hotKeys[0] ?? { readsPerSecond: 0, writesPerSecond: 0 };
   set.add("halo_replica_hottest_key_per_second", labels, hottest.readsPerSecond + hottest.writesPerSecond);
-  set.add("halo_replica_moves_pending", labels, moves?.pending);
-  set.add("halo_replica_move_pause_longest_seconds", labels, moves && moves.longestPauseMs / 1_000);
+  set.add("halo_replica_migrations_pending", labels, moves?.pending);
+  set.add("halo_replica_migration_pause_max_seconds", labels, moves && moves.longestPauseMs / 1_000);
   set.add("halo_replica_uptime_seconds", labels, (status.nowMs - status.startedMs) / 1_000);
   for (const [counter, metric] of COUNTERS) set.add(metric, labels, counters[counter]);
   set.add("halo_replica_reads_total", { ...labels, result: "hit" }, counters.reads_hit);

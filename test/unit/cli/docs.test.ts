@@ -16,7 +16,7 @@ describe("docs/operate/cli.md", () => {
   });
 
   test("has every exit code", () => {
-    const codes = [...text.matchAll(/^\| (\d+) +\|/gm)].map(([, code]) => Number(code));
+    const codes = [...text.matchAll(/^\|(\d+)\|/gm)].map(([, code]) => Number(code));
     expect(codes).toEqual(Object.values(EXIT));
   });
 });

@@ -64,7 +64,7 @@ const IMPORTANT: readonly MetricName[] = [
   "halo_replica_elections_total",
   "halo_replica_lease_renewals_total",
   "halo_replica_snapshot_parts_sent_total",
-  "halo_replica_moves_pending",
+  "halo_replica_migrations_pending",
   "halo_replica_rows_evicted_total",
   "halo_replica_purges_total",
   "halo_replica_hot_keys",
@@ -72,7 +72,7 @@ const IMPORTANT: readonly MetricName[] = [
   "halo_replica_rpcs_sent_total",
   "halo_replica_rows_written_total",
   "halo_replica_active_seconds_total",
-  "halo_replica_stored_bytes",
+  "halo_replica_database_bytes",
 ];
 
 describe("the dashboard", () => {
@@ -112,7 +112,7 @@ describe("the dashboard", () => {
 
 describe("the documentation", () => {
   test("uses only existing metrics in its alarms", () => {
-    const alarms = docs.slice(docs.indexOf("## Alarms to set"), docs.indexOf("## Metrics of an isolate"));
+    const alarms = docs.slice(docs.indexOf("## Alerts"), docs.indexOf("## Edge metrics"));
     const named = [...alarms.matchAll(/halo_(?:edge|replica)_[a-z_]+/g)].map(([name]) => name);
     expect(named.length).toBeGreaterThan(8);
     expect(named.filter((name) => !(name in METRICS))).toEqual([]);

@@ -1,10 +1,6 @@
-// The rules of the response cache, each as two requests. `vitest run -u` writes their table in docs/use/responses.md.
+// The rules of the response cache, each as two requests. docs/use/responses.md refers readers to this table.
 
-import { readFileSync } from "node:fs";
-import path from "node:path";
 import { expect, test } from "vitest";
-import { projectRoot } from "../../../tools/local/project.ts";
-import { markdownTable } from "../../../tools/scripts/markdown-table.ts";
 import { Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -121,24 +117,4 @@ test.for(RULES)("%s: %s, after %i s, %s: %s", async ([, response, seconds, reque
   expect(site.asked).toHaveLength(/hit; ttl=\d|only-if-cached/.test(outcome) ? 1 : 2);
   if (got?.status === 200) expect(got.body).toBe(method === "HEAD" ? "" : "body");
   if (outcome.includes("hit")) expect(got?.headers.has("set-cookie")).toBe(false);
-});
-
-test("the documentation has these rules", async () => {
-  const page = path.join(projectRoot, "docs/use/responses.md");
-  const code = (message: string) => linesOf(message).map((line) => `\`${line}\``);
-  const rows = RULES.map(([source, response, seconds, request, outcome, then]) => {
-    const second = [
-      ...(seconds > 0 ? [`after ${seconds} s`] : []),
-      ...code(request),
-      ...(then ? [`origin: ${then}`] : []),
-    ];
-    return [source, code(response).join(", "), second.join(", "), `\`${outcome}\``];
-  });
-  const table = markdownTable(["RFC", "first response", "second request", "its status and Cache-Status"], rows);
-  const written = readFileSync(page, "utf8").replace(
-    /(?<=<!-- rules: written.*-->\n)[\s\S]*(?=<!-- rules: end)/,
-    `\n${table}\n\n`,
-  );
-  expect(written).toContain(table);
-  await expect(written).toMatchFileSnapshot(page);
 });

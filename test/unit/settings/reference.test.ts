@@ -12,7 +12,7 @@ const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8"
 
 test("docs/operate/settings.md is up to date: `npm run generate` writes it", () => {
   expect(read("docs/operate/settings.md")).toBe(settingsPage());
-  for (const name of SETTING_NAMES) expect(settingsPage()).toContain(`| \`${name}\``);
+  for (const name of SETTING_NAMES) expect(settingsPage()).toContain(`|\`${name}\``);
 });
 
 test("the descriptions in package.json are up to date: `npm run generate` writes them", () => {

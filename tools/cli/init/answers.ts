@@ -134,7 +134,7 @@ export async function chooseSize(
   if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
     const guess = vars.HALO_HOME ? undefined : guessedRegion();
     questions.explain(guess === undefined ? HOME : `${HOME}This machine's time zone suggests ${guess}.\n`);
-    const usual = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.usual;
+    const usual = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
     const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
     set("HALO_HOME", await questions.answer(undefined, "Home", usual, problemWith));
   }

@@ -3,7 +3,7 @@
 // replicas' metrics cover the cluster.
 //
 // The replicas are asked in parallel, within a deadline. Asking loads a hibernating object and keeps it in memory for
-// ten more seconds (docs/operate/cost.md, "What costs money without requests"). With `replicas=none`, no replica is
+// ten more seconds (docs/operate/cost.md, "Idle costs"). With `replicas=none`, no replica is
 // asked.
 
 import { prefersOpenMetrics } from "../../http/accept.ts";

@@ -30,7 +30,7 @@ function hasBoundedBody({ body }: RouteOperation): boolean {
 }
 
 describe("docs/operate/security.md", () => {
-  const numbers = [...threats.matchAll(/^\| (\d+) /gm)].map(([, number]) => Number(number));
+  const numbers = [...threats.matchAll(/^\|(\d+)\|/gm)].map(([, number]) => Number(number));
 
   test("lists threats, each with a test", () => {
     expect(numbers.length).toBeGreaterThan(20);
