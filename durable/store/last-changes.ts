@@ -6,6 +6,7 @@
 // have changed that share these cells. A loaded value is then refused without need, and the next caller loads it again.
 
 import { hash32 } from "../../routing/hash.ts";
+import { invariant } from "../raft/invariant.ts";
 
 /**
  * Number of cells. If 100 keys of the shard change while a value is loaded, one such value in 400 is refused without
@@ -34,6 +35,7 @@ export class LastChanges {
   note(key: string, revision: number): void {
     this.#cells ??= new Array<number>(CHANGE_CELLS).fill(0);
     for (const cell of cellsOf(key)) {
+      invariant(revision >= (this.#cells[cell] ?? 0), "changes are recorded in the order of their revisions");
       this.#hash ^= hashOf(cell, this.#cells[cell] ?? 0) ^ hashOf(cell, revision);
       this.#cells[cell] = revision;
     }

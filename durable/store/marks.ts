@@ -14,6 +14,7 @@ import {
   systemKey,
   userKey,
 } from "../../common/keys/keyspace.ts";
+import { invariant } from "../raft/invariant.ts";
 import type { CheckpointDelta, Entry, MetadataRecord, PurgeKind, RowPosition, StoreState } from "./entry.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
@@ -109,6 +110,10 @@ export class ShardMetadata {
     if (!this.hasCapacityForPurges([scope], owner)) return false;
     const { kind, name } = purgeName(scope);
     const before = this.#purges[kind].get(name) ?? { kind, name, hardRevision: 0, softRevision: 0, softMs: 0 };
+    invariant(
+      revision > Math.max(before.hardRevision, before.softRevision),
+      "a purge is newer than earlier ones of its scope",
+    );
     const after = isSoft ? { softRevision: revision, softMs: nowMs } : { hardRevision: revision };
     this.#set({ ...before, ...after, owner });
     return true;
@@ -243,12 +248,11 @@ export class ShardMetadata {
     this.#purges[kind].set(name, record);
   }
 
-  /** Deletes a mark, which must be in `#purges`. */
   #delete(record: RangeTombstone): void {
     const { kind, name } = record;
     this.#dirty.set(`${kind} ${name}`, { kind, name });
     this.#uncount(record);
-    this.#purges[kind].delete(name);
+    invariant(this.#purges[kind].delete(name), "a range tombstone is deleted only once");
   }
 
   #uncount(record: RangeTombstone): void {

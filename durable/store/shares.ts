@@ -4,6 +4,8 @@
 // table, and two callers get a third each. A new caller always finds room (Choudhury and Hahne, "Dynamic Queue Length
 // Thresholds for Shared-Memory Packet Switches", 1998, with α = 1). The last eighth is reserved for administrators.
 
+import { invariant } from "../raft/invariant.ts";
+
 /** One item in this many is reserved for administrators: an eighth of each table. */
 const RESERVED_PART = 8;
 
@@ -71,4 +73,5 @@ export class Shares {
 function add(holding: Holding, items: number, chars: number): void {
   holding.items += items;
   holding.chars += chars;
+  invariant(holding.items >= 0 && holding.chars >= 0, "a caller gives back only what it has taken");
 }

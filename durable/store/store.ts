@@ -12,6 +12,7 @@ import { storedKey } from "../../common/keys/keyspace.ts";
 import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import { hash32, hashBytes } from "../../routing/hash.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { invariant } from "../raft/invariant.ts";
 import { encodeMetadataRecord } from "./codec/entry-codec.ts";
 import { rowChecksum } from "./codec/row-checksum.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
@@ -34,6 +35,7 @@ import { mayConcern, ShardMetadata } from "./marks.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
 import type { ImportMutation } from "./slots/slot-mutation.ts";
+import { revisionOf } from "./slots/slots.ts";
 import { abort, CONFLICT, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
 
@@ -65,10 +67,12 @@ export const EMPTY_STORE_STATE: StoreState = {
 };
 
 export class Store implements MoveWorkspace {
-  readonly shardMetadata: ShardMetadata;
-  readonly usage: UsageCounter;
-  readonly outcomeQueues: OutcomeQueues;
-  readonly #ranges: RangeHashes;
+  // `restore` sets these parts. The constructor calls it.
+  #shardMetadata!: ShardMetadata;
+  #usage!: UsageCounter;
+  #outcomeQueues!: OutcomeQueues;
+  #outcomes!: RememberedOutcomes;
+  #ranges!: RangeHashes;
   readonly #reader: CheckpointReader;
   readonly #cache: LRUCache<string, Entry>;
   // These maps use the key alone. The slot is a function of the key, so a key never appears under two slots.
@@ -81,9 +85,8 @@ export class Store implements MoveWorkspace {
   #dirtyBytes = 0;
   #changedRows: RowPosition[] = [];
 
-  #revision: number;
-  #clockMs: number;
-  readonly #outcomes: RememberedOutcomes;
+  #revision = 0;
+  #clockMs = 0;
   /** Id of the caller whose mutation is being applied: see shares.ts. */
   #owner: string | undefined;
   #readBytes = 0;
@@ -95,13 +98,32 @@ export class Store implements MoveWorkspace {
     // stays empty.
     const maxSize = Math.max(1, options.cacheBytesMax ?? CACHE_BYTES_MAX_DEFAULT);
     this.#cache = new LRUCache({ maxSize, maxEntrySize: CACHED_ENTRY_BYTES_MAX, sizeCalculation: entryBytes });
-    this.shardMetadata = new ShardMetadata(reader.shardMetadata(), state);
-    this.usage = new UsageCounter(state);
+    this.restore(state);
+  }
+
+  /** Discards everything in memory and starts from the reader's checkpoint, for example after a snapshot was installed. */
+  restore(state: StoreState): void {
+    for (const rows of [this.#cache, this.#upserts, this.#removals, this.#checksums]) rows.clear();
+    this.#dirtyBytes = 0;
+    this.#shardMetadata = new ShardMetadata(this.#reader.shardMetadata(), state);
+    this.#usage = new UsageCounter(state);
     this.#ranges = new RangeHashes(state.ranges);
     this.#revision = state.revision;
     this.#clockMs = state.clockMs;
-    this.outcomeQueues = new OutcomeQueues(state.outcomes);
-    this.#outcomes = new RememberedOutcomes(reader, this.outcomeQueues);
+    this.#outcomeQueues = new OutcomeQueues(state.outcomes);
+    this.#outcomes = new RememberedOutcomes(this.#reader, this.#outcomeQueues);
+  }
+
+  get shardMetadata(): ShardMetadata {
+    return this.#shardMetadata;
+  }
+
+  get usage(): UsageCounter {
+    return this.#usage;
+  }
+
+  get outcomeQueues(): OutcomeQueues {
+    return this.#outcomeQueues;
   }
 
   get state(): StoreState {
@@ -238,7 +260,7 @@ export class Store implements MoveWorkspace {
     if ("value" in row) return row;
     const { size: _size, checksum: _checksum, ...head } = row;
     const stored = this.#reader.entry(row.slot, row.key);
-    if (stored === undefined) throw new Error("halo: a row without its value is in the checkpoint");
+    invariant(stored !== undefined, "a row that was read without its value is in the checkpoint");
     return { ...head, value: stored.value };
   }
 
@@ -257,6 +279,10 @@ export class Store implements MoveWorkspace {
   }
 
   put(entry: Entry, present: StoredRow | undefined): void {
+    const revision = revisionOf(entry);
+    invariant(revision <= this.#revision, "no row is newer than the store's revision");
+    invariant(present === undefined || revision >= revisionOf(present), "the revision of a row never decreases");
+    this.#assertCurrent(entry.key, present);
     // Counts the new row before it subtracts the old one. Otherwise a namespace with a single row would be deleted for
     // a moment, and get another owner.
     this.usage.added(entry, this.#owner);
@@ -272,6 +298,7 @@ export class Store implements MoveWorkspace {
 
   remove(present: StoredRow): void {
     const { slot, key } = present;
+    this.#assertCurrent(key, present);
     this.#uncount(present);
     this.#forgetUnwritten(key);
     this.#removals.set(key, slot);
@@ -308,6 +335,7 @@ export class Store implements MoveWorkspace {
    * Object identity shows whether an entry has changed: entries are replaced, never modified.
    */
   markCheckpointed(delta: CheckpointDelta): void {
+    invariant(delta.state.revision <= this.#revision, "a checkpoint is not ahead of the store");
     for (const entry of delta.upserts) {
       if (this.#upserts.get(entry.key) !== entry) continue;
       this.#forgetUnwritten(entry.key);
@@ -318,6 +346,10 @@ export class Store implements MoveWorkspace {
       this.#forgetUnwritten(key);
       this.#cache.delete(key);
     }
+    invariant(
+      (this.#upserts.size + this.#removals.size === 0) === (this.#dirtyBytes === 0),
+      "dirty bytes match the unwritten rows",
+    );
     this.#outcomes.markWritten(delta.idempotencyUpserts);
     this.shardMetadata.markClean(delta);
   }
@@ -423,6 +455,12 @@ export class Store implements MoveWorkspace {
   ): void {
     const expiresMs = this.#clockMs + IDEMPOTENCY_RETENTION_MS;
     this.#outcomes.keep({ slot, key, id, fingerprint, outcome, expiresMs, group: groupOfOwner(owner) });
+  }
+
+  /** Usage and range hashes subtract `present`, so a command must name the row that it really replaces. */
+  #assertCurrent(key: string, present: StoredRow | undefined): void {
+    const isCurrent = !this.isUnwritten(key) || this.#upserts.get(key)?.version === present?.version;
+    invariant(isCurrent && (present?.key ?? key) === key, "a change replaces the current row of its key");
   }
 
   #uncount(present: StoredRow): void {

@@ -3,6 +3,7 @@
 
 import { chargedNamespaceOf, isPinnedKey, isSystemKey } from "../../common/keys/keyspace.ts";
 import { NAMESPACES_MAX } from "../../common/keys/limits.ts";
+import { invariant } from "../raft/invariant.ts";
 import type { Entry, StoredRow, StoreState, Usage } from "./entry.ts";
 import { Shares } from "./shares.ts";
 import { accountedBytes } from "./sizes.ts";
@@ -68,6 +69,7 @@ export class UsageCounter {
     const bytes = sign * accountedBytes(entry);
     this.bytes += bytes;
     if (entry.expiresMs !== undefined) this.expiring += sign;
+    invariant(this.bytes >= 0 && this.expiring >= 0, "the shard's usage is never negative");
     const namespace = chargedNamespaceOf(entry.key);
     if (namespace === undefined) return;
     const keys = isSystemKey(entry.key) ? 0 : sign;
@@ -83,8 +85,10 @@ export class UsageCounter {
     counts.keys += keys;
     counts.bytes += bytes;
     counts.pinnedBytes += pinnedBytes;
-    // A namespace without bytes has no rows, because every row has bytes.
+    invariant(counts.keys >= 0 && counts.pinnedBytes >= 0, "a namespace's usage is never negative");
+    invariant(counts.pinnedBytes <= counts.bytes, "pinned bytes are a part of a namespace's bytes");
     if (counts.bytes > 0) return;
+    invariant(counts.keys === 0, "a namespace without bytes has no keys");
     this.#byNamespace.delete(namespace);
     this.#namespaceShares.giveBack(counts.owner);
   }

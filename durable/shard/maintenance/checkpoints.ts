@@ -5,7 +5,6 @@ import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
-import { Store } from "../../store/store.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { StandbyKeeper } from "../read-replicas/standby-keeper.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -335,11 +334,11 @@ export class Checkpoints {
   }
 
   #install({ meta, from, term }: SnapshotPart, nowMs: number): void {
-    const { core, counters, options, ports } = this.#context;
+    const { core, counters, ports } = this.#context;
     const { storage } = ports;
     storage.finishImport(meta);
     this.#end();
-    this.#context.store = new Store(storage, storage.checkpointState, options.store);
+    this.#context.store.restore(storage.checkpointState);
     this.#logBytesKept = storage.logBytes;
     core.installSnapshot(meta, { id: from, term }, nowMs);
     counters.snapshots_installed++;

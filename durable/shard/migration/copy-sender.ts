@@ -1,6 +1,7 @@
 // Sends the copy of one slot to the target: the rows while writes go on, and what is left once the slot is frozen.
 // slot-copy.ts says what to send. Platform-free.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { ImportMutation, MoveId, MoveMutation } from "../../store/slots/slot-mutation.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WritePath } from "../writes/write-path.ts";
@@ -79,6 +80,7 @@ export class MigrationSender {
    * final, and the rest is sent at once.
    */
   async freeze(isInTime: () => boolean): Promise<void> {
+    invariant(this.#steps.frozenUntilMs !== undefined, "every freeze has a deadline");
     const isLast = !this.#writes.mayChange(this.#id.slot);
     const frozen = this.#steps.ownDone({ step: "freeze", ...this.#id });
     if (!isLast) await frozen;

@@ -1,6 +1,7 @@
 // Writes and purges that found their slot about to move. They have changed nothing, and wait until the move is decided.
 // If the slot stays, they go into the log again. If it leaves, their callers are sent to the new owner. Platform-free.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { PendingWrite } from "../writes/write-queue.ts";
 
 /**
@@ -43,6 +44,7 @@ export class MoveWaiters {
       this.bytes -= write.bytes;
       return false;
     });
+    invariant(this.bytes >= 0 && (this.size > 0 || this.bytes === 0), "bytes match the writes that wait for a move");
     return taken;
   }
 

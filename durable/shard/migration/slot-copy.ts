@@ -7,6 +7,7 @@
 // Rows are sent as clients see them: a purged row is not sent, and a row that a purge has made stale is sent as stale.
 // So the target needs none of the source's purges. After a purge during the copy, all rows are checked again.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord } from "../../store/entry.ts";
@@ -169,6 +170,7 @@ export class SlotMigration {
   #take(chunk: ChunkBuilder, key: string, mayHaveGone: boolean): void {
     const row = this.#store.find(this.slot, key);
     const shown = row === undefined ? undefined : this.#store.shardMetadata.survivor(row);
+    invariant(!chunk.isFull, "a chunk stays within its limits");
     if (shown !== undefined) chunk.addRow(shown);
     else if (mayHaveGone) chunk.addRemoval(key);
   }
@@ -196,6 +198,7 @@ export class SlotMigration {
    * steps, so that the caller can let other work run.
    */
   *total(): Generator<undefined, Total> {
+    invariant(this.hasWalked, "all rows are sent before they are counted");
     let rows = 0;
     let digest = 0;
     for (const at of this.#shownHeads()) {

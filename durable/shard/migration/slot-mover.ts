@@ -21,6 +21,7 @@
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { MoveId } from "../../store/slots/slot-mutation.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
 import type { MovePort, MovesReply } from "../ports.ts";
@@ -206,10 +207,10 @@ export class SlotMover {
     this.#notBeforeMs.delete(slot);
   }
 
-  #ended({ move: { slot } }: MoveTask, leadership: number, error: BrokenOff | undefined): void {
+  #ended({ kind, move: { slot } }: MoveTask, leadership: number, error: BrokenOff | undefined): void {
     if (leadership !== this.#leadership) return;
     const { counters, driver, ports } = this.#context;
-    const kind = this.#running.get(slot);
+    invariant(this.#running.get(slot) === kind, "a slot has one task at a time");
     this.#running.delete(slot);
     const nowMs = ports.timers.now();
     if (kind === "give" && ![...this.#running.values()].includes("give")) {
@@ -310,6 +311,10 @@ export class SlotMover {
       throw error;
     }
     await steps.ownDone({ step: "out", ...id });
+    invariant(
+      !this.#context.store.shardMetadata.slots.owns(slot),
+      "the source gives up a slot before the target owns it",
+    );
     this.#context.counters.slots_given++;
     await this.#finish(steps, move);
     this.#longestPauseMs = Math.max(this.#longestPauseMs, ports.timers.now() - frozenMs);
@@ -335,6 +340,10 @@ export class SlotMover {
     const record = slots.record(move.slot);
     if (record?.state !== "moved" || record.move !== move.epoch) throw new BrokenOff();
     const { slot, attempt, revision } = record;
+    invariant(
+      attempt <= revision && revision <= store.revision,
+      "a slot leaves at a revision between its attempt and now",
+    );
     // `past`: log positions of all earlier owners. A client that has seen the target's `own` entry has also seen this
     // log up to `appliedIndex`, and the older logs up to the positions that this shard knows.
     const before = slots.past.filter(({ shard }) => shard !== move.to);

@@ -4,6 +4,7 @@
 //
 // No deadlock is possible: an attempt waits for keys of a shard only while it has none in a shard with a higher number.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { mutationBytes } from "../../store/mutations.ts";
@@ -96,6 +97,7 @@ export class CommitAttempt {
   /** Returns whether further parts are worth preparing. */
   async #latchOwn(): Promise<boolean> {
     const { own, deadlineMs } = this.#plan;
+    invariant(this.#latch === undefined, "an attempt latches its keys once");
     this.#latch = await latchPart(this.#context, own.transaction, this.#hasElse, deadlineMs);
     return this.#latch?.isFutile === false;
   }
@@ -141,6 +143,12 @@ export class CommitAttempt {
 
   async #log(transaction: TransactionMutation, votes: Votes | undefined): Promise<WriteReply | undefined> {
     const { attempt, deadlineMs } = this.#plan;
+    const mayCommit = votes !== undefined && (votes.holds || this.#hasElse);
+    invariant(
+      !mayCommit || this.#ballots.length === this.#plan.others.length,
+      "a commit has one vote from each participant",
+    );
+    invariant(!mayCommit || this.#latch !== undefined, "a coordinator holds its latch until it has decided");
     const step: DecideMutation = { kind: "decide", attempt, transaction, votes };
     if (mutationBytes(step) > BATCH_BYTES_MAX) return TOO_LARGE;
     if (this.#context.ports.timers.now() >= deadlineMs) return undefined;

@@ -4,6 +4,7 @@
 import { COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { isReadOnly, keysOf, placeOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
@@ -116,7 +117,7 @@ export class Coordinator {
       if (known !== undefined) return known;
       if (core.role !== "leader") return this.#context.notLeader();
       const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
-      if (first === undefined) throw new Error("halo: a transaction has a key");
+      invariant(first?.shard === options.shard, "the shard of the first key coordinates");
       const refusal = shardsRefusal(whole, others);
       if (refusal !== undefined) return refusal;
       // A slot that is on its way here counts as this shard's, but cannot be used yet.
@@ -155,6 +156,7 @@ export class Coordinator {
     const own = { ...plan.own, transaction: admitted.mutation };
     const attempt = new CommitAttempt(this.#context, this.#writes, this.#calls, { ...plan, own });
     const read = needsNoEntry(plan.whole) ? keysOf(plan.whole) : [];
+    invariant(!read.some((key) => this.#lockedForReading.has(key)), "one reader at a time locks a key");
     for (const key of read) this.#lockedForReading.add(key);
     try {
       const reply = await attempt.run(isParallel);

@@ -6,6 +6,7 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
+import { invariant } from "../../raft/invariant.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
 import { Shares } from "../../store/shares.ts";
@@ -137,9 +138,10 @@ export class LockQueue {
 
   /** Latches free keys. Returns the function that releases them. */
   latch(keys: readonly string[]): () => void {
+    invariant(!keys.some((key) => this.#latched.has(key)), "a key has at most one latch");
     for (const key of keys) this.#latched.set(key, this.#context.ports.timers.now());
     return () => {
-      for (const key of keys) this.#latched.delete(key);
+      for (const key of keys) invariant(this.#latched.delete(key), "a latch is released only once");
     };
   }
 
@@ -171,6 +173,7 @@ export class LockQueue {
   #end(waiter: Waiter, isFree: boolean): void {
     this.#sharesOf(waiter).giveBack(waiter.owner);
     this.bytes -= waiter.bytes ?? 0;
+    invariant(this.bytes >= 0, "the bytes of waiting requests are never negative");
     waiter.settle(isFree);
   }
 

@@ -5,6 +5,7 @@
 // at a moment in between, all keys had the returned values, and the transaction takes effect at that moment. One part
 // need not be read twice if its read lies between the two rounds. So a transaction over two shards costs one call.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { commitBranch } from "../../store/commands/transaction.ts";
 import { bytesReturned } from "../../store/sizes.ts";
@@ -49,6 +50,7 @@ export class ReadAttempt {
     const first = others.length > 1 ? [own, ...others] : [own];
     const versions = await Promise.all(first.map((part) => this.#read(part, true)));
     const last = versions.every(Boolean) && (await this.#readOthers(isParallel)) && (await this.#read(own, false));
+    invariant(!last || this.#ballots.length === others.length + 1, "a snapshot has one result from each shard");
     if (last) return replyOf(this.#context, whole, this.#ballots, last);
     return this.#refusal ?? (this.voteBytes > BATCH_BYTES_MAX ? TOO_LARGE : undefined);
   }

@@ -3,6 +3,7 @@
 
 import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { Entry, IdempotencyRecord, StoredRow } from "../entry.ts";
 import type { Outcome } from "../mutation.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slots/slot-mutation.ts";
@@ -31,7 +32,7 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotRecord | "re
       return begin(work, mutation.slot, mutation.move, mutation.to);
     case "freeze":
       // Intents do not move. The leader lets the freeze wait until the slot has none.
-      if (work.shardMetadata.transactions.locksAny((key) => slotOf(key) === mutation.slot)) return "refused";
+      if (hasIntents(work, mutation.slot)) return "refused";
       return advance(work, mutation, ["copying"], "frozen");
     case "thaw":
       return thaw(work, mutation);
@@ -94,7 +95,9 @@ function thaw({ shardMetadata }: Workspace, id: MoveId): SlotRecord | "refused" 
 
 function out(work: MoveWorkspace, id: MoveId): SlotRecord | "refused" | "done" {
   const moved = advance(work, id, ["frozen"], "moved");
-  return typeof moved === "string" ? moved : { ...moved, revision: work.revision };
+  if (typeof moved === "string") return moved;
+  invariant(!hasIntents(work, id.slot), "a slot leaves its shard without intents");
+  return { ...moved, revision: work.revision };
 }
 
 function callOff({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
@@ -138,6 +141,7 @@ export function importRows(
   // newer chunks after it.
   if (chunk <= known.chunks) return outcomeOf(work, slot, true);
   if (chunk > known.chunks + 1) return outcomeOf(work, slot, false);
+  invariant(known.base <= revision, "imported rows are not older than their import");
   let count = known.rows;
   let digest = known.digest;
   const take = (key: string): StoredRow | undefined => {
@@ -199,6 +203,10 @@ function drop({ shardMetadata }: Workspace, slot: number, move: number): SlotRec
 /** Hash of a row. It tells apart rows with the same key. The value is left out, because the version identifies it. */
 export function rowDigest({ key, version, expiresMs, extras }: Omit<Entry, "value">): number {
   return hash32(`${version} ${expiresMs ?? ""} ${extras?.staleMs ?? ""} ${extras?.purgedMs ?? ""} ${key}`);
+}
+
+function hasIntents({ shardMetadata }: Workspace, slot: number): boolean {
+  return shardMetadata.transactions.locksAny((key) => slotOf(key) === slot);
 }
 
 function isOf(known: SlotRecord, { move, attempt }: MoveId): boolean {

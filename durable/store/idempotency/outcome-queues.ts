@@ -10,6 +10,7 @@
 
 import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
 import { hash32 } from "../../../routing/hash.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { IdempotencyRecord, OutcomeQueue } from "../entry.ts";
 import { accountedRecordBytes } from "../sizes.ts";
 
@@ -130,11 +131,17 @@ export class OutcomeQueues {
   #set(queue: OutcomeQueue): void {
     const { namespace, group } = queue;
     const before = this.#queues.get(nameOf(namespace, group));
+    invariant(queue.forgotten <= queue.end, "a queue forgets only records that it has");
+    invariant(
+      queue.end >= (before?.end ?? 0) && queue.forgotten >= (before?.forgotten ?? 0),
+      "queue positions never decrease",
+    );
     const added = sizeOf(queue) - (before === undefined ? 0 : sizeOf(before));
     const bytes = (this.#bytesByNamespace.get(namespace) ?? 0) + added;
     if (bytes > 0) this.#bytesByNamespace.set(namespace, bytes);
     else this.#bytesByNamespace.delete(namespace);
     this.#bytes += added;
+    invariant(bytes >= 0 && this.#bytes >= bytes, "the bytes of idempotency records add up");
     // The same order of fields on every replica, because the state's hash is made from its JSON.
     const { end, forgotten, expiries } = queue;
     this.#queues.set(nameOf(namespace, group), { namespace, group, end, forgotten, expiries });

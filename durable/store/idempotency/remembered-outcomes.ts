@@ -1,6 +1,7 @@
 // Pure. The outcomes of mutations with idempotency keys. Newer ones are in memory until the next checkpoint, older ones
 // in the last checkpoint.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { CheckpointReader, IdempotencyRecord, RowPosition } from "../entry.ts";
 import { idempotencyRecordBytes } from "../sizes.ts";
 import type { OutcomeQueues } from "./outcome-queues.ts";
@@ -58,6 +59,7 @@ export class RememberedOutcomes {
     if (record === undefined) return;
     this.#bytes -= idempotencyRecordBytes(record);
     this.#unwritten.delete(name);
+    invariant((this.#unwritten.size === 0) === (this.#bytes === 0), "dirty bytes match the unwritten records");
   }
 }
 

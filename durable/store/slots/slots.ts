@@ -15,6 +15,7 @@
 // earlier leader.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { Entry, MetadataRecord } from "../entry.ts";
 import type { ShardPosition, SlotState } from "../mutation.ts";
 
@@ -34,6 +35,18 @@ const BITMAP_BYTES = SLOT_COUNT / 8;
 
 /** States in which this shard owns the slot. */
 const OWNED: ReadonlySet<SlotState | undefined> = new Set<SlotState>(["owned", "copying", "frozen"]);
+
+/** The transitions of the diagram above. `none`: the slot has always belonged to other shards. */
+const NEXT_STATES: Readonly<Record<SlotState | "none", readonly SlotState[]>> = {
+  none: ["importing", "dropped"],
+  owned: ["owned", "copying"],
+  copying: ["copying", "frozen", "owned"],
+  frozen: ["moved", "owned"],
+  moved: ["importing", "dropped"],
+  importing: ["importing", "sealed", "dropped"],
+  sealed: ["importing", "owned", "dropped"],
+  dropped: ["importing", "dropped"],
+};
 
 export class SlotTable {
   /**
@@ -198,6 +211,12 @@ export class SlotTable {
   }
 
   set(metadataRecord: SlotRecord): void {
+    const { slot, state, since, move, base, rows } = metadataRecord;
+    invariant(this.isBootstrapped, "the log lists the shard's slots before one of them moves");
+    invariant(NEXT_STATES[this.stateOf(slot) ?? "none"].includes(state), "a slot follows the state diagram of a move");
+    invariant(since <= move, "a slot's latest move is not older than the move that brought it");
+    invariant(base >= (this.record(slot)?.base ?? 0), "obsolete rows of a slot never become visible again");
+    invariant(rows >= 0, "the number of imported rows is never negative");
     this.changes += 1;
     this.#keep(metadataRecord);
     this.#dirty.set(metadataRecord.name, metadataRecord);
@@ -252,7 +271,7 @@ export function revisionOf({ version, extras }: Pick<Entry, "version" | "extras"
 
 export function slotBitmap(slots: Iterable<number>): Uint8Array {
   const bitmap = new Uint8Array(BITMAP_BYTES);
-  for (const slot of slots) setBit(bitmap, slot, true);
+  for (const slot of slots) bitmap[slot >> 3] = (bitmap[slot >> 3] ?? 0) | (1 << (slot & 7));
   return bitmap;
 }
 
@@ -262,9 +281,4 @@ export function isSlotBitmap(value: unknown): value is Uint8Array {
 
 export function hasSlot(bitmap: Uint8Array, slot: number): boolean {
   return ((bitmap[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0;
-}
-
-function setBit(bitmap: Uint8Array, slot: number, isSet: boolean): void {
-  const bits = bitmap[slot >> 3] ?? 0;
-  bitmap[slot >> 3] = isSet ? bits | (1 << (slot & 7)) : bits & ~(1 << (slot & 7));
 }

@@ -5,6 +5,7 @@
 
 import { INTENT_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { invariant } from "../../raft/invariant.ts";
 import { utf8Length } from "../codec/fields.ts";
 import { asArray, asString, decodeFrame, encodeFrame } from "../codec/framing.ts";
 import { entryFromWire, entryToWire } from "../codec/row-codec.ts";
@@ -96,6 +97,11 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
   // Race: the slot of a part that has ended may have moved here, where another part still has its intent.
   if (intent?.slot !== slot) return { kind: "finished", keys: [] };
   const { rows, removed, noted } = changesOf(intent, commit) ?? NO_CHANGES;
+  invariant(slots.refusal(slot) === undefined, "a slot with an intent is not frozen");
+  invariant(
+    [...rows.map(({ key }) => key), ...removed].every((key) => transactions.locks.get(key) === intent),
+    "an intent changes only keys that it has locked",
+  );
   for (const row of rows) work.put(row, work.peek(row.slot, row.key));
   for (const key of removed) {
     const present = work.peek(slotOf(key), key);

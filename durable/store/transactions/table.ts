@@ -1,6 +1,7 @@
 // Pure. The intents and commit records of one shard, all in memory. Only mutations change them (apply.ts).
 
 import { INTENTS_BYTES_MAX, INTENTS_MAX } from "../../../common/keys/limits.ts";
+import { invariant } from "../../raft/invariant.ts";
 import type { MetadataRecord } from "../entry.ts";
 import { Shares } from "../shares.ts";
 import { intentBytes } from "../sizes.ts";
@@ -72,9 +73,13 @@ export class TransactionTable {
   }
 
   set(record: TransactionRecord): void {
-    if (record.kind === "aborts") this.#aborts = record;
-    else if (record.kind === "record") this.#records.set(record.name, record);
+    if (record.kind === "aborts") {
+      invariant(record.revision >= this.abortedBefore, "an aborted attempt stays aborted");
+      this.#aborts = record;
+    } else if (record.kind === "record") this.#records.set(record.name, record);
     else {
+      invariant(!this.#intents.has(record.name), "an attempt has at most one intent in a shard");
+      invariant(!record.keys.some((key) => this.#locks.has(key)), "a key has at most one intent");
       this.#intents.set(record.name, record);
       this.#shares.take(record.owner, intentBytes(record));
       for (const key of record.keys) this.#locks.set(key, record);
@@ -82,9 +87,10 @@ export class TransactionTable {
   }
 
   deleteIntent(intent: Intent): void {
-    this.#intents.delete(intent.name);
+    invariant(this.#intents.delete(intent.name), "an intent ends only once");
     this.#shares.giveBack(intent.owner, intentBytes(intent));
-    for (const key of intent.keys) this.#locks.delete(key);
+    for (const key of intent.keys) invariant(this.#locks.delete(key), "an intent holds its locks until it ends");
+    invariant(this.#intents.size > 0 || this.#locks.size + this.bytes === 0, "locks exist only while intents do");
   }
 
   deleteRecord(id: string): void {
