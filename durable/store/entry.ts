@@ -2,7 +2,7 @@
 
 import type { KeyRange } from "../../common/keys/keyspace.ts";
 import type { Outcome, Parts, SlotState } from "./mutation.ts";
-import type { TransactionRecord } from "./transactions/marks.ts";
+import type { TransactionRecord } from "./transactions/records.ts";
 
 /** Optional attributes of an entry. An entry without any has no `extras` at all. */
 export interface EntryExtras {
@@ -46,7 +46,7 @@ export interface Entry {
   readonly extras?: EntryExtras | undefined;
 }
 
-/** An entry without its value, for scans and sweeps. */
+/** An entry without its value, for scans and garbage collection. */
 export interface EntryHead extends Omit<Entry, "value"> {
   /** Size of `Entry.value` in bytes: 0 if the value is stored in parts. */
   readonly size: number;
@@ -127,7 +127,7 @@ export interface StoreState {
 
 export type PurgeKind = "tag" | "prefix" | "namespace";
 
-/** State that the shard keeps completely in memory, because every read may need it: see marks.ts. */
+/** State that the shard keeps completely in memory, because every read may need it: see shard-metadata.ts. */
 export type MetadataRecord =
   | TransactionRecord
   | {
@@ -147,7 +147,7 @@ export type MetadataRecord =
   /** A position in the log of another shard from which a slot came here: see slots.ts. */
   | {
       readonly kind: "past";
-      /** Name of the mark: a number below PAST_SHARDS_MAX, in decimal. */
+      /** Name of the record: a number below PAST_SHARDS_MAX, in decimal. */
       readonly name: string;
       readonly shard: number;
       readonly index: number;
@@ -157,7 +157,7 @@ export type MetadataRecord =
   /** State of a slot that has taken part in a move: see slots.ts. */
   | {
       readonly kind: "slot";
-      /** Name of the mark: the slot number, in decimal. */
+      /** Name of the record: the slot number, in decimal. */
       readonly name: string;
       readonly slot: number;
       readonly state: SlotState;
@@ -172,14 +172,11 @@ export type MetadataRecord =
       readonly attempt: number;
       /** Number of the other shard that takes part in the move. */
       readonly peer: number;
-      /**
-       * Lowest revision that rows of the slot may have. Rows below it are leftovers of an earlier time, and are
-       * ignored.
-       */
+      /** Lowest revision that rows of the slot may have. Rows below it are obsolete and ignored. */
       readonly base: number;
       /**
-       * Progress of the copy: number of chunks that have arrived, number of their rows that still exist, and the sum of
-       * the digests of these rows.
+       * Progress of the import: number of chunks that have arrived, number of their rows that still exist, and the sum
+       * of the digests of these rows.
        */
       readonly chunks: number;
       readonly rows: number;

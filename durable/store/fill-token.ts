@@ -1,6 +1,6 @@
-// Pure. The token of a right to load a value. It says at which revision of the shard the right was granted. So every
-// replica can decide whether the key has changed since, although only the leader knows the rights. It also says in which
-// term, so that a leader recognises the rights that it has granted itself.
+// Pure. The token of a fill lease. It contains the revision at which the lease was granted. So every replica can tell
+// whether the key has changed since, although only the leader knows the leases. It also contains the term, so that a
+// leader recognizes its own leases.
 //
 //   revision modulo 2^39 │ term modulo 32 │ serial number, from 1 to 511            53 bits: exact in JSON
 //
@@ -12,12 +12,12 @@ const TERMS = 32;
 const REVISIONS = 2 ** 39;
 
 export interface FillOrigin {
-  /** Number of changes that the shard had seen when it granted the right. */
+  /** Number of changes that the shard had seen when it granted the lease. */
   readonly revision: number;
   readonly term: number;
 }
 
-/** `serial`: tells apart the rights that were granted at the same revision. */
+/** `serial`: tells apart the leases that were granted at the same revision. */
 export function fillToken({ revision, term }: FillOrigin, serial: number): number {
   return ((revision % REVISIONS) * TERMS + (term % TERMS)) * SERIALS + 1 + (serial % (SERIALS - 1));
 }
@@ -31,7 +31,7 @@ export function fillRevision(token: number, current: number): number {
   return current - (age < 0 ? age + REVISIONS : age);
 }
 
-/** Whether the token may be from this term. False: another leader has granted the right. */
+/** Whether the token may be from this term. False: another leader has granted the lease. */
 export function isOfTerm(token: number, term: number): boolean {
   return Math.floor(token / SERIALS) % TERMS === term % TERMS;
 }

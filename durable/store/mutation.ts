@@ -3,7 +3,7 @@
 // All keys are stored keys (keyspace.ts), which contain the namespace.
 
 import type { Conditions } from "../../common/keys/conditions.ts";
-import type { CommitRecord } from "./transactions/marks.ts";
+import type { CommitRecord } from "./transactions/records.ts";
 
 /**
  * Makes retries safe: the outcome of the first application is remembered under (key, id), and returned to each
@@ -51,7 +51,7 @@ export type PurgeScope =
 /** State of a slot in one shard: see slots.ts. */
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";
 
-/** A place in the log of another shard. */
+/** A position in the log of another shard. */
 export interface ShardPosition {
   readonly shard: number;
   readonly index: number;
@@ -82,8 +82,8 @@ export type StepOutcome =
   /** `keys`: those that were locked until now, and may have changed. */
   | { readonly kind: "finished"; readonly keys: readonly string[] }
   /**
-   * Nothing was changed: a key is locked, there is no room for an intent, the attempt was aborted, or the log entry has
-   * reached ENTRY_READ_BYTES_MAX. Try again.
+   * Nothing was changed: a key is locked, there is no capacity for an intent, the attempt was aborted, or the log entry
+   * has reached ENTRY_READ_BYTES_MAX. Try again.
    */
   | { readonly kind: "conflict" };
 
@@ -109,7 +109,7 @@ export type Outcome =
       readonly created: boolean;
       readonly expiresMs?: number | undefined;
     }
-  /** `existed`: whether the caller still had the right to load. */
+  /** `existed`: whether the caller still held the fill lease. */
   | { readonly kind: "fill_released"; readonly existed: boolean }
   /** Result of a rate limit. If `isAllowed` is false, nothing was changed. */
   | {
@@ -165,11 +165,11 @@ export type Outcome =
   /** The value is, or would become, too large for this operation. */
   | { readonly kind: "too_large"; readonly bytes: number }
   /**
-   * The loaded value was not stored: the right to load it has ended, or the key was written, deleted or purged since it
-   * was granted.
+   * The loaded value was not stored: its fill lease has ended, or the key was written, deleted or purged since it was
+   * granted.
    */
   | { readonly kind: "fill_refused"; readonly version?: number | undefined }
-  /** The shard's table of purges or namespaces has no room, or the caller has used up its share. */
+  /** The shard's table of purges or namespaces has no capacity, or the caller has used up its share. */
   | { readonly kind: "table_full" }
   /** A part of the upload is missing, or its size is wrong. */
   | { readonly kind: "incomplete_upload" }

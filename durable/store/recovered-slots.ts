@@ -1,11 +1,11 @@
-// Pure. A shard's slots across a recovery: what its copy claims, and how it adopts the owners that routing/topology/recovery.ts has
-// chosen from the claims of all shards.
+// Pure. A shard's slots across a recovery: what its standby claims, and how it adopts the owners that
+// routing/topology/recovery.ts has chosen from the claims of all shards.
 
 import { SLOT_COUNT, slotOf } from "../../routing/slots.ts";
 import type { SlotClaim } from "../../routing/topology/recovery.ts";
 import { blankSlot } from "./commands/moves.ts";
 import type { MetadataRecord } from "./entry.ts";
-import { isOfSlots, type SlotRecord, SlotTable, slotBitmap } from "./slots/slots.ts";
+import { isSlotMetadata, type SlotRecord, SlotTable, slotBitmap } from "./slots/slots.ts";
 
 /** `firstSlots`: the slots that the cluster's first topology gave the shard. They count until it takes part in a move. */
 export function slotClaims(
@@ -27,13 +27,13 @@ export interface Adoption {
   readonly slots: readonly number[];
   /** Epoch with which the shard records every slot. Requests for all shards are refused with an earlier one. */
   readonly epoch: number;
-  /** The shard's first revision in the new era. */
+  /** The shard's first revision in the new incarnation. */
   readonly revision: number;
 }
 
 /**
- * The marks of a shard that owns exactly `slots`, and takes part in no move. Housekeeping deletes the rows of all other
- * slots. Their open transactions end here, because no request for these slots reaches this shard any more.
+ * The metadata of a shard that owns exactly `slots`, and takes part in no move. Garbage collection deletes the rows of
+ * all other slots. Their open transactions end here, because no request for these slots reaches this shard any more.
  */
 export function withAdoptedSlots(
   shardMetadata: readonly MetadataRecord[],
@@ -44,14 +44,14 @@ export function withAdoptedSlots(
   const records = allSlots().map((slot): SlotRecord => {
     const { state, base = 0, revision: arrivedAt = 0 } = table.record(slot) ?? {};
     if (!owned.has(slot)) return { ...blankSlot(slot), state: "dropped", move: epoch };
-    // The rows of an unfinished or abandoned copy may be of any age, so they are ignored.
+    // The rows of an unfinished or abandoned import may be of any age, so they are ignored.
     const isPartial = state === "importing" || state === "dropped";
     const rows = { base: isPartial ? revision : base, revision: state === "sealed" ? revision : arrivedAt };
     return { ...blankSlot(slot), state: "owned", since: epoch, move: epoch, ...rows };
   });
-  const kept = shardMetadata.filter((metadataRecord) => {
-    if (metadataRecord.kind === "intent") return metadataRecord.keys.every((key) => owned.has(slotOf(key)));
-    return metadataRecord.kind === "record" ? owned.has(metadataRecord.slot) : !isOfSlots(metadataRecord);
+  const kept = shardMetadata.filter((record) => {
+    if (record.kind === "intent") return record.keys.every((key) => owned.has(slotOf(key)));
+    return record.kind === "record" ? owned.has(record.slot) : !isSlotMetadata(record);
   });
   return [{ kind: "bootstrap", name: "", slots: slotBitmap(slots) }, ...records, ...kept];
 }

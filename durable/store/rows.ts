@@ -6,8 +6,8 @@ import type { CheckpointReader, Entry, EntryHead, RowPosition } from "./entry.ts
 import type { Store } from "./store.ts";
 
 /**
- * Number of rows read with one statement. With more, rows would often be read in vain. With fewer, more statements
- * would be needed.
+ * Number of rows read with one statement. A larger page often reads unneeded rows, and a smaller one needs more
+ * statements.
  */
 const FETCH_ROWS = 256;
 
@@ -68,19 +68,19 @@ function* prefixOfTable({ reader, slots, namespace, prefix, start }: RowScan): G
   for (const slot of slots) {
     if (slot < start.slot) continue;
     for (const range of rangesOf(namespace, prefix)) {
-      let from: string | undefined = slot === start.slot ? later(range.from, after(start.key)) : range.from;
+      let from: string | undefined = slot === start.slot ? later(range.from, keyAfter(start.key)) : range.from;
       while (from !== undefined) {
         const heads: readonly EntryHead[] = reader.heads(slot, { from, to: range.to }, FETCH_ROWS);
         yield* heads;
         const last: EntryHead | undefined = heads.length < FETCH_ROWS ? undefined : heads.at(-1);
-        from = last === undefined ? undefined : after(last.key);
+        from = last === undefined ? undefined : keyAfter(last.key);
       }
     }
   }
 }
 
 /** The smallest key that sorts after `key`. */
-function after(key: string): string {
+export function keyAfter(key: string): string {
   return `${key}\u0000`;
 }
 

@@ -1,8 +1,9 @@
 // Pure. Divides a table among callers, so that no caller can fill it.
 //
-// A caller with limited rights may use at most as much of the table as stays free. So a single caller gets half of the
-// table, and two callers get a third each. A new caller always finds room (Choudhury and Hahne, "Dynamic Queue Length
-// Thresholds for Shared-Memory Packet Switches", 1998, with α = 1). The last eighth is reserved for administrators.
+// A caller with limited permissions may use at most as much of the table as stays free. So a single caller gets half of
+// the table, and two callers get a third each. A new caller always finds capacity (Choudhury and Hahne, "Dynamic Queue
+// Length Thresholds for Shared-Memory Packet Switches", 1998, with α = 1). The last eighth is reserved for
+// administrators.
 
 import { invariant } from "../raft/invariant.ts";
 

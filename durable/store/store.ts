@@ -16,7 +16,7 @@ import { invariant } from "../raft/invariant.ts";
 import { encodeMetadataRecord } from "./codec/entry-codec.ts";
 import { rowChecksum } from "./codec/row-checksum.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
-import { callerOf, change, isPassing, type PartStep, slotsRefusal } from "./commands/change.ts";
+import { callerOf, change, isRetryable, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
 import { reclaim } from "./commands/reclaim.ts";
 import { aliveAt } from "./commands/target.ts";
@@ -31,7 +31,7 @@ import type {
 } from "./entry.ts";
 import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
 import { RememberedOutcomes } from "./idempotency/remembered-outcomes.ts";
-import { mayConcern, ShardMetadata } from "./marks.ts";
+import { mayConcern, ShardMetadata } from "./shard-metadata.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
 import type { ImportMutation } from "./slots/slot-mutation.ts";
@@ -165,7 +165,7 @@ export class Store implements MoveWorkspace {
     return this.#clockMs;
   }
 
-  /** Number of entries, removals, outcomes and marks that the next checkpoint will write. */
+  /** Number of entries, removals, outcomes and metadata records that the next checkpoint will write. */
   get dirtyKeys(): number {
     return this.#upserts.size + this.#removals.size + this.#outcomes.dirty + this.shardMetadata.dirty;
   }
@@ -215,7 +215,7 @@ export class Store implements MoveWorkspace {
     return entry === undefined ? undefined : aliveAt(this, entry, Math.max(nowMs, this.#clockMs));
   }
 
-  // --- rows in order, for scans and sweeps ---
+  // --- rows in order, for scans and garbage collection ---
 
   /** Entries written, and positions of keys removed, since the last checkpoint. */
   get unwritten(): { readonly upserts: Iterable<Entry>; readonly removals: Iterable<RowPosition> } {
@@ -266,7 +266,7 @@ export class Store implements MoveWorkspace {
 
   sizeOf(slot: number, key: string): number | undefined {
     const row = this.peek(slot, key);
-    return row !== undefined && this.shardMetadata.slots.isOfPresent(row) ? valueSize(row) : undefined;
+    return row !== undefined && this.shardMetadata.slots.isCurrentRow(row) ? valueSize(row) : undefined;
   }
 
   hasCapacityFor(key: string): boolean {
@@ -405,7 +405,7 @@ export class Store implements MoveWorkspace {
       return answerOf(known, idempotency);
     }
     const outcome = change(this, mutation, step);
-    if (!isPassing(outcome)) this.#remember(mutation, idempotency, outcome);
+    if (!isRetryable(outcome)) this.#remember(mutation, idempotency, outcome);
     return outcome;
   }
 
@@ -431,8 +431,8 @@ export class Store implements MoveWorkspace {
 
   /**
    * Applies a purge, or refuses it while a slot is frozen. Race: the slot's rows have been copied, and the move may be
-   * decided at any moment. The copy would not reflect this purge. The caller repeats the purge after the move, and also
-   * purges the new owner.
+   * decided at any moment. The migrated rows would not reflect this purge. The caller repeats the purge after the move,
+   * and also purges the new owner.
    */
   #purge({ scope, isSoft, owner }: PurgeMutation): Outcome {
     if (this.shardMetadata.slots.hasFrozen) return { kind: "moving" };
@@ -444,7 +444,7 @@ export class Store implements MoveWorkspace {
   }
 
   #import(mutation: ImportMutation): Outcome {
-    // Remembered outcomes are valid even if this copy is given up, because the source did apply these mutations.
+    // Remembered outcomes are valid even if this import is abandoned, because the source did apply these mutations.
     return importRows(this, mutation, (record) => this.#outcomes.keep(record));
   }
 

@@ -2,7 +2,7 @@
 // the store, which it can discard as a whole.
 
 import type { Entry, StoredRow } from "./entry.ts";
-import type { ShardMetadata } from "./marks.ts";
+import type { ShardMetadata } from "./shard-metadata.ts";
 import { valueSize } from "./sizes.ts";
 
 export interface Workspace {

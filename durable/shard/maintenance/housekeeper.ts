@@ -329,7 +329,7 @@ export class Housekeeper {
 
   #isDead(row: EntryHead, clockMs: number, pass: Pass): boolean {
     const { shardMetadata } = this.#context.store;
-    if (shardMetadata.slots.isOfPresent(row)) {
+    if (shardMetadata.slots.isCurrentRow(row)) {
       // Rows of a slot that is arriving or about to leave belong to the copy, so they stay. Rows of a slot that has
       // left are dead.
       const stays = shardMetadata.slots.isArriving(row.slot) || shardMetadata.slots.stateOf(row.slot) === "frozen";

@@ -114,6 +114,7 @@ export class MigrationSender {
    * send.
    */
   async #total(isInTime: () => boolean): Promise<Total | undefined> {
+    invariant(this.#copy.hasWalked && this.#copy.changed === 0, "all rows are sent before the slot is sealed");
     const walk = this.#copy.total();
     for (let at = walk.next(); ; at = walk.next()) {
       if (at.done === true) return this.#copy.changed === 0 ? at.value : undefined;

@@ -198,7 +198,6 @@ export class SlotMigration {
    * steps, so that the caller can let other work run.
    */
   *total(): Generator<undefined, Total> {
-    invariant(this.hasWalked, "all rows are sent before they are counted");
     let rows = 0;
     let digest = 0;
     for (const at of this.#shownHeads()) {

@@ -107,7 +107,7 @@ export class FillLeases {
 
   #isInForce({ slot, key, tags, token, untilMs }: FillLease, clockMs: number): boolean {
     const { shardMetadata, revision } = this.#leader.store;
-    return clockMs < untilMs && shardMetadata.isLoadedInTime({ slot, key }, tags, fillRevision(token, revision));
+    return clockMs < untilMs && shardMetadata.isFillValid({ slot, key }, tags, fillRevision(token, revision));
   }
 
   #hasCapacity(wish: Omit<FillLease, "token">, clockMs: number): boolean {

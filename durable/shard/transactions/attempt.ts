@@ -9,7 +9,7 @@ import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import { bytesReturned } from "../../store/sizes.ts";
-import type { Attempt } from "../../store/transactions/marks.ts";
+import type { Attempt } from "../../store/transactions/records.ts";
 import type { DecideMutation, Votes } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";

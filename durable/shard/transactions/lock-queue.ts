@@ -11,7 +11,7 @@ import { aliveAt } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
 import { Shares } from "../../store/shares.ts";
 import type { Store } from "../../store/store.ts";
-import type { Intent } from "../../store/transactions/marks.ts";
+import type { Intent } from "../../store/transactions/records.ts";
 import type { Changes } from "../../store/workspace.ts";
 
 /** Maximum number of writers that wait, and of readers. Their bytes count towards the write queue's limit. */

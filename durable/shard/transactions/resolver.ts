@@ -5,7 +5,7 @@
 import { COMMIT_RECORDS_MAX, INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import { changesOf } from "../../store/transactions/apply.ts";
-import type { CommitRecord, Intent } from "../../store/transactions/marks.ts";
+import type { CommitRecord, Intent } from "../../store/transactions/records.ts";
 import type { FinishMutation } from "../../store/transactions/steps.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
 import type { ReplicaContext } from "../replica-context.ts";

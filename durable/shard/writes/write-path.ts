@@ -438,6 +438,6 @@ function isClients(mutation: Mutation): mutation is KeyMutation {
 function concerns(mutation: Mutation, slot: number): boolean {
   if (mutation.kind === "reclaim") return mutation.rows.some((row) => row.slot === slot);
   if (isClients(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
-  const isOfSlots = mutation.kind === "move" || mutation.kind === "import";
-  return isOfSlots ? mutation.slot === slot : true;
+  const isSlotMetadata = mutation.kind === "move" || mutation.kind === "import";
+  return isSlotMetadata ? mutation.slot === slot : true;
 }

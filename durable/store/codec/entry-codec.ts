@@ -3,7 +3,7 @@
 import type { EntryExtras, MetadataRecord, PurgeKind } from "../entry.ts";
 import type { SlotState } from "../mutation.ts";
 import { isSlotBitmap } from "../slots/slots.ts";
-import { RECORD_FIELDS } from "../transactions/mark-fields.ts";
+import { RECORD_FIELDS } from "../transactions/record-fields.ts";
 import { optional } from "./fields.ts";
 import {
   asArray,

@@ -8,7 +8,7 @@
 import { COMMIT_RECORDS_MAX } from "../../../common/keys/limits.ts";
 import type { ShardPosition } from "../mutation.ts";
 import type { ImportMutation, MoveMutation, SlotMutation } from "../slots/slot-mutation.ts";
-import { PAIR_BYTES, RECORD_FIELDS } from "../transactions/mark-fields.ts";
+import { PAIR_BYTES, RECORD_FIELDS } from "../transactions/record-fields.ts";
 import { asSlotBitmap } from "./entry-codec.ts";
 import { listOf } from "./fields.ts";
 import { asArray, asCount, asString, refuseNewerFields, unknownKind, type Wire } from "./framing.ts";

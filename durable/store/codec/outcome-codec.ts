@@ -1,7 +1,7 @@
 // Pure. Encodes outcomes as `[number of the kind, …fields]`. Idempotency records store them.
 
 import type { Outcome, ReturnedValue, ShardPosition, StepOutcome } from "../mutation.ts";
-import { PAIR_BYTES } from "../transactions/mark-fields.ts";
+import { PAIR_BYTES } from "../transactions/record-fields.ts";
 import { slotStateFromWire, slotStateToWire } from "./entry-codec.ts";
 import { count, listOf, optional, Row } from "./fields.ts";
 import {

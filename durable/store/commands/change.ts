@@ -1,7 +1,7 @@
 // Pure. What the store checks around every command: that its slots are here, and that its keys are not locked.
 
 import type { Mutation, Outcome } from "../command.ts";
-import type { ShardMetadata } from "../marks.ts";
+import type { ShardMetadata } from "../shard-metadata.ts";
 import { decide, prepare } from "../transactions/apply.ts";
 import type { DecideMutation, PrepareMutation } from "../transactions/steps.ts";
 import type { Workspace } from "../workspace.ts";
@@ -22,7 +22,7 @@ export function slotsRefusal({ slots }: ShardMetadata, mutation: KeyMutation): "
 /** Applies the mutation, or the step that contains it, unless an intent locks one of its keys. */
 export function change(work: Workspace, mutation: KeyMutation, step: PartStep | undefined): Outcome {
   const { locks } = work.shardMetadata.transactions;
-  // Such a decision only reports the failed comparison of another shard, and uses no key.
+  // A decision like this only reports the failed comparison of another shard, and uses no key.
   const isReport = step?.kind === "decide" && step.votes?.holds === false && step.transaction.onFailure.length === 0;
   if (locks.size > 0 && !isReport && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
   if (step !== undefined) return step.kind === "prepare" ? prepare(work, step) : decide(work, step);
@@ -42,7 +42,7 @@ export function callerOf({ transactions }: ShardMetadata, mutation: Mutation): s
  * Whether the outcome asks the caller to try again. Such an outcome is not remembered. Otherwise every retry would get
  * it again.
  */
-export function isPassing(outcome: Outcome): boolean {
-  if (outcome.kind === "transaction_failed") return isPassing(outcome.outcome);
+export function isRetryable(outcome: Outcome): boolean {
+  if (outcome.kind === "transaction_failed") return isRetryable(outcome.outcome);
   return outcome.kind === "table_full" || outcome.kind === "incomplete_upload" || outcome.kind === "conflict";
 }

@@ -146,7 +146,7 @@ export function importRows(
   let digest = known.digest;
   const take = (key: string): StoredRow | undefined => {
     const present = work.peek(slot, key);
-    if (present === undefined || !shardMetadata.slots.isOfPresent(present)) return present;
+    if (present === undefined || !shardMetadata.slots.isCurrentRow(present)) return present;
     count -= 1;
     digest = (digest - rowDigest(present)) >>> 0;
     return present;
@@ -181,8 +181,8 @@ function own(
   for (const record of records) work.shardMetadata.transactions.set(record);
   work.raiseTo(revision);
   work.shardMetadata.slots.notePast(past, id.move);
-  // Values that are being loaded under rights of the source are refused, because its purges are not known here. This
-  // revision is above all those of the source.
+  // Values that are being loaded under fill leases of the source are refused, because its purges are not known here.
+  // This revision is above all those of the source.
   return { ...owned, since: id.move, revision: work.nextVersion() };
 }
 

@@ -25,12 +25,12 @@ export interface PutMutation extends MutationHeader, Lifetime {
   readonly metadata?: string | undefined;
   readonly tags?: readonly string[] | undefined;
   /**
-   * Token of the right under which the value was loaded (fill-token.ts). The put is refused if the key has changed since.
-   * Absent: the value was not loaded for a fill.
+   * Token of the fill lease under which the value was loaded (fill-token.ts). The put is refused if the key has changed
+   * since. Absent: the value was not loaded for a fill.
    */
   readonly fillToken?: number | undefined;
   /**
-   * Tags of the value that the loaded one replaces. The leader that granted the right adds them. Absent: another leader
+   * Tags of the value that the loaded one replaces. The leader that granted the lease adds them. Absent: another leader
    * granted it.
    */
   readonly replacedTags?: readonly string[] | undefined;
@@ -99,13 +99,13 @@ function apply(work: Workspace, mutation: PutMutation): Outcome {
   return { kind: "stored", version: entry.version, created: current === undefined, expiresMs, previous };
 }
 
-/** Refuses a loaded value if its key was written, deleted or purged since the right to load it was granted. */
+/** Refuses a loaded value if its key was written, deleted or purged since its fill lease was granted. */
 function fillRefusal(work: Workspace, mutation: PutMutation, current: StoredRow | undefined): Outcome | undefined {
   const { tags = [], fillToken, replacedTags } = mutation;
   if (fillToken === undefined) return undefined;
   // Counts purges by tags of the old value, too: for the caller of the purge, they have purged this key.
   const allTags = replacedTags === undefined ? undefined : [...tags, ...replacedTags];
-  if (work.shardMetadata.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
+  if (work.shardMetadata.isFillValid(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
   return { kind: "fill_refused", version: current?.version };
 }
 

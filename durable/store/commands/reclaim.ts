@@ -50,7 +50,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
  */
 function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   const { slots } = work.shardMetadata;
-  if (!slots.isOfPresent(row)) return true;
+  if (!slots.isCurrentRow(row)) return true;
   // The target counts the rows of an arriving slot until the move is decided, so they must stay.
   if (slots.isArriving(row.slot)) return false;
   if (!slots.owns(row.slot)) return true;

@@ -1,5 +1,5 @@
-// Pure. Gives back the right to load a value before it ends by itself. The leader forgets the right (fill-leases.ts). This
-// mutation reaches the log only if its outcome must be remembered, and it changes nothing.
+// Pure. Releases a fill lease before it expires. The leader forgets the lease (fill-leases.ts). This mutation reaches
+// the log only if its outcome must be remembered, and it changes nothing.
 
 import { count, Row } from "../codec/fields.ts";
 import { fillRevision } from "../fill-token.ts";
@@ -7,7 +7,7 @@ import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, NO_PROBLEM, NONE } from "./command.ts";
 
-/** Ends the right with this token early, so that another caller can load the value. */
+/** Ends the fill lease with this token early, so that another caller can load the value. */
 export interface ReleaseFillMutation extends MutationHeader {
   readonly kind: "release_fill";
   readonly token: number;
@@ -27,5 +27,5 @@ export const releaseFill: Command<ReleaseFillMutation> = {
 
 function apply({ shardMetadata, revision }: Workspace, mutation: ReleaseFillMutation): Outcome {
   const since = fillRevision(mutation.token, revision);
-  return { kind: "fill_released", existed: shardMetadata.isLoadedInTime(mutation, undefined, since) };
+  return { kind: "fill_released", existed: shardMetadata.isFillValid(mutation, undefined, since) };
 }

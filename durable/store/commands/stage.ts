@@ -57,6 +57,7 @@ function apply(work: Workspace, { slot, key, upload, part, value }: StageMutatio
     createdMs: nowMs,
     modifiedMs: nowMs,
   };
-  work.put(entry, undefined);
+  // An obsolete row of this part may remain from an earlier time in which this shard owned the slot.
+  work.put(entry, work.peek(slot, stored));
   return { kind: "staged" };
 }

@@ -42,7 +42,7 @@ export function refusalOf(
   return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
 }
 
-/** The outcome if there is no room for a new row. `present`: the row that the new one replaces. */
+/** The outcome if there is no capacity for a new row. `present`: the row that the new one replaces. */
 export function capacityRefusal(work: Workspace, key: string, present: StoredRow | undefined): Outcome | undefined {
   return present !== undefined || work.hasCapacityFor(key) ? undefined : { kind: "table_full" };
 }

@@ -28,7 +28,7 @@ const BLOCKS_MIN = 1 << 5;
 const BLOCKS_MAX = 1 << 15;
 export const SKETCH_BYTES_MAX = BLOCKS_MAX * WORDS_PER_BLOCK * Int32Array.BYTES_PER_ELEMENT;
 
-/** Number of keys for which a block has room: four counters in each row for each key. */
+/** Number of keys for which a block has capacity: four counters in each row for each key. */
 const KEYS_PER_BLOCK = COUNTERS_PER_ROW / 4;
 
 /** Number of accesses, for each block, after which all counters age: ten for each key, as in the paper. */

@@ -1,6 +1,6 @@
-// Pure. Chooses the rows to evict: those with the fewest uses for their size. A sweep passes over all rows in small
-// groups, and only the worst rows of each group are evicted. No list of keys is needed: the sketch estimates how often
-// each key is used, and versions tell which row is older.
+// Pure. Chooses the rows to evict: those with the fewest uses for their size. An eviction scan passes over all rows in
+// small groups, and only the worst rows of each group are evicted. No list of keys is needed: the sketch estimates how
+// often each key is used, and versions tell which row is older.
 //
 //   priority = estimated accesses / size ^ SIZE_EXPONENT      (GDSF, Cherkasova 1998, with less weight for the size)
 

@@ -65,7 +65,7 @@ export class OutcomeQueues {
     return this.#bytesByNamespace.get(namespace) ?? 0;
   }
 
-  /** Appends a record to its queue, and returns it with its place there. */
+  /** Appends a record to its queue, and returns it with its position there. */
   add(record: Omit<IdempotencyRecord, "sequence" | "isShared">): IdempotencyRecord {
     const { key, group, expiresMs } = record;
     const own = chargedNamespaceOf(key);
@@ -86,7 +86,7 @@ export class OutcomeQueues {
     return { ...record, sequence: end, isShared: namespace === undefined || undefined };
   }
 
-  /** Whether the record has expired, or has given way to others. */
+  /** Whether the record has expired, or was dropped to free space for others. */
   isForgotten({ key, group, isShared, sequence, expiresMs }: IdempotencyRecord, clockMs: number): boolean {
     const queue = this.#queues.get(nameOf(isShared === true ? undefined : chargedNamespaceOf(key), group));
     return expiresMs <= clockMs || sequence <= (queue?.forgotten ?? 0);
@@ -110,7 +110,8 @@ export class OutcomeQueues {
   trim(bytesMax: number, namespace?: string): void {
     const queues = this.all().filter((queue) => namespace === undefined || queue.namespace === namespace);
     const groups = Array.from({ length: OUTCOME_GROUPS }, (_, group) => queues.filter((one) => one.group === group));
-    // Callers come first. Otherwise a caller could hide its records in many namespaces.
+    // Divides the bytes among callers first, then among namespaces. Otherwise a caller could hide its records in many
+    // namespaces.
     const groupBytesMax = levelOf(groups.map(outcomeBytesOf), bytesMax);
     for (const own of groups) {
       const queueBytesMax = Math.max(1, levelOf(own.map(sizeOf), groupBytesMax));

@@ -2,7 +2,7 @@
 
 import type { Entry, IdempotencyRecord } from "../entry.ts";
 import type { ShardPosition } from "../mutation.ts";
-import type { CommitRecord } from "../transactions/marks.ts";
+import type { CommitRecord } from "../transactions/records.ts";
 
 /** Records the slots that the shard owns before its first move. Only the first such mutation has an effect. */
 export interface BootstrapSlotsMutation {

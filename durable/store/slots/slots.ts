@@ -11,8 +11,8 @@
 //                  dropped ◀──────── drop ───────┴──────────────────┘
 //
 // The source's log numbers the attempts in ascending order. So when the target sees a new attempt, the source can no
-// longer decide an older one. The target may then discard an older copy, even a sealed one, and refuse late steps of an
-// earlier leader.
+// longer decide an older one. The target may then discard an older import, even a sealed one, and refuse late steps of
+// an earlier leader.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
@@ -55,21 +55,21 @@ export class SlotTable {
    */
   #bootstrap: Uint8Array | undefined;
   readonly #records = new Map<number, SlotRecord>();
-  /** Positions in other shards' logs, by name of the mark. */
+  /** Positions in other shards' logs, by name of the record. */
   readonly #past = new Map<string, SlotHistoryRecord>();
-  #pastPlaces = NO_PAST;
+  #pastPositions = NO_PAST;
   readonly #dirty = new Map<string, BootstrapRecord | SlotRecord | SlotHistoryRecord>();
   #frozen = 0;
   /** Number of changed records since this table was created. */
   changes = 0;
 
   constructor(shardMetadata: readonly MetadataRecord[]) {
-    for (const metadataRecord of shardMetadata) {
-      if (metadataRecord.kind === "bootstrap") this.#bootstrap = metadataRecord.slots;
-      if (metadataRecord.kind === "slot") this.#keep(metadataRecord);
-      if (metadataRecord.kind === "past") this.#past.set(metadataRecord.name, metadataRecord);
+    for (const record of shardMetadata) {
+      if (record.kind === "bootstrap") this.#bootstrap = record.slots;
+      if (record.kind === "slot") this.#keep(record);
+      if (record.kind === "past") this.#past.set(record.name, record);
     }
-    this.#pastPlaces = [...this.#past.values()];
+    this.#pastPositions = [...this.#past.values()];
   }
 
   /**
@@ -86,7 +86,7 @@ export class SlotTable {
 
   /**
    * Whether a slot is frozen: no more writes of it are applied here, and its move is not decided yet. Purges must wait,
-   * because the copy would not reflect them.
+   * because the migrated rows would not reflect them.
    */
   get hasFrozen(): boolean {
     return this.#frozen > 0;
@@ -157,18 +157,18 @@ export class SlotTable {
   }
 
   /**
-   * Whether the row belongs to the slot as it is now. If false, the row is left over from an earlier time in which the
-   * slot was here, or from an abandoned copy.
+   * Whether the row is current. An obsolete row remains from an earlier time in which this shard owned the slot, or
+   * from an abandoned import.
    */
-  isOfPresent(row: Pick<Entry, "slot" | "version" | "extras">): boolean {
+  isCurrentRow(row: Pick<Entry, "slot" | "version" | "extras">): boolean {
     if (this.#records.size === 0) return true;
     const base = this.#records.get(row.slot)?.base;
     return base === undefined || revisionOf(row) >= base;
   }
 
   /**
-   * Revision at which the oldest copy began that is still arriving. The rows of this copy cannot be swept yet, so later
-   * purges must be remembered.
+   * Revision at which the oldest unfinished import began. Garbage collection skips its rows, so later purges must be
+   * remembered.
    */
   get importsSince(): number {
     let since = Number.POSITIVE_INFINITY;
@@ -182,44 +182,42 @@ export class SlotTable {
    * until another slot arrives.
    */
   get past(): readonly ShardPosition[] {
-    return this.#pastPlaces;
+    return this.#pastPositions;
   }
 
   /** Notes the positions that came with a slot. `move`: epoch of its move. */
   notePast(past: readonly ShardPosition[], move: number): void {
     for (const { shard, index } of past) {
-      const shardMetadata = [...this.#past.values()];
-      const known = shardMetadata.find((metadataRecord) => metadataRecord.shard === shard);
+      const positions = [...this.#past.values()];
+      const known = positions.find((record) => record.shard === shard);
       if (known !== undefined && known.index >= index) continue;
-      const name = known?.name ?? this.#pastName(shardMetadata);
-      const metadataRecord: SlotHistoryRecord = { kind: "past", name, shard, index, move };
-      this.#past.set(name, metadataRecord);
-      this.#dirty.set(`past ${name}`, metadataRecord);
+      const name = known?.name ?? this.#pastName(positions);
+      const record: SlotHistoryRecord = { kind: "past", name, shard, index, move };
+      this.#past.set(name, record);
+      this.#dirty.set(`past ${name}`, record);
     }
-    this.#pastPlaces = [...this.#past.values()];
+    this.#pastPositions = [...this.#past.values()];
   }
 
-  #pastName(shardMetadata: readonly SlotHistoryRecord[]): string {
-    if (shardMetadata.length < PAST_SHARDS_MAX) return String(shardMetadata.length);
+  #pastName(positions: readonly SlotHistoryRecord[]): string {
+    if (positions.length < PAST_SHARDS_MAX) return String(positions.length);
     // Replaces the position of the oldest move. The choice depends only on data that is equal on all replicas, so that
     // all of them forget the same position.
-    return shardMetadata.reduce((oldest, metadataRecord) =>
-      metadataRecord.move < oldest.move || (metadataRecord.move === oldest.move && metadataRecord.shard < oldest.shard)
-        ? metadataRecord
-        : oldest,
+    return positions.reduce((oldest, record) =>
+      record.move < oldest.move || (record.move === oldest.move && record.shard < oldest.shard) ? record : oldest,
     ).name;
   }
 
-  set(metadataRecord: SlotRecord): void {
-    const { slot, state, since, move, base, rows } = metadataRecord;
+  set(record: SlotRecord): void {
+    const { slot, state, since, move, base, rows } = record;
     invariant(this.isBootstrapped, "the log lists the shard's slots before one of them moves");
     invariant(NEXT_STATES[this.stateOf(slot) ?? "none"].includes(state), "a slot follows the state diagram of a move");
     invariant(since <= move, "a slot's latest move is not older than the move that brought it");
     invariant(base >= (this.record(slot)?.base ?? 0), "obsolete rows of a slot never become visible again");
     invariant(rows >= 0, "the number of imported rows is never negative");
     this.changes += 1;
-    this.#keep(metadataRecord);
-    this.#dirty.set(metadataRecord.name, metadataRecord);
+    this.#keep(record);
+    this.#dirty.set(record.name, record);
   }
 
   /** Epoch of the latest move in which this shard took part. A topology with a lower epoch is outdated. */
@@ -240,13 +238,13 @@ export class SlotTable {
   }
 
   markClean(written: ReadonlySet<MetadataRecord>): void {
-    for (const [id, metadataRecord] of this.#dirty) if (written.has(metadataRecord)) this.#dirty.delete(id);
+    for (const [id, record] of this.#dirty) if (written.has(record)) this.#dirty.delete(id);
   }
 
-  #keep(metadataRecord: SlotRecord): void {
-    if (this.#records.get(metadataRecord.slot)?.state === "frozen") this.#frozen -= 1;
-    if (metadataRecord.state === "frozen") this.#frozen += 1;
-    this.#records.set(metadataRecord.slot, metadataRecord);
+  #keep(record: SlotRecord): void {
+    if (this.#records.get(record.slot)?.state === "frozen") this.#frozen -= 1;
+    if (record.state === "frozen") this.#frozen += 1;
+    this.#records.set(record.slot, record);
   }
 
   #isBootstrap(slot: number): boolean {
@@ -254,11 +252,9 @@ export class SlotTable {
   }
 }
 
-/** Whether the slot table keeps this mark. */
-export function isOfSlots(
-  metadataRecord: MetadataRecord,
-): metadataRecord is BootstrapRecord | SlotRecord | SlotHistoryRecord {
-  return metadataRecord.kind === "bootstrap" || metadataRecord.kind === "slot" || metadataRecord.kind === "past";
+/** Whether the slot table holds this record. */
+export function isSlotMetadata(record: MetadataRecord): record is BootstrapRecord | SlotRecord | SlotHistoryRecord {
+  return record.kind === "bootstrap" || record.kind === "slot" || record.kind === "past";
 }
 
 /**

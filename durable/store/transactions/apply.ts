@@ -20,7 +20,7 @@ import {
 import type { Outcome } from "../mutation.ts";
 import { intentBytes } from "../sizes.ts";
 import { type Changes, Draft, type Workspace } from "../workspace.ts";
-import type { Intent } from "./marks.ts";
+import type { Intent } from "./records.ts";
 import type { AbortMutation, DecideMutation, FinishMutation, ForgetMutation, PrepareMutation } from "./steps.ts";
 
 /** First byte of encoded changes. */
@@ -113,8 +113,8 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
 }
 
 /**
- * What the end of an intent changes. Race: a late copy of `prepare` makes a second intent after the first has ended.
- * It has another stamp, and changes nothing. Undefined: the intent is dropped.
+ * What the end of an intent changes. Race: a late duplicate of `prepare` makes a second intent after the first has
+ * ended. It has another stamp, and changes nothing. Undefined: the intent is dropped.
  */
 export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Changes | undefined {
   if (commit === undefined || commit.stamp !== intent.stamp) return undefined;
@@ -122,13 +122,16 @@ export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Cha
   return bytes === undefined ? NO_CHANGES : decodeChanges(bytes);
 }
 
-/** One number stands for all aborts, so none has to be deleted. Older attempts are aborted too, and begin again. */
+/**
+ * Aborts an attempt by raising one watermark, so no abort record needs deleting. Older attempts are aborted too, and
+ * retry.
+ */
 export function abort(work: Workspace, { attempt }: AbortMutation): Outcome {
   const { slots, transactions } = work.shardMetadata;
   if (!slots.owns(attempt.slot)) return { kind: "moved" };
   const record = transactions.records.get(attempt.id);
   if (record === undefined && attempt.since >= transactions.abortedBefore) {
-    // The new version lets the next attempt begin above the mark.
+    // The new version lets the next attempt begin above this watermark.
     transactions.set({ kind: "aborts", name: "", revision: Math.min(attempt.since + 1, work.nextVersion()) });
   }
   return { kind: "decision", record };

@@ -12,8 +12,8 @@ import { keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "../command
 import { type PlacedOutcome, type TransactionMutation, transaction } from "../commands/transaction.ts";
 import type { Outcome, ShardPosition } from "../mutation.ts";
 import { outcomeBytes } from "../sizes.ts";
-import { ATTEMPT, PAIR_BYTES, PARTICIPANTS } from "./mark-fields.ts";
-import type { Attempt, Participant } from "./marks.ts";
+import { ATTEMPT, PAIR_BYTES, PARTICIPANTS } from "./record-fields.ts";
+import type { Attempt, Participant } from "./records.ts";
 
 interface Step<Kind> {
   readonly kind: Kind;

@@ -5,7 +5,7 @@ import { invariant } from "../../raft/invariant.ts";
 import type { MetadataRecord } from "../entry.ts";
 import { Shares } from "../shares.ts";
 import { intentBytes } from "../sizes.ts";
-import type { AbortRecord, CommitRecord, Intent, TransactionRecord } from "./marks.ts";
+import type { AbortRecord, CommitRecord, Intent, TransactionRecord } from "./records.ts";
 
 type RecordName = Pick<TransactionRecord, "kind" | "name">;
 
@@ -17,13 +17,13 @@ export class TransactionTable {
   readonly #locks = new Map<string, Intent>();
   readonly #shares = new Shares(INTENTS_MAX, INTENTS_BYTES_MAX);
   /**
-   * The marks that the last checkpoint has, by kind and name. Most marks come and go between two checkpoints, and are
-   * never written.
+   * The records in the last checkpoint, by kind and name. Most records are created and deleted between two checkpoints,
+   * and are never written.
    */
   readonly #written = new Map<string, TransactionRecord>();
 
   constructor(shardMetadata: readonly MetadataRecord[]) {
-    for (const record of shardMetadata.filter(isOfTransactions)) {
+    for (const record of shardMetadata.filter(isTransactionMetadata)) {
       this.set(record);
       this.#written.set(idOf(record), record);
     }
@@ -116,11 +116,11 @@ export class TransactionTable {
   /** Called when a checkpoint has written these changes. */
   markWritten(upserts: readonly MetadataRecord[], removals: readonly Pick<MetadataRecord, "kind" | "name">[]): void {
     for (const record of removals) this.#written.delete(idOf(record));
-    for (const record of upserts.filter(isOfTransactions)) this.#written.set(idOf(record), record);
+    for (const record of upserts.filter(isTransactionMetadata)) this.#written.set(idOf(record), record);
   }
 }
 
-export function isOfTransactions(record: MetadataRecord): record is TransactionRecord {
+export function isTransactionMetadata(record: MetadataRecord): record is TransactionRecord {
   return record.kind === "intent" || record.kind === "record" || record.kind === "aborts";
 }
 

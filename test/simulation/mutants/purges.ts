@@ -7,13 +7,13 @@ export const PURGES: readonly Mutant[] = [
     name: "fill-token-not-checked",
     mistake: "a fill is stored without checking its lease token",
     file: "durable/store/commands/put.ts",
-    find: "if (work.shardMetadata.isLoadedInTime(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
+    find: "if (work.shardMetadata.isFillValid(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;",
     replace: "if (fillToken > 0) return undefined;",
   },
   {
     name: "fill-outlives-purge",
     mistake: "a fill lease survives a purge",
-    file: "durable/store/marks.ts",
+    file: "durable/store/shard-metadata.ts",
     find: "return tags === undefined ? this.#newestPurge() <= since : !this.isPurgedSince(key, tags, since);",
     replace: "return true;",
   },
@@ -27,8 +27,8 @@ export const PURGES: readonly Mutant[] = [
   {
     name: "purges-forgotten-at-restart",
     mistake: "tag and prefix purges are lost in a restart",
-    file: "durable/store/marks.ts",
-    find: "if (!isOfSlots(record) && !isOfTransactions(record)) this.#set(record);",
+    file: "durable/store/shard-metadata.ts",
+    find: "if (!isSlotMetadata(record) && !isTransactionMetadata(record)) this.#set(record);",
     replace: 'if (record.kind === "namespace") this.#set(record);',
   },
   {

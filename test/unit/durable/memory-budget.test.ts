@@ -9,7 +9,7 @@ import {
 import { FILL_LEASES_MAX } from "../../../durable/shard/reads/fill-leases.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import { RANGE_TOMBSTONES_MAX } from "../../../durable/store/marks.ts";
+import { RANGE_TOMBSTONES_MAX } from "../../../durable/store/shard-metadata.ts";
 import { entryBytes } from "../../../durable/store/sizes.ts";
 import { MEMORY_BYTES_MAX, MEMORY_PARTS } from "./memory-budget.ts";
 

@@ -274,7 +274,7 @@ describe("idempotent retries", () => {
           const original = unique[from]?.[of % (unique[from]?.length ?? 1)];
           const target = withRetries[Math.min(from + later + 1, withRetries.length - 1)];
           // The outcome told this caller to try again, so its retry is applied.
-          const isFinal = !isPassing(once.outcomes.get(original?.idempotency?.id ?? ""));
+          const isFinal = !isRetryable(once.outcomes.get(original?.idempotency?.id ?? ""));
           if (original !== undefined && isFinal) target?.push(original);
         }
         const often = applyAll(withRetries);
@@ -287,8 +287,8 @@ describe("idempotent retries", () => {
   });
 });
 
-function isPassing(outcome: Outcome | undefined): boolean {
-  if (outcome?.kind === "transaction_failed") return isPassing(outcome.outcome);
+function isRetryable(outcome: Outcome | undefined): boolean {
+  if (outcome?.kind === "transaction_failed") return isRetryable(outcome.outcome);
   return outcome?.kind === "incomplete_upload" || outcome?.kind === "table_full";
 }
 

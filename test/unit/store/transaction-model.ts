@@ -10,7 +10,7 @@ import type {
 } from "../../../durable/store/command.ts";
 import type { PlacedOutcome } from "../../../durable/store/commands/transaction.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
-import type { CommitRecord } from "../../../durable/store/transactions/marks.ts";
+import type { CommitRecord } from "../../../durable/store/transactions/records.ts";
 import type {
   DecideMutation,
   FinishMutation,

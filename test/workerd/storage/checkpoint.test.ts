@@ -10,7 +10,7 @@ import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Batch, Mutation } from "../../../durable/store/command.ts";
 import type { CheckpointReader, MetadataRecord } from "../../../durable/store/entry.ts";
-import { PURGE_NAMES_CHARS_MAX } from "../../../durable/store/marks.ts";
+import { PURGE_NAMES_CHARS_MAX } from "../../../durable/store/shard-metadata.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { saveCheckpoint, tidyAll } from "../../support/save-checkpoint.ts";

@@ -1,9 +1,9 @@
-// Pure. Encodes the marks of transactions.
+// Pure. Encodes the metadata records of transactions.
 
 import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
 import { boolean, bytes, count, listOf, oneOf, optional, Row } from "../codec/fields.ts";
 import { owner, requestId, storedKeyField } from "../codec/header.ts";
-import type { AbortRecord, Attempt, CommitRecord, Intent, Participant } from "./marks.ts";
+import type { AbortRecord, Attempt, CommitRecord, Intent, Participant } from "./records.ts";
 
 /** Maximum number of bytes of a row of two numbers. */
 export const PAIR_BYTES = 20;

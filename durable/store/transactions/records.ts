@@ -1,5 +1,5 @@
-// Pure. What a shard stores about transactions over several shards. These are marks, so checkpoints and snapshots
-// contain them. docs/understand/transactions.md explains the protocol.
+// Pure. What a shard stores about transactions over several shards. These records are shard metadata, so checkpoints
+// and snapshots contain them. docs/understand/transactions.md explains the protocol.
 
 /** Identifies one attempt to commit a transaction. */
 export interface Attempt {
@@ -19,7 +19,10 @@ export interface Intent {
   readonly attempt: Attempt;
   /** Slot of the first key of the part. */
   readonly slot: number;
-  /** Revision that tells this intent from another one of the same attempt, which a late copy of its `prepare` makes. */
+  /**
+   * Revision that tells this intent from another one of the same attempt, which a late duplicate of its `prepare`
+   * makes.
+   */
   readonly stamp: number;
   /** The shard's clock when the intent was made. */
   readonly preparedMs: number;
@@ -32,10 +35,10 @@ export interface Intent {
   readonly owner?: string | undefined;
 }
 
-/** Names an intent. Its slot cannot move while the intent exists, so the owner of the slot has it. */
+/** Identifies an intent. Its slot cannot move while the intent exists, so the slot's owner always holds it. */
 export type Participant = Pick<Intent, "slot" | "stamp">;
 
-/** Says that an attempt is committed. It stays until every participant has logged the end. */
+/** Records that an attempt is committed. It is kept until every participant has logged the end. */
 export interface CommitRecord {
   readonly kind: "record";
   /** Id of the attempt. */
@@ -46,7 +49,7 @@ export interface CommitRecord {
   readonly participants: readonly Participant[];
 }
 
-/** Says that all attempts are aborted which began before `revision` and have no record. */
+/** The abort watermark: an attempt is aborted if it began before `revision` and has no commit record. */
 export interface AbortRecord {
   readonly kind: "aborts";
   readonly name: string;

@@ -1,9 +1,9 @@
 // Pure. State that a shard keeps completely in memory: purges, last changes of keys (last-changes.ts), slots
 // (slots.ts), and open transactions (transactions/table.ts). Only mutations change it. Limits keep it small.
 //
-// A purge is stored as a mark with its revision. It deletes all rows in its scope that have a lower version. So a purge
-// costs the same for any number of rows, and every later read sees it. Rows that came from another shard have versions
-// of that shard: for them, the revision at their arrival counts (`revisionOf`).
+// A purge is stored as a range tombstone with its revision. It deletes all rows in its scope that have a lower version.
+// So a purge costs the same for any number of rows, and every later read sees it. Rows that came from another shard
+// have versions of that shard: for them, the revision at their arrival counts (`revisionOf`).
 
 import {
   chargedNamespaceOf,
@@ -20,17 +20,17 @@ import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
 import { Shares } from "./shares.ts";
-import { isOfSlots, revisionOf, SlotTable } from "./slots/slots.ts";
-import { isOfTransactions, TransactionTable } from "./transactions/table.ts";
+import { isSlotMetadata, revisionOf, SlotTable } from "./slots/slots.ts";
+import { isTransactionMetadata, TransactionTable } from "./transactions/table.ts";
 
 /**
  * Maximum number of purges remembered at once. PURGE_NAMES_CHARS_MAX limits the characters in their names. Together
- * that is a few MB of memory. A sweep over all rows lets the shard forget older purges.
+ * that is a few MB of memory. A garbage collection pass over all rows lets the shard forget older purges.
  */
 export const RANGE_TOMBSTONES_MAX = 16_384;
 export const PURGE_NAMES_CHARS_MAX = 1_000_000;
 
-/** The marks that `ShardMetadata` keeps itself. The slot table keeps the others. */
+/** The record of a purge. `SlotTable` and `TransactionTable` hold the other metadata records. */
 type RangeTombstone = Extract<MetadataRecord, { hardRevision: number }>;
 
 /** Revisions of the newest purges that concern a row. 0: none. */
@@ -53,19 +53,22 @@ export class ShardMetadata {
    */
   readonly #prefixLengths = new Map<number, number>();
   readonly #purgeShares = new Shares(RANGE_TOMBSTONES_MAX, PURGE_NAMES_CHARS_MAX);
-  /** Marks changed since the last checkpoint, by kind and name. A mark that is missing in `#purges` was deleted. */
+  /**
+   * Range tombstones changed since the last checkpoint, by kind and name. One that is missing in `#purges` was deleted.
+   */
   readonly #dirty = new Map<string, Pick<RangeTombstone, "kind" | "name">>();
   readonly changes: LastChanges;
   /** Revision of the newest purge that was forgotten. 0: none was. */
   #forgottenPurge: number;
 
-  /** `state`: as it was saved with the marks. Absent: no purge was forgotten, and no key has changed. */
+  /** `state`: as it was saved with the metadata records. Absent: no purge was forgotten, and no key has changed. */
   constructor(shardMetadata: readonly MetadataRecord[], state?: Pick<StoreState, "changes" | "forgottenPurge">) {
     this.changes = new LastChanges(state?.changes);
     this.#forgottenPurge = state?.forgottenPurge ?? 0;
     this.slots = new SlotTable(shardMetadata);
     this.transactions = new TransactionTable(shardMetadata);
-    for (const record of shardMetadata) if (!isOfSlots(record) && !isOfTransactions(record)) this.#set(record);
+    for (const record of shardMetadata)
+      if (!isSlotMetadata(record) && !isTransactionMetadata(record)) this.#set(record);
     this.#dirty.clear();
   }
 
@@ -92,7 +95,9 @@ export class ShardMetadata {
 
   // --- purges ---
 
-  /** Whether there is room for all `scopes`. A repeated purge needs room only if another caller made it before. */
+  /**
+   * Whether there is capacity for all `scopes`. A repeated purge needs capacity only if another caller made it before.
+   */
   hasCapacityForPurges(scopes: readonly PurgeScope[], owner: string | undefined): boolean {
     let [items, chars] = [0, 0];
     for (const scope of scopes) {
@@ -105,7 +110,7 @@ export class ShardMetadata {
     return items === 0 || this.#purgeShares.hasCapacity(owner, chars, items);
   }
 
-  /** Records a purge. Returns false, and changes nothing, if there is no room. `owner`: see `Shares`. */
+  /** Records a purge. Returns false, and changes nothing, if there is no capacity. `owner`: see `Shares`. */
   purge(scope: PurgeScope, isSoft: boolean, revision: number, nowMs: number, owner?: string | undefined): boolean {
     if (!this.hasCapacityForPurges([scope], owner)) return false;
     const { kind, name } = purgeName(scope);
@@ -124,7 +129,7 @@ export class ShardMetadata {
    * rows, only locks and rate limits can be purged. A row with `purgedMs` is stale already, so soft purges do not change it.
    */
   survivor<T extends Omit<Entry, "value">>(entry: T): T | undefined {
-    if (!this.slots.isOfPresent(entry)) return undefined;
+    if (!this.slots.isCurrentRow(entry)) return undefined;
     if (this.purges === 0) return entry;
     if (isSystemKey(entry.key)) return this.#locksPurgedAt(entry.key) > revisionOf(entry) ? undefined : entry;
     const { hardRevision, softRevision, softMs } = this.#purgesOf(entry.key, entry.extras?.tags);
@@ -142,21 +147,20 @@ export class ShardMetadata {
   }
 
   /**
-   * Forgets purges up to `revision`. The caller has made sure that no older row needs them. Purges since a slot began to
-   * arrive stay, because its rows are not swept yet.
+   * Forgets purges up to `revision`. The caller has made sure that no older row needs them. Purges since a slot began
+   * to arrive stay, because garbage collection skips its rows.
    *
-   * Race: a value that was loaded before one of these purges may still arrive. Without the purge's mark, it is unknown
-   * whether the purge concerned it. So every value that was loaded before the newest forgotten purge is refused.
+   * Race: a value that was loaded before one of these purges may still arrive. Without the range tombstone, it is
+   * unknown whether the purge concerned it. So every value that was loaded before the newest forgotten purge is
+   * refused.
    */
   forgetPurges(revision: number): void {
     const upTo = Math.min(revision, this.slots.importsSince);
-    for (const shardMetadata of Object.values(this.#purges)) {
-      for (const record of shardMetadata.values()) {
-        const newest = Math.max(record.hardRevision, record.softRevision);
-        if (newest > upTo) continue;
-        this.#forgottenPurge = Math.max(this.#forgottenPurge, newest);
-        this.#delete(record);
-      }
+    for (const record of this.#tombstones()) {
+      const newest = Math.max(record.hardRevision, record.softRevision);
+      if (newest > upTo) continue;
+      this.#forgottenPurge = Math.max(this.#forgottenPurge, newest);
+      this.#delete(record);
     }
   }
 
@@ -182,12 +186,13 @@ export class ShardMetadata {
   // --- loaded values ---
 
   /**
-   * Whether a value that was loaded under a right of revision `since` is still good: its key was neither written nor
-   * deleted nor purged since then. `tags`: of the loaded value and of the one that it replaces. Undefined: the latter are
-   * not known, so any purge may concern the value.
+   * Whether a value that was loaded under a fill lease of revision `since` may still be stored: its key was neither
+   * written nor deleted nor purged since then. `tags`: of the loaded value and of the one that it replaces. Undefined:
+   * the latter are not known, so any purge may concern the value.
    */
-  isLoadedInTime({ slot, key }: RowPosition, tags: readonly string[] | undefined, since: number): boolean {
-    // A forgotten purge may have concerned the key. Rights from the slot's last owner have revisions of another log.
+  isFillValid({ slot, key }: RowPosition, tags: readonly string[] | undefined, since: number): boolean {
+    // A forgotten purge may have concerned the key. Fill leases of the slot's previous owner have revisions of another
+    // log.
     if (since < this.#forgottenPurge || since < this.slots.arrivedAt(slot)) return false;
     if (this.changes.mayHaveChangedSince(key, since)) return false;
     return tags === undefined ? this.#newestPurge() <= since : !this.isPurgedSince(key, tags, since);
@@ -195,17 +200,18 @@ export class ShardMetadata {
 
   #newestPurge(): number {
     let newest = this.#forgottenPurge;
-    for (const shardMetadata of Object.values(this.#purges)) {
-      for (const record of shardMetadata.values()) newest = Math.max(newest, record.hardRevision, record.softRevision);
-    }
+    for (const record of this.#tombstones()) newest = Math.max(newest, record.hardRevision, record.softRevision);
     return newest;
+  }
+
+  *#tombstones(): Iterable<RangeTombstone> {
+    for (const byName of Object.values(this.#purges)) yield* byName.values();
   }
 
   // --- checkpoints ---
 
   all(): readonly MetadataRecord[] {
-    const purges = Object.values(this.#purges).flatMap((shardMetadata) => [...shardMetadata.values()]);
-    return [...purges, ...this.slots.all(), ...this.transactions.all()];
+    return [...this.#tombstones(), ...this.slots.all(), ...this.transactions.all()];
   }
 
   delta(): {
@@ -223,7 +229,7 @@ export class ShardMetadata {
     return { upserts, removals };
   }
 
-  /** Called when the marks of `delta()` are in the table. Marks that have changed since then stay dirty. */
+  /** Called when the records of `delta()` are in the table. Records that have changed since then stay dirty. */
   markClean({
     metadataUpserts,
     metadataRemovals,
