@@ -1,5 +1,5 @@
 // Sends many operations in few requests. Operations that a busy or failing shard has refused are sent again, under the
-// same idempotency keys. The other operations are not repeated. Each operation has its own `judge`, which remembers
+// same idempotency keys. The other operations are not repeated. Each operation has its own `classify`, which remembers
 // whether an earlier attempt may have made the change.
 
 import { utf8 } from "./codec.ts";
@@ -8,11 +8,11 @@ import { HaloBatchError, HaloError, HaloUnknownOutcomeError, settled } from "./e
 import { pathOf } from "./headers.ts";
 import { parseBody } from "./json.ts";
 import { type ItemResult, itemOf, type Operation, type WireResult } from "./operation.ts";
-import { judgeOf } from "./retry.ts";
+import { failureClassifier } from "./retry.ts";
 
-/** The most operations in one request, as the edge accepts them. */
+/** The maximum number of operations in one request, as the edge accepts them. */
 const OPERATIONS_MAX = 1_000;
-/** The most bytes in the body of one request, as the edge accepts them. */
+/** The maximum number of bytes in the body of one request, as the edge accepts them. */
 const BODY_BYTES_MAX = 8 * 1_048_576;
 /** Bytes of the JSON around the operations of a request. */
 const FRAME_BYTES = 20;
@@ -24,7 +24,7 @@ interface Pending {
   readonly json: string;
   /** Bytes of `json`, with a comma. */
   readonly bytes: number;
-  readonly judge: ReturnType<typeof judgeOf>;
+  readonly classify: ReturnType<typeof failureClassifier>;
 }
 
 /**
@@ -45,7 +45,7 @@ export async function sendBatch(
     pathOf("", wire.key);
     const isRead = wire.op === "get";
     const json = JSON.stringify(isRead || id === undefined ? wire : { ...wire, idempotencyKey: `${id}.${at}` });
-    return { operation, at, json, bytes: utf8(json).length + 1, judge: judgeOf(isRead, id !== undefined) };
+    return { operation, at, json, bytes: utf8(json).length + 1, classify: failureClassifier(isRead, id !== undefined) };
   });
   for (let attempt = 1; pending.length > 0; attempt++) {
     const again: Pending[] = [];
@@ -60,7 +60,7 @@ export async function sendBatch(
           results[item.at] = result;
           return;
         }
-        const { error, mayRepeat } = item.judge(result?.error ?? (found as HaloError));
+        const { error, mayRepeat } = item.classify(result?.error ?? (found as HaloError));
         results[item.at] = { ok: false, error };
         if (mayRepeat) again.push(item);
       });

@@ -17,7 +17,7 @@ import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./opti
 import type { Defaults } from "./options/defaults.ts";
 import { defined } from "./options/given.ts";
 import {
-  judgeOf,
+  failureClassifier,
   nowMs,
   RETRIES_MAX,
   RETRIES_PER_SUCCESS,
@@ -32,7 +32,7 @@ import {
   byteStream,
   type HaloRequest,
   type HaloResponse,
-  type LazyTransport,
+  type Transport,
   readBytes,
 } from "./transport.ts";
 
@@ -43,14 +43,14 @@ export interface SessionState {
 }
 
 export interface CoreOptions extends Defaults {
-  readonly transport: LazyTransport;
+  readonly transport: Transport;
   readonly namespace?: string | undefined;
   readonly session?: SessionState | undefined;
   readonly deadlineMs: number;
   readonly attemptMs: number;
   readonly retry: RetryOptions;
   readonly budget: RetryBudget;
-  /** Whether the client creates idempotency keys. If not, it does not repeat a change that may have been applied. */
+  /** Whether the client generates idempotency keys. Without them, a write with an unknown outcome is not retried. */
   readonly idempotency: boolean;
 }
 
@@ -61,13 +61,13 @@ export interface Call {
   /** The body of the request. A function creates the stream for each attempt. A bare stream can be sent only once. */
   readonly body?: HaloRequest["body"] | (() => ByteStream);
   /**
-   * The most bytes that the server accepts. A larger body is refused before it is sent, because the server's own
-   * refusal may be lost.
+   * The server's size limit for the body. The client checks it before sending, because the server's 413 can be lost
+   * when the connection closes.
    */
   readonly bytesMax?: number;
   /**
-   * Which failures allow another attempt. `read` and `repeatable`: all failures, because repeating is safe. `keyed`:
-   * all failures, with an idempotency key. `plain`: only failures after which nothing was done.
+   * Which failures are retried. `read` and `repeatable`: all, because the request is idempotent. `keyed`: all, with an
+   * idempotency key. `plain`: only those after which the request certainly had no effect.
    */
   readonly kind: "read" | "repeatable" | "keyed" | "plain";
   /** Extra time, in milliseconds, that the request asks the server to wait. */
@@ -78,7 +78,10 @@ export interface Call {
   readonly mayMiss?: boolean;
 }
 
-/** A request about one key, lock or limit. It is a change under an idempotency key unless `more` has another `kind`. */
+/**
+ * Builds a request for one key, lock or rate limit. It is a write with an idempotency key, unless `more` overrides
+ * `kind`.
+ */
 export function callOf(method: Call["method"], prefix: string, name: string, more: Partial<Call>): Call {
   return { method, path: pathOf(prefix, name), kind: "keyed", ...more };
 }
@@ -109,18 +112,21 @@ export class Core {
     return new Core({ ...this.options, ...changed });
   }
 
-  /** Resolves with a success, or with a miss if `mayMiss` is set. Rejects with a `HaloError` or the signal's reason. */
+  /** Resolves with a 2xx reply, or a miss if `mayMiss` is set. Rejects with a `HaloError` or the signal's reason. */
   async send(call: Call & { isStreamed: true }, options: ReadOptions & WriteOptions): Promise<Reply>;
   async send(call: Call, options: ReadOptions & WriteOptions): Promise<BytesReply>;
   async send(call: Call, options: ReadOptions & WriteOptions): Promise<Reply> {
     const waitMs = call.waitMs ?? 0;
     const endMs = this.endMsOf(options) + waitMs;
     const headers = this.#headersOf(call, options);
-    const judge = judgeOf(call.kind === "read", call.kind === "repeatable" || "Idempotency-Key" in headers);
+    const classify = failureClassifier(
+      call.kind === "read",
+      call.kind === "repeatable" || "Idempotency-Key" in headers,
+    );
     for (let attempt = 1; ; attempt++) {
       const outcome = await this.#attempt(call, headers, endMs - nowMs(), options.signal);
       if (!(outcome instanceof HaloError)) return outcome;
-      const { error, mayRepeat } = judge(outcome);
+      const { error, mayRepeat } = classify(outcome);
       // A used stream cannot be sent again: a runtime may send the rest of it, or nothing, as if that were the whole
       // body.
       if (
@@ -148,7 +154,7 @@ export class Core {
     return nowMs() + (options.deadlineMs ?? this.options.deadlineMs);
   }
 
-  /** Waits until the next attempt may begin. Returns false if the limits allow no other attempt. */
+  /** Backs off before the next attempt. Returns false if the attempts, the deadline or the retry budget are used up. */
   async pause(
     attempt: number,
     endMs: number,
@@ -157,7 +163,7 @@ export class Core {
   ): Promise<boolean> {
     const { retry, budget } = this.options;
     const { attemptsMax, backoffMs, backoffMsMax } = retry;
-    // The random part is added to the server's Retry-After, so that rejected clients do not return together.
+    // Jitter is added to the server's Retry-After, so that rejected clients do not all retry at the same time.
     const ms = (retryAfterMs ?? 0) + Math.random() * Math.min(backoffMsMax, backoffMs * 2 ** (attempt - 1));
     if (attempt >= attemptsMax || nowMs() + ms >= endMs || budget.retries < 1) return false;
     budget.retries -= 1;
@@ -198,7 +204,8 @@ export class Core {
     const { method, path, isStreamed, bytesMax = VALUE_BYTES_MAX } = call;
     if (leftMs <= 0) return new HaloUnavailableError({ slug: "deadline", detail: "not sent in time" });
     const { size, byteLength = size } = Object(call.body) as Partial<Blob & Bytes>;
-    // An upload that is started again is no faster. So a large body adds time, and a stream has until the deadline.
+    // Restarting an upload does not make it faster. So a large body extends the timeout, and a stream may take until
+    // the deadline.
     const uploadMs = call.body ? Math.floor((byteLength ?? Number.POSITIVE_INFINITY) / UPLOAD_BYTES_PER_MS) : 0;
     const ms = Math.min(this.options.attemptMs + (call.waitMs ?? 0) + uploadMs, leftMs);
     let tooLarge: HaloError | undefined;
@@ -254,7 +261,7 @@ export class Core {
   }
 }
 
-/** Whether Node reports that it found no server to connect to. Other runtimes do not report this. */
+/** Whether the connection could not be established. Only Node reports this. */
 function wasNeverSent(error: unknown): boolean {
   const { code } = ((error as Error).cause ?? {}) as { readonly code?: unknown };
   return /^E(CONNREFUSED|NOTFOUND|AI_AGAIN)$/.test(`${code}`);

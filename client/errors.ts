@@ -38,7 +38,7 @@ export class HaloUnauthorizedError extends HaloError {
   override readonly name = "HaloUnauthorizedError";
 }
 
-/** The target of the request does not exist. Methods that can return undefined do so instead. */
+/** The target of the request does not exist. Reads return `undefined` instead of throwing this error. */
 export class HaloNotFoundError extends HaloError {
   override readonly name = "HaloNotFoundError";
 }
@@ -50,7 +50,7 @@ export class HaloPreconditionFailedError extends HaloError {
   declare readonly sourceVersion: number | undefined;
 }
 
-/** The fill's lease has ended, or the key was written, deleted or purged while the value was loaded. */
+/** The fill lease expired, or the key was written, deleted or purged while the loader was running. */
 export class HaloFillRefusedError extends HaloError {
   override readonly name = "HaloFillRefusedError";
 }
@@ -77,7 +77,7 @@ export class HaloTransactionFailedError extends HaloError {
   declare readonly problem: string | undefined;
 }
 
-/** The idempotency key was used for another request, or a transaction has lost too many conflicts. */
+/** The idempotency key was used for a different request, or a transaction had too many conflicts. */
 export class HaloConflictError extends HaloError {
   override readonly name = "HaloConflictError";
 }
@@ -93,19 +93,19 @@ export class HaloUnavailableError extends HaloError {
 }
 
 /**
- * The change may have been applied, wholly or in part, may still be applied, or may never be. To find out, read the
- * key, or repeat the call with the same `idempotencyKey`, if you gave one.
+ * The write may have been applied, fully or partly, or may still be applied later. To find out, read the key, or retry
+ * with the same `idempotencyKey` if you passed one.
  */
 export class HaloUnknownOutcomeError extends HaloError {
   override readonly name = "HaloUnknownOutcomeError";
 }
 
-/** A read, a loader or a wait has taken too long. */
+/** A read, a loader or a wait timed out. */
 export class HaloTimeoutError extends HaloError {
   override readonly name = "HaloTimeoutError";
 }
 
-/** A read got no reply, or a change could not be sent (slug `unreachable`). */
+/** A read got no reply, or a write could not be sent (slug `unreachable`). */
 export class HaloNetworkError extends HaloError {
   override readonly name = "HaloNetworkError";
 }
@@ -132,7 +132,7 @@ export function invalid(slug: string, detail: string, cause?: unknown): HaloInva
   return new HaloInvalidRequestError({ slug, detail, cause });
 }
 
-/** Creates the error of a reply that another program than Halo has sent. */
+/** Creates the error for a reply that did not come from Halo. */
 export function notHalo(cause?: unknown): HaloServerError {
   return new HaloServerError({ slug: "malformed-reply", detail: "this is not Halo's reply: check the URL", cause });
 }

@@ -31,7 +31,7 @@ interface Cache {
 }
 
 /** Deadline of the request with which the client releases its own lease. */
-const GIVE_BACK_MS = 1_000;
+const RELEASE_MS = 1_000;
 
 /**
  * Makes one call of `getOrSet`. The steps are inner functions, because they share the options that the loader may
@@ -80,7 +80,7 @@ export async function fill<T>(
       async (signal) =>
         await loader({
           key,
-          signal: signal(),
+          signal,
           setOptions: (changed) => {
             storeOptions = withDefaults(storeOptions, changed);
           },
@@ -99,10 +99,10 @@ export async function fill<T>(
   }
 
   /** Releases the lease, so that the next caller can load at once. If that fails, the lease ends by itself. */
-  async function giveBack(token: string, outer: AbortSignal | undefined): Promise<void> {
+  async function releaseLease(token: string, outer: AbortSignal | undefined): Promise<void> {
     const headers = { "Halo-Fill-Token": token };
     const call = callOf("DELETE", "/v1/fills/", key, { headers, kind: "repeatable" });
-    const given = settled(core.send(call, { deadlineMs: GIVE_BACK_MS }));
+    const given = settled(core.send(call, { deadlineMs: RELEASE_MS }));
     if (waitUntil !== undefined) waitUntil(given.then(() => undefined));
     // Waits for the reply only if the caller has not given up.
     else if (!outer?.aborted) await given;
@@ -114,14 +114,14 @@ export async function fill<T>(
     try {
       value = await load(outer);
     } catch (error) {
-      await giveBack(token, outer);
+      await releaseLease(token, outer);
       throw error;
     }
     const stored = isSkipped ? undefined : await settled(store(token, value));
     if (stored !== undefined && !(stored instanceof HaloError))
       return { value, source: "loaded", version: numberOf(stored.headers.etag) };
     // After `HaloFillRefusedError`, there is no lease to release.
-    if (!(stored instanceof HaloFillRefusedError)) await giveBack(token, undefined);
+    if (!(stored instanceof HaloFillRefusedError)) await releaseLease(token, undefined);
     return { value, source: "unstored", version: undefined, storeError: stored };
   }
 

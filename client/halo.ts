@@ -9,9 +9,7 @@ import { HaloLock, type Held, type LockOptions } from "./lock.ts";
 import { ManyClient } from "./many.ts";
 import { createCore, type HaloOptions } from "./options/options.ts";
 import type { FetchOptions, RequestLike, ResponseCache } from "./options/response-options.ts";
-
-/** Loads the code for whole responses, so that programs which only store values never run it. */
-const responses = () => import("./responses/client.ts");
+import { cachedFetch, match, put, remove } from "./responses/client.ts";
 
 export interface RateLimit {
   readonly limit: number;
@@ -23,7 +21,7 @@ export interface RateLimit {
 export interface RateLimitResult {
   readonly allowed: boolean;
   readonly remaining: number;
-  /** When the whole budget is available again, in milliseconds since the Unix epoch. */
+  /** When the full quota is available again, in milliseconds since the Unix epoch. */
   readonly resetMs: number;
   readonly retryAfterMs: number | undefined;
 }
@@ -53,8 +51,7 @@ export class Halo extends ManyClient {
   }
 
   /**
-   * Returns a client whose reads include everything that it has written or read before. `bookmark`: continues an
-   * earlier session.
+   * Returns a client with read-your-writes and monotonic reads. Pass a `bookmark` to resume an earlier session.
    *
    * @example
    * const session = halo.session(cookies.bookmark);
@@ -74,21 +71,21 @@ export class Halo extends ManyClient {
    */
   get cache(): ResponseCache {
     return {
-      match: async (...given) => (await responses()).match(this.core, ...given),
-      put: async (...given) => (await responses()).put(this.core, ...given),
-      delete: async (...given) => (await responses()).remove(this.core, ...given),
+      match: (...given) => match(this.core, ...given),
+      put: (...given) => put(this.core, ...given),
+      delete: (...given) => remove(this.core, ...given),
     };
   }
 
   /**
-   * Like `fetch`, through a shared cache (RFC 9111). Of all callers that miss together, one asks the origin. If Halo
-   * fails, the origin answers. The header `Cache-Status` says what has happened.
+   * Like `fetch`, through a shared cache (RFC 9111). Concurrent misses are collapsed into one origin request. If Halo
+   * is unavailable, the request goes to the origin. The `Cache-Status` header reports the result.
    *
    * @example
    * const response = await halo.fetch("https://api.example.com/prices", { ttlSeconds: 60, tags: ["prices"] });
    */
   async fetch(...given: [request: RequestLike, init?: RequestInit & FetchOptions]): Promise<Response> {
-    return (await responses()).cachedFetch(this.core, ...given);
+    return await cachedFetch(this.core, ...given);
   }
 
   /**
@@ -114,7 +111,7 @@ export class Halo extends ManyClient {
   }
 
   /**
-   * Takes `cost` (default: 1) out of the budget, if enough is left. Needs one round trip. If a reply is lost, the
+   * Consumes `cost` (default: 1) from the quota, if enough remains, in one round trip. If a reply is lost, the
    * retry may count again. An `idempotencyKey` prevents that, at the price of a write for each call.
    *
    * @example

@@ -7,22 +7,22 @@ import { defined, given } from "./options/given.ts";
 import type { Bytes } from "./transport.ts";
 
 /**
- * The lifetime of a value, in whole seconds up to ten years. Default: that of the namespace, or else no end.
- * `slidingSeconds` excludes the other fields.
+ * The lifetime of a value, in whole seconds, up to ten years. Default: the namespace's lifetime, or no expiry.
+ * `slidingSeconds` cannot be combined with the other fields.
  */
 export interface Lifetime {
   readonly ttlSeconds?: number | undefined;
-  /** The end of the lifetime, rounded up to whole seconds. `ttlSeconds` takes precedence. */
+  /** When the value expires, rounded up to whole seconds. `ttlSeconds` takes precedence. */
   readonly expiresAt?: Date | undefined;
-  /** How long after the lifetime reads may return the stale value while one caller loads a new one. */
+  /** Seconds after expiry during which reads return the stale value while one caller refreshes it (RFC 5861). */
   readonly staleWhileRevalidateSeconds?: number | undefined;
-  /** How long after the lifetime the stale value is returned if loading fails. */
+  /** Seconds after expiry during which the stale value is returned if the loader fails (RFC 5861). */
   readonly staleIfErrorSeconds?: number | undefined;
-  /** The lifetime after each read, in seconds. Every read starts it again. */
+  /** Sliding expiration: the value expires after this many seconds without a read. */
   readonly slidingSeconds?: number | undefined;
 }
 
-/** Conditions of a change. If one fails, nothing is changed and the call rejects with `HaloPreconditionFailedError`. */
+/** Preconditions of a write. If one fails, the call rejects with `HaloPreconditionFailedError` and changes nothing. */
 export interface Conditions {
   readonly ifVersion?: number | readonly number[] | undefined;
   readonly ifNotVersion?: number | readonly number[] | undefined;
@@ -35,7 +35,9 @@ export interface Conditions {
 export interface SetOptions extends WriteOptions, Lifetime, Conditions {
   /** Up to 64 tags, by which the value can be purged. */
   readonly tags?: readonly string[] | undefined;
-  /** Your own text, which every read returns with the value. As a header, it has at most 4 KiB. */
+  /**
+   * Text that is stored with the value and returned by `getEntry` and `head`. At most 4 KiB when encoded as a header.
+   */
   readonly metadata?: string | undefined;
   /** Your own version of the value. The write succeeds only if the stored value has a lower version, or none. */
   readonly sourceVersion?: number | undefined;
@@ -54,7 +56,7 @@ function wireLifetime(lifetime: Lifetime) {
   const isTimed = (ttlSeconds ?? expiresAt) !== undefined;
   const hasWindow = (staleWhileRevalidateSeconds ?? staleIfErrorSeconds) !== undefined;
   if (slidingSeconds === undefined ? hasWindow && !isTimed : hasWindow || isTimed) {
-    throw invalid("malformed-ttl", "expected ttlSeconds or expiresAt with a stale time, or only slidingSeconds");
+    throw invalid("malformed-ttl", "expected ttlSeconds or expiresAt with a stale window, or only slidingSeconds");
   }
   return {
     ttlMs: inMs("ttlSeconds", ttlSeconds, 1),
@@ -73,8 +75,8 @@ function inMs(name: string, seconds: number | undefined, least: number, most = T
 }
 
 /**
- * Completes the options of a call with defaults. If the call has a lifetime, it replaces the default one. Default stale
- * times apply beside `ttlSeconds` and `expiresAt`.
+ * Merges defaults into the options of a call. A lifetime in the call replaces the default lifetime. The default stale
+ * windows still apply if the call sets `ttlSeconds` or `expiresAt`.
  */
 export function withDefaults<Options extends Lifetime>(defaults: Lifetime, options: Options): Options {
   const { ttlSeconds, expiresAt, slidingSeconds, staleWhileRevalidateSeconds, staleIfErrorSeconds, ...others } =

@@ -7,10 +7,7 @@ import { jsonBody, parseBody } from "./json.ts";
 import { nowMs, onAbort, sleep } from "./retry.ts";
 
 export interface LockOptions extends CallOptions {
-  /**
-   * The length of the lease in milliseconds. Without a renewal, the lock is free for others after this time. Default:
-   * 10,000.
-   */
+  /** The lease duration in milliseconds. The lock expires after this time unless it is renewed. Default: 10,000. */
   readonly ttlMs?: number | undefined;
   /**
    * Milliseconds to wait while another holder has the lock. Default: 0, which rejects with `HaloLockHeldError` at once.
@@ -19,7 +16,7 @@ export interface LockOptions extends CallOptions {
 }
 
 export interface Held {
-  /** The fencing token. It grows with every holder. */
+  /** The fencing token. Each new holder gets a higher one. */
   readonly token: number;
   /** Aborts when the lock may be lost. Stop all work that needs the lock. */
   readonly signal: AbortSignal;
@@ -36,7 +33,7 @@ const TTL_MS_DEFAULT = 10_000;
  * How often the holder checks its clocks during one lease. It renews after a third of the lease, and waits a quarter of
  * the lease for the answer. So two renewals may fail before the lease ends.
  */
-const LOOKS_PER_TTL = 12;
+const CHECKS_PER_TTL = 12;
 /** The largest assumed difference between the rates of two clocks, as in Redlock. */
 const CLOCK_DRIFT = 0.01;
 /** The longest pause between two attempts to acquire a lock. */
@@ -52,7 +49,7 @@ export class HaloLock {
   }
 
   /**
-   * Takes the lock. Rejects with `HaloLockHeldError` if another holder has it for longer than `waitMs`.
+   * Acquires the lock. Rejects with `HaloLockHeldError` if it is still held by another caller after `waitMs`.
    *
    * @example
    * const lease = await halo.lock("migration").acquire({ waitMs: 5_000 });
@@ -128,10 +125,7 @@ function readClocks(): readonly [wallMs: number, steadyMs: number] {
 export interface LockLease {
   readonly token: number;
   readonly ttlMs: number;
-  /**
-   * Milliseconds for which the lock is certainly held, because the shard never ends the lease earlier. 0 or less: the
-   * lock may be lost.
-   */
+  /** Milliseconds for which the lock is guaranteed to be held. 0 or less: the lock may be lost. */
   readonly leftMs: number;
   /** The end of the lease on this machine's wall clock. */
   readonly endMs: number;
@@ -208,7 +202,7 @@ async function keepRenewed(lease: LockLease, controller: AbortController, stop: 
   const { ttlMs } = lease;
   while (!stop.aborted) {
     try {
-      await sleep(Math.min(ttlMs / LOOKS_PER_TTL, lease.leftMs), stop);
+      await sleep(Math.min(ttlMs / CHECKS_PER_TTL, lease.leftMs), stop);
       const { leftMs } = lease;
       if (leftMs <= 0) throw lost();
       if (leftMs <= (ttlMs * 2) / 3) await lease.renew({ deadlineMs: Math.min(leftMs, ttlMs / 4), signal: stop });

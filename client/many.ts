@@ -14,7 +14,7 @@ import { ValueClient } from "./values.ts";
 
 export interface ScanOptions extends ReadOptions {
   readonly prefix?: string | undefined;
-  /** The most keys in one page: 1 to 1,000. Default: 100. */
+  /** The maximum number of keys in one page: 1 to 1,000. Default: 100. */
   readonly pageSize?: number | undefined;
   /** The cursor of an earlier page, to continue after it. Default: begin with the first key. */
   readonly cursor?: string | undefined;

@@ -1,5 +1,5 @@
-// Decides whether and when a failed request is repeated. A request that may have been executed is repeated only if that
-// is safe: a read, or a change with an idempotency key, whose outcome the shard remembers.
+// Decides whether and when a failed request is retried. A request that may have been executed is retried only if that
+// is safe: a read, or a write with an idempotency key, whose outcome the shard stores.
 
 import {
   type HaloError,
@@ -12,11 +12,11 @@ import {
 } from "./errors.ts";
 
 export interface RetryOptions {
-  /** The most attempts of one request, including the first. Default: 5. */
+  /** Maximum number of attempts for one request, including the first. Default: 5. */
   readonly attemptsMax: number;
   /**
-   * The longest first pause, in milliseconds. This bound doubles with every attempt. Each pause is random between 0 and
-   * its bound ("full jitter"). Default: 50.
+   * Upper bound of the first backoff, in milliseconds. It doubles with each attempt. The actual delay is random between
+   * 0 and the bound ("full jitter"). Default: 50.
    */
   readonly backoffMs: number;
   readonly backoffMsMax: number;
@@ -32,14 +32,11 @@ export interface Verdict {
 }
 
 /**
- * Returns a function that judges each failed attempt at one operation, in order. `isRepeatable`: applying the change
- * twice has the same effect as applying it once.
+ * Returns a function that classifies the failed attempts of one operation, in order. `isRepeatable`: the write is
+ * idempotent.
  */
-export function judgeOf(isRead: boolean, isRepeatable: boolean): (found: HaloError) => Verdict {
-  /**
-   * Whether an earlier attempt may have made the change. This stays true even if a later attempt has certainly done
-   * nothing.
-   */
+export function failureClassifier(isRead: boolean, isRepeatable: boolean): (found: HaloError) => Verdict {
+  /** Whether an earlier attempt may have applied the write. It stays true even if a later attempt had no effect. */
   let isOpen = false;
   return (found) => {
     const { slug, status } = found;
@@ -113,35 +110,30 @@ export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void
 
 /**
  * Runs `task` with a signal that aborts when `outer` aborts, when the task fails, or after `ms` with `timeout()` as its
- * reason. The result settles by then even if the task ignores the signal. The signal is created when the task asks for
- * it, because creating one takes longer than the rest of this function. `keep`: the signal follows `outer` even after
- * the task has ended, for a stream that is still being read.
+ * reason. The result settles by then even if the task ignores the signal. With `isStreamed`, the signal keeps following
+ * `outer` after the task has returned a stream.
  */
 export function withDeadline<T>(
   ms: number,
   outer: AbortSignal | undefined,
   timeout: () => HaloError,
-  task: (signal: () => AbortSignal) => Promise<T>,
-  keep?: boolean,
+  task: (signal: AbortSignal) => Promise<T>,
+  isStreamed?: boolean,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     outer?.throwIfAborted();
-    let made: AbortController | undefined;
-    const controller = () => {
-      made ??= new AbortController();
-      return made;
-    };
+    const controller = new AbortController();
     const stop = (reason: unknown) => {
       clearTimeout(timer);
       unlisten();
-      controller().abort(reason);
+      controller.abort(reason);
       reject(reason);
     };
     const timer = setTimeout(() => stop(timeout()), ms);
     const unlisten = onAbort(outer, stop);
-    task(() => controller().signal).then((result) => {
+    task(controller.signal).then((result) => {
       clearTimeout(timer);
-      if (!keep) unlisten();
+      if (!isStreamed) unlisten();
       resolve(result);
     }, stop);
   });

@@ -12,7 +12,7 @@ import { type Operation, op, type WireResult } from "./operation.ts";
 import { nowMs, sleep, withDeadline } from "./retry.ts";
 
 export interface TransactionOptions extends CallOptions {
-  /** The most runs of the function, including the first. Default: 100. */
+  /** The maximum number of runs of the function, including the first. Default: 100. */
   readonly runsMax?: number | undefined;
 }
 
@@ -33,7 +33,7 @@ export interface TransactionContext {
   set<T>(key: string, value: T, ...rest: CodecAndOptions<T, Lifetime & Pick<SetOptions, "tags" | "metadata">>): void;
   /** Deletes a value at the commit. */
   delete(key: string): void;
-  /** Discards all writes of this run, also later ones. Returns its argument: `return tx.abort("too poor")`. */
+  /** Discards all writes of this run, also later ones. Returns its argument: `return tx.abort("insufficient funds")`. */
   abort<R = void>(result?: R): R;
 }
 

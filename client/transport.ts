@@ -6,8 +6,8 @@ export type Bytes = Uint8Array<ArrayBuffer>;
 export type ByteStream = ReadableStream<Uint8Array>;
 
 /**
- * A request as plain data, so that it can cross RPC. A body of known length is given as bytes or as a blob, a large
- * value as a stream.
+ * A request as plain data, so that it can be sent over RPC. The body is bytes or a blob if its length is known, and a
+ * stream otherwise.
  */
 export interface HaloRequest {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
@@ -19,7 +19,7 @@ export interface HaloRequest {
   readonly cf?: ClientLocation | undefined;
 }
 
-/** The fields of `request.cf` from which Halo finds the nearest region: degrees, as text. */
+/** The fields of `request.cf` that Halo uses to find the nearest region. Both are degrees, as strings. */
 export interface ClientLocation {
   readonly latitude?: string | undefined;
   readonly longitude?: string | undefined;
@@ -46,9 +46,6 @@ export const SHORTCUT = Symbol.for("halo");
 /** Sends a request. Rejects if there is no response. Even then, the request may have been executed. */
 export type Transport = (request: HaloRequest, signal: AbortSignal) => Promise<HaloResponse>;
 
-/** A transport that gets its signal only if it asks for one, because creating a signal costs much of a read. */
-export type LazyTransport = (request: HaloRequest, signal: () => AbortSignal) => Promise<HaloResponse>;
-
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 export function httpTransport(url: string, token: string, fetcher: Fetch = (at, init) => fetch(at, init)): Transport {
@@ -74,21 +71,21 @@ export function httpTransport(url: string, token: string, fetcher: Fetch = (at, 
 }
 
 /**
- * Calls a service binding. RPC cannot abort a request, so the caller stops waiting, and a late response is discarded.
- * `place`: the `cf` of the request that the caller serves. Each call copies what it sends, so this sends two fields of it.
+ * Calls a service binding. RPC calls cannot be aborted, so a late response is discarded. `location` is the `cf` of the
+ * caller's request. RPC clones its arguments, so only the two fields that Halo needs are sent.
  */
 export function bindingTransport(
   binding: HaloBinding & { [SHORTCUT]?: HaloBinding },
-  place: ClientLocation | null | undefined,
-): LazyTransport {
-  const { latitude, longitude }: ClientLocation = Object(place);
+  location: ClientLocation | null | undefined,
+): Transport {
+  const { latitude, longitude }: ClientLocation = Object(location);
   const cf = { latitude, longitude };
   return async (request, signal) => {
     const { body } = request;
     // A blob cannot cross RPC.
     const sent = { ...request, cf, body: body instanceof Blob ? byteStream(body.stream(), body.size) : body };
     const response = await (binding[SHORTCUT] ?? binding).request(sent);
-    if (response.body instanceof ReadableStream && signal().aborted) response.body.cancel().catch(() => undefined);
+    if (response.body instanceof ReadableStream && signal.aborted) response.body.cancel().catch(() => undefined);
     return response;
   };
 }

@@ -194,8 +194,8 @@ export class ValueClient {
   }
 
   /**
-   * Changes the lifetime. If `options` has no time, the value never expires. Returns the version, or undefined if there
-   * is no entry.
+   * Sets a new lifetime; without one, the value never expires. Returns the version, or `undefined` if the key does not
+   * exist.
    *
    * @example
    * await halo.touch("user:7", { ttlSeconds: 60 });
@@ -332,7 +332,7 @@ export class ValueClient {
   }
 
   /**
-   * Makes a change that returns the old value. It first reads the old value, because the change would destroy a value
+   * Makes a write that returns the old value. It first reads the old value, because the write would destroy a value
    * that cannot be decoded. Race: another writer may store such a value in between. The error then has the bytes of
    * that value.
    */

@@ -1,7 +1,6 @@
 // Pure. Kinds of values that a variable can hold. A kind parses the variable's text and describes what it expects.
 
 import * as z from "zod";
-import { once } from "../common/once.ts";
 
 export type Read<T> =
   | { readonly ok: true; readonly value: T }
@@ -127,11 +126,11 @@ export function json<T>(schema: () => z.ZodType<T>, expected: string): Kind<T> {
   };
 }
 
-const urlSchema = once(() => z.url({ normalize: true }));
+const urlSchema = z.url({ normalize: true });
 
 /** The URL in the normal form of the URL standard. Undefined if the text is not a URL. */
 export function normalizedUrl(text: string): string | undefined {
-  return urlSchema().safeParse(text).data;
+  return urlSchema.safeParse(text).data;
 }
 
 /** Describes the first issue and its place, without quoting any value. `whole`: the name for the document itself. */

@@ -3,9 +3,10 @@
 
 import { type DurableObject, WorkerEntrypoint } from "cloudflare:workers";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
-import { LazyDirectory, LazyReplica } from "../durable/object/lazy-classes.ts";
+import { CacheReplica, Directory } from "../durable/index.ts";
 import { answerBinding } from "./entrypoint.ts";
 import { createHandler, clientHandler as handler } from "./handler.ts";
+import { runHealthCheck } from "./health-check/run.ts";
 import { CALLER_CONTEXT, offerShortcut } from "./shortcut.ts";
 
 export { createHandler, type HandlerContext, type HandlerOptions } from "./handler.ts";
@@ -13,12 +14,24 @@ export { createHandler, type HandlerContext, type HandlerOptions } from "./handl
 type ObjectClass = new (context: DurableObjectState, env: object) => DurableObject<object>;
 
 /** One replica of a shard, with its log and data. */
-export const HaloReplica: ObjectClass = LazyReplica;
+export const HaloReplica: ObjectClass = CacheReplica;
 export type HaloReplica = DurableObject<object>;
 
 /** Keeps the topology: which replicas exist, and which shard owns each key. */
-export const HaloDirectory: ObjectClass = LazyDirectory;
+export const HaloDirectory: ObjectClass = Directory;
 export type HaloDirectory = DurableObject<object>;
+
+/**
+ * Runs the health check, which replaces failed replicas. Call it from a cron trigger. Unlike the default export, it
+ * does not add the admin routes and the console to your bundle.
+ *
+ * @example
+ * import * as halo from "halo-cache/worker";
+ * export default { fetch, scheduled: halo.scheduled };
+ */
+export function scheduled(_controller: ScheduledController, env: object, _context?: unknown): Promise<void> {
+  return runHealthCheck(env);
+}
 
 // Marked as pure, so that the bundle of a Worker that only exports the classes leaves it out.
 /** The handler of a Worker that is only Halo, with the console. Within an application, use `createHandler`. */

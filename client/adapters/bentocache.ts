@@ -1,4 +1,4 @@
-// A second layer for BentoCache: `bentostore().useL2Layer(haloDriver({ halo }))`.
+// An L2 driver for BentoCache: `bentostore().useL2Layer(haloDriver({ halo }))`.
 
 import { type Halo, text } from "../index.ts";
 import { KeyValueStore } from "./key-value-store.ts";
@@ -6,7 +6,7 @@ import { lifetimeOf } from "./lifetime.ts";
 
 export interface HaloDriverOptions {
   readonly halo: Halo;
-  /** The beginning of all stored keys, followed by a colon. Default: BentoCache's prefix. */
+  /** The prefix of all stored keys. A colon is appended. Default: BentoCache's prefix. */
   readonly prefix?: string | undefined;
 }
 
@@ -18,7 +18,7 @@ export class HaloDriver {
   readonly type = "l2";
   readonly #halo: Halo;
   readonly #store: KeyValueStore;
-  /** The beginning of all stored keys. It is empty or ends in a colon. */
+  /** The prefix of all stored keys. It is empty or ends in a colon. */
   readonly #prefix: string;
 
   constructor({ halo, prefix = "" }: HaloDriverOptions) {

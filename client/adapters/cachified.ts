@@ -4,7 +4,7 @@ import { type Halo, json, type Lifetime } from "../index.ts";
 import { keyOf } from "./keys.ts";
 import { lifetimeUntil } from "./lifetime.ts";
 
-/** What cachified stores: the value, and when it was loaded. Times are milliseconds; null: without end. */
+/** What cachified stores: the value and its timing, in milliseconds. `null` means no limit. */
 interface CacheEntry {
   readonly metadata: { readonly createdTime: number; readonly ttl?: number | null; readonly swr?: number | null };
   readonly value: unknown;

@@ -11,13 +11,13 @@ export interface CacheOptions<E extends Env = Env> extends ResponsePolicy {
   readonly tags?: readonly string[] | ((c: Context<E>) => readonly string[]) | undefined;
 }
 
-/** Headers that decide about storing. They count even if an earlier middleware has set them. */
+/** Headers that determine cacheability. They apply even if an earlier middleware set them. */
 const DECIDING = /^(?:(?:cdn-)?cache-control|expires|set-cookie|vary|cache-tag|surrogate-key)$/;
-/** Headers in which the handler's values join those of earlier middleware. In all others, they replace them. */
+/** Headers whose values are appended to those of earlier middleware. For all others, the handler's value wins. */
 const LISTS = /^(?:set-cookie|vary|cache-tag|surrogate-key|link|server-timing)$/;
 const TAGS = /^(?:cache-tag|surrogate-key)$/;
 
-/** The requests that a cache has already taken. */
+/** The requests that have already passed through a cache middleware. */
 const cached = new WeakSet<Context>();
 
 /**
@@ -28,7 +28,7 @@ const cached = new WeakSet<Context>();
  */
 export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptions<E>): MiddlewareHandler<E> {
   return async (c, next) => {
-    // The second cache would wait for the first one's right to load the same URL.
+    // The second middleware would wait for the fill lease that the first one holds for the same URL.
     if (cached.has(c)) throw new Error(`two cache() middlewares match ${c.req.path}: give each path one`);
     cached.add(c);
     const { url, method, headers } = c.req.raw;
@@ -47,7 +47,7 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
       fetch: async (request, isShared) => {
         // Hono would overwrite the handler's headers with these, even its `private`.
         for (const [name, value] of earlier) if (!forbidsStoring(name, value)) c.res.headers.delete(name);
-        // Race: a handler that streams reads the request after it has returned. So the caller's own never comes back.
+        // Race: a streaming handler reads the request after it has returned. So the original request is never restored.
         if (isShared) c.req.raw = request;
         await next();
         if (!c.finalized) throw new Error("the handler has returned no response");
@@ -70,7 +70,7 @@ export function cache<E extends Env = Env>({ halo, tags, ...policy }: CacheOptio
   };
 }
 
-/** Hono routes by the URL as the visitor has written it. So its 404 for `/a/%2e%2e/b` must not be stored as `/b`. */
+/** Hono routes by the URL as the client sent it, so its 404 for `/a/%2e%2e/b` must not be stored as `/b`. */
 function isOwnKey(url: string): boolean {
   return !url.includes("#") && new URL(url).href === url;
 }

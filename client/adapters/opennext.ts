@@ -1,7 +1,7 @@
 // OpenNext's incremental cache and tag cache (docs/use/frameworks.md).
 //
-// A revalidation is a stored time, which reads compare with the time of their entry. A purge would not do: it cannot
-// reach the pages of the build, and Next.js names some tags of an entry only when it reads that entry.
+// A revalidation is stored as a timestamp, which reads compare with that of their entry. A purge is not enough: it
+// cannot reach prerendered pages, and Next.js names some tags of an entry only when it reads that entry.
 
 import { type Halo, type Json, json, op } from "../index.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
@@ -18,12 +18,12 @@ interface CacheEntry {
 }
 
 export interface TagCacheOptions {
-  /** Returns the client. It is called during requests only, because OpenNext has no bindings before. */
+  /** Returns the client. It is called only during requests, because OpenNext has no bindings outside them. */
   readonly halo: () => Halo;
 }
 
 export interface IncrementalCacheOptions extends TagCacheOptions {
-  /** The cache with the pages of the build: `staticAssetsIncrementalCache`. Absent: the first visit renders a page. */
+  /** The cache of prerendered pages: `staticAssetsIncrementalCache`. Without it, the first request renders the page. */
   readonly prerendered?: { readonly name: string; get(key: string, type: CacheType): Promise<CacheEntry | null> };
 }
 
@@ -47,7 +47,7 @@ export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOpti
   }
 
   return {
-    // OpenNext decides by this name where a deployment puts the pages of the build.
+    // OpenNext uses this name to decide where a deployment puts prerendered pages.
     name: prerendered?.name ?? "halo",
     async get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
       // Notes the time before the rendering that may follow.
@@ -57,7 +57,7 @@ export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOpti
       return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
     },
     set,
-    // Leaves a tombstone, which hides the page of the build.
+    // Writes a tombstone, which hides the prerendered page.
     delete: (key: string) => set(key, undefined),
   };
 }
@@ -65,7 +65,7 @@ export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOpti
 /** A tag alone expires at once. `stale` and `expire` are milliseconds since 1970. */
 type TagWrite = string | { readonly tag: string; readonly stale?: number; readonly expire?: number };
 
-/** Entries from up to `atMs` are stale, and unusable from `expiresMs` on. 0: at once, on every clock. Absent: never. */
+/** Entries written up to `atMs` are stale. They expire at `expiresMs`: 0 means immediately, and absent means never. */
 interface Revalidation {
   readonly atMs: number;
   readonly expiresMs?: number | undefined;
@@ -111,7 +111,7 @@ async function writeOf(write: TagWrite) {
   return op.set(await tagKeyOf(tag, isAtOnce ? "expired" : "stale"), revalidation, { sourceVersion: atMs });
 }
 
-/** OpenNext asks several times about the same tags. Only the first question of a request goes to Halo. */
+/** OpenNext looks up the same tags several times. Only the first lookup of a request goes to Halo. */
 async function revalidationsOf(halo: () => Halo, tags: readonly string[]): Promise<readonly Revalidation[]> {
   const known = currentRequest().revalidations;
   const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));

@@ -1,11 +1,11 @@
 // The options that many methods share.
 
-/** How fresh a read must be (docs/use/consistency.md). `boundedMs`: the greatest age of the answer, in milliseconds. */
+/** How fresh a read must be (docs/use/consistency.md). `boundedMs` is the maximum staleness, in milliseconds. */
 export type Consistency = "strong" | "session" | "eventual" | { readonly boundedMs: number };
 
 /** Options of every method. */
 export interface CallOptions {
-  /** Aborts the call, which rejects with the signal's reason. A change that was already sent may still be applied. */
+  /** Aborts the call, which rejects with the signal's reason. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal | undefined;
   /** Time for the whole call, including retries, in milliseconds. Default: the client's. */
   readonly deadlineMs?: number | undefined;
@@ -18,8 +18,8 @@ export interface ReadOptions extends CallOptions {
 
 export interface WriteOptions extends CallOptions {
   /**
-   * Identifies the change, so that it can be repeated safely. Default: a new key for each call. Give your own key if
-   * another process may repeat the call.
+   * Identifies the write, so that it is applied once however often it is sent. Default: a new key for each call. Pass
+   * your own key if another process may retry the call.
    */
   readonly idempotencyKey?: string | undefined;
 }

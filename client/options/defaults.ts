@@ -5,8 +5,8 @@ import type { Consistency } from "./call-options.ts";
 import type { GetOrSetOptions } from "./fill-options.ts";
 
 /**
- * Default options for every call of a client. An option of the call itself takes precedence. Times apply to the values
- * that the client writes, except by `batch`, `transaction` and `touch`.
+ * Default options for every call of a client. Options passed to a call take precedence. Default lifetimes do not apply
+ * to `batch`, `transaction` and `touch`.
  */
 export interface Defaults
   extends Pick<

@@ -1,4 +1,4 @@
-// What `getOrSet` takes and returns.
+// The options and the result of `getOrSet` and `getOrSetEntry`.
 
 import type { HaloError } from "../errors.ts";
 import type { Lifetime, SetOptions } from "../headers.ts";
@@ -6,7 +6,7 @@ import type { ReadOptions } from "./call-options.ts";
 
 export interface LoadContext {
   readonly key: string;
-  /** Aborts when the lease has ended or the caller gives up. Pass it on to `fetch`. */
+  /** Aborts when the fill lease expires or the caller aborts. Pass it on to `fetch`. */
   readonly signal: AbortSignal;
   /**
    * Changes how the value is stored, after the loader has seen the data. An option that you do not name keeps the value
@@ -46,6 +46,7 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions {
   readonly onRefreshError?: ((error: unknown) => void) | undefined;
 }
 
+/** The result of `getOrSetEntry`. */
 export interface Filled<T> {
   readonly value: T;
   /**

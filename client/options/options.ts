@@ -8,7 +8,6 @@ import {
   type Fetch,
   type HaloBinding,
   httpTransport,
-  type LazyTransport,
   type Transport,
 } from "../transport.ts";
 import type { Defaults } from "./defaults.ts";
@@ -71,17 +70,13 @@ export function createCore(given: HaloOptions): Core {
   return new Core({
     ...DEFAULTS,
     ...defined(options),
-    transport: binding ? bindingTransport(binding as HaloBinding, cf) : lazily(transport ?? httpOf(url, token, fetch)),
+    transport: binding ? bindingTransport(binding as HaloBinding, cf) : (transport ?? httpOf(url, token, fetch)),
     retry: { ...RETRY_DEFAULTS, ...retry },
     budget: { retries: RETRIES_MAX },
   });
 }
 
 type AnyOptions = Partial<HttpOptions & BindingOptions & TransportOptions>;
-
-function lazily(transport: Transport): LazyTransport {
-  return (request, signal) => transport(request, signal());
-}
 
 function httpOf(url: string | undefined, token: string | undefined, fetch: Fetch | undefined): Transport {
   if (url && token) return httpTransport(url, token, fetch);

@@ -1,18 +1,18 @@
-// What `halo.fetch` and `halo.cache` take. Their code is in responses/, and is loaded at its first use.
+// The options of `halo.fetch` and `halo.cache`, which are implemented in responses/.
 
 import type { ResponsePolicy } from "../../common/http/response-policy.ts";
 
 export type RequestLike = Request | URL | string;
 
 export interface FetchOptions extends ResponsePolicy {
-  /** Tags to purge the response by, beside those in its `Cache-Tag` and `Surrogate-Key`. */
+  /** Purge tags, in addition to those in the response's `Cache-Tag` and `Surrogate-Key` headers. */
   readonly tags?: readonly string[] | ((response: Response) => readonly string[]) | undefined;
   /**
-   * Keeps storing and refreshing going after the call. In Workers: `(work) => ctx.waitUntil(work)`. Default: the
-   * client's. Absent: the body ends when the response is stored, and one caller waits for each refresh.
+   * Lets storing and revalidation continue in the background. In Workers: `(work) => ctx.waitUntil(work)`. Default: the
+   * client's. Without it, the body ends only after the response is stored, and one caller waits for each revalidation.
    */
   readonly waitUntil?: ((work: Promise<void>) => void) | undefined;
-  /** Asks the origin. `isShared`: the response may be stored. Default: the global `fetch`. */
+  /** Fetches from the origin. `isShared` is true if the response may be stored. Default: the global `fetch`. */
   readonly fetch?: ((request: Request, isShared: boolean) => Response | Promise<Response>) | undefined;
   /** Whether `fetch` may run only once, and only before the call returns, like `next` in a middleware. Default: false. */
   readonly fetchesOnce?: boolean | undefined;
@@ -28,8 +28,8 @@ export interface ResponseCache {
   /** Returns the stored response if it is fresh. Follows `Vary`, `Range`, `If-None-Match` and `If-Modified-Since`. */
   match(request: RequestLike, options?: MatchOptions): Promise<Response | undefined>;
   /**
-   * Stores the response, unless its headers forbid that. Rejects with a `TypeError` for another method than GET, the
-   * status 206, `Vary: *`, invalid tags, and a body that is used, incomplete or too large.
+   * Stores the response, unless its headers forbid it. Rejects with a `TypeError` for a method other than GET, status
+   * 206, `Vary: *`, invalid tags, or a body that is already used, incomplete or too large.
    */
   put(request: RequestLike, response: Response): Promise<void>;
   /** Removes the response, and returns whether there was one. `ignoreVary`: removes all variants of the URL. */

@@ -1,4 +1,4 @@
-// The store of responses through a client, in its namespace.
+// Implements the response `Store` on top of a client, in that client's namespace.
 
 import { type BytesReply, type Call, type Core, callOf } from "../core.ts";
 import { infoOf } from "../entry.ts";
@@ -10,13 +10,13 @@ import { LEASE_MS, type Lookup, type Store } from "./store.ts";
 const KEYS = "/v1/kv/";
 const HOWEVER_STALE = { "Cache-Control": "max-stale" };
 
-/** `signal`: ends reads. Writes go on, because other callers wait for them. */
+/** `signal` aborts only reads. Writes continue, because other callers wait for them. */
 export function clientStore(core: Core, signal?: AbortSignal): Store {
-  // The deployment's default does not apply: only strong reads never return what was purged.
+  // Ignores the deployment's default level, because only strong reads never return a purged response.
   const { consistency = "strong" } = core.options;
   const get = async (key: string, headers: Headers, waitMs?: number) => {
     const call = callOf("GET", KEYS, key, { headers, waitMs, kind: "read", mayMiss: true });
-    return lookOf(await core.send(call, { consistency, signal }));
+    return lookupOf(await core.send(call, { consistency, signal }));
   };
   const change = (method: Call["method"], path: string, key: string, more: Partial<Call>) =>
     core.send(callOf(method, path, key, { kind: "repeatable", mayMiss: true, ...more }), {}).then(
@@ -56,7 +56,7 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
   };
 }
 
-function lookOf(reply: BytesReply): Lookup {
+function lookupOf(reply: BytesReply): Lookup {
   const { status, headers, body } = reply;
   const token = numberOf(headers["halo-fill-token"]);
   if (status !== 200) return { value: undefined, token };

@@ -1,4 +1,4 @@
-// `halo.fetch` and `halo.cache`. The client loads this module at their first use.
+// Implements `halo.fetch` and `halo.cache`.
 
 import type { ResponsePolicy } from "../../common/http/response-policy.ts";
 import type { Core } from "../core.ts";
@@ -17,9 +17,9 @@ import { cacheUrl } from "./rules/query.ts";
 import { directivesOf, ttlSeconds } from "./rules/reuse.ts";
 import { judge } from "./rules/storing.ts";
 
-/** The lifetime of a response that `cache.put` gets without one, unless the client has a default. */
+/** The lifetime of a response passed to `cache.put` without one, unless the client has a default. */
 const PUT_TTL_SECONDS = 7_200;
-/** A program that sets these headers wants the origin to get them. */
+/** A program that sets these headers expects them to reach the origin. */
 const KEY_HEADERS = ["user-agent", "referer"];
 /** The directive for each value of the option `cache` (Fetch standard, "cache mode"). */
 const CACHE_MODES: Readonly<Record<string, string>> = {
@@ -41,13 +41,13 @@ export async function cachedFetch(
   const policy = { ...init, waitUntil, keyHeaders };
   const selector = selectorOf(request, policy);
   const { method, redirect, signal } = request;
-  const wishes = new Map(directivesOf(selector.fields));
+  const directives = new Map(directivesOf(selector.fields));
   // Only the runtime's `fetch` checks a digest.
   const mode = request.integrity ? "no-store" : CACHE_MODES[request.cache ?? ""];
-  if (mode !== undefined) wishes.set(mode, "");
+  if (mode !== undefined) directives.set(mode, "");
   const send = async ({ url, fields }: OriginRequest, isShared: boolean) => {
     const headers = [...fields];
-    // A browser would add its cookies unseen.
+    // A browser would otherwise add cookies, which the cache key does not cover.
     const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
     return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
   };
@@ -57,7 +57,7 @@ export async function cachedFetch(
     policy,
     store,
     method,
-    wishes,
+    directives,
     signal,
     send,
     replacesFresh: mode === "no-cache",
@@ -114,7 +114,7 @@ export async function remove(
   return entry.response !== undefined;
 }
 
-/** Undefined: the request is no GET. `unsupported`: options of the Cache API in browsers that Workers lack too. */
+/** Returns undefined if the request is not a GET. `unsupported`: browser Cache API options that Workers also lack. */
 function queryOf(input: RequestLike, options: MatchOptions, unsupported: readonly string[]): Selector | undefined {
   const option = unsupported.find((name) => Reflect.get(options, name));
   if (option !== undefined) throw new TypeError(`the option ${option} is not supported`);

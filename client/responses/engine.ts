@@ -2,7 +2,7 @@
 //
 //   request ─▶ other method, cookie, no-store ───▶ origin; a change invalidates its URL
 //           ─▶ find ─▶ fresh ────────────────────▶ reply
-//                   ─▶ stale, but may be served ─▶ reply; the caller with the right loads in the background
+//                   ─▶ stale, but may be served ─▶ reply; the fill lease holder loads in the background
 //                   ─▶ marker ───────────────────▶ origin, without waiting for other callers
 //                   ─▶ missing or stale ─────────▶ load.ts
 //                   ─▶ Halo fails ───────────────▶ origin
@@ -23,23 +23,23 @@ const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** Answers a request. Rejects with the error of `send` if no stored response may replace the origin's. */
 export async function respond(exchange: Exchange): Promise<Response> {
-  const { method, fields, policy, wishes } = exchange;
+  const { method, fields, policy, directives } = exchange;
   if (method !== "GET" && method !== "HEAD") return await writeThrough(exchange);
-  const reason = wishes.has("no-store") ? "no-store" : bypassReason(fields, policy);
+  const reason = directives.has("no-store") ? "no-store" : bypassReason(fields, policy);
   if (reason !== undefined) return await bypass(exchange, reason);
   // Race: a large body may be evicted after its record was read. The first attempt then removes the record.
   return (await attempt(exchange)) ?? (await attempt(exchange)) ?? (await bypass(exchange, "halo-unavailable"));
 }
 
-/** Leaves the request to the origin, and stores nothing. */
+/** Forwards the request to the origin without storing the response. */
 export async function bypass(exchange: Exchange, reason: string): Promise<Response> {
-  if (exchange.wishes.has("only-if-cached")) return ownReply(504, "detail=only-if-cached");
+  if (exchange.directives.has("only-if-cached")) return ownReply(504, "detail=only-if-cached");
   return relayed(await sendUnshared(exchange), `fwd=bypass; detail=${reason}`);
 }
 
 /** Undefined: the stored response has lost its body. */
 async function attempt(exchange: Exchange): Promise<Response | undefined> {
-  const isCacheOnly = exchange.wishes.has("only-if-cached");
+  const isCacheOnly = exchange.directives.has("only-if-cached");
   let entry: Entry;
   try {
     entry = await findEntry(exchange.store, exchange, isCacheOnly ? "read" : "fill");
@@ -75,7 +75,7 @@ function isHit(exchange: Exchange, entry: Entry): boolean {
   if (entry.response === undefined || isUnwantedRedirect(exchange, entry)) return false;
   // This caller must refresh the response, and cannot do that after its reply.
   if (entry.hasFillLease && (waitUntil === undefined || fetchesOnce === true)) return false;
-  return mayReuse(entry.response, exchange.wishes, entry.staleSeconds);
+  return mayReuse(entry.response, exchange.directives, entry.staleSeconds);
 }
 
 function isUnwantedRedirect({ takesRedirects }: Exchange, { response }: Entry): boolean {
@@ -83,8 +83,8 @@ function isUnwantedRedirect({ takesRedirects }: Exchange, { response }: Entry): 
 }
 
 /**
- * Asks the origin at once. A storable response removes the marker, so that one error does not disable the cache. Another
- * response renews a stale marker.
+ * Handles a hit-for-pass marker by going straight to the origin. A cacheable response removes the marker, so that one
+ * error does not disable caching. Any other response renews a stale marker.
  */
 async function passMarker(exchange: Exchange, entry: Entry, reason: string): Promise<Response> {
   const requestMs = Date.now();
@@ -99,7 +99,9 @@ async function passMarker(exchange: Exchange, entry: Entry, reason: string): Pro
   return relayed(response, `fwd=bypass; detail=${reason}`);
 }
 
-/** Forwards another method. A successful change invalidates its URL, and those that it names (section 4.4). */
+/**
+ * Forwards a method other than GET and HEAD. A successful write invalidates its URL and those it names (section 4.4).
+ */
 async function writeThrough(exchange: Exchange): Promise<Response> {
   const { method, url, store, policy } = exchange;
   const invalidate = async (response: Response) => {

@@ -1,7 +1,7 @@
-// The place of one request in the store: finds its variant, and changes what is stored there.
+// The cache entry of one request: finds its variant and updates what is stored there.
 //
-// Invariant: a fetched response is stored only under a right that was granted before the fetch began. The shard refuses
-// it if the key or one of its tags was purged in between.
+// Invariant: a fetched response is stored only under a fill lease that was granted before the fetch began. The shard
+// rejects the write if the key or one of its tags was purged in between.
 
 import {
   type CacheRecord,
@@ -29,22 +29,22 @@ import { ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
 import { LEASE_MS, type Lookup, type Retention, type Store } from "./store.ts";
 
-/** How long callers do not wait for each other after a response that they could not share. */
+/** The lifetime of a hit-for-pass marker, which turns off request collapsing after an uncacheable response. */
 export const PASS_SECONDS = 120;
-/** How long an origin that has failed is left alone, if a stale response replaces its answers. */
+/** How long a stale response is served without contacting the origin after the origin has failed. */
 export const RETRY_SECONDS = 5;
 /** How long a body outlives its response, for callers that are still reading it. */
 const REPLACED_BODY_SECONDS = 60;
 /** The lifetime of an index without a variant of its own: 30 days. */
 const INDEX_SECONDS = 30 * 86_400;
-/** The longest lifetime and the longest stale time in the store: a year. */
-const KEPT_SECONDS_MAX = 365 * 86_400;
+/** The maximum lifetime and the maximum stale window in the store: one year. */
+const RETENTION_SECONDS_MAX = 365 * 86_400;
 
 /** How long a caller waits for another's load before it first checks for a slow body. Each further wait doubles. */
 const FIRST_WAIT_MS = 500;
 /**
- * Reasons against storing that usually last. Their markers stay as stale values, so that the next caller's request reaches
- * the origin whole, with its address and conditions.
+ * Reasons for not storing that usually persist. Their markers remain as stale values, so that the next request reaches
+ * the origin unchanged, with its client address and preconditions.
  */
 const LASTING_REASONS = ["authorization", "no-lifetime", "no-store", "private", "set-cookie", "status", "stream"];
 /** Why a caller is not given a shared variant of a URL whose responses are validated at each use. */
@@ -60,9 +60,9 @@ interface KeyedLookup extends Lookup {
 
 /** Finds the entry. Takes one call for the first variant of a URL, and two for the others. */
 export async function findEntry(store: Store, selector: Selector, how: "read" | "fill"): Promise<Entry> {
-  const look = (key: string) => (how === "read" ? store.read(key) : fillOrWait(store, key));
+  const find = (key: string) => (how === "read" ? store.read(key) : fillOrWait(store, key));
   const urlKey = await keyOf(selector.url);
-  const { value, token } = await look(urlKey);
+  const { value, token } = await find(urlKey);
   const index = value?.record.index;
   const place = { value, token, urlKey, key: urlKey, index };
   const shared = sharedRequest(selector, index?.vary);
@@ -80,7 +80,7 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
     return new Entry(store, selector, { ...place, value: marker, token: undefined, request });
   }
   const key = variantKey(urlKey, index, await variantOf(selector, shared, index));
-  const other = new Entry(store, selector, { ...(await look(key)), urlKey, key, index, request: shared });
+  const other = new Entry(store, selector, { ...(await find(key)), urlKey, key, index, request: shared });
   // The shared variant replaces the exact one, whose body every later hit would otherwise read with the index.
   if (other.hasFillLease && token === undefined && index.isFirstExact === true && other.missCause === "")
     await first.vacate().catch(() => undefined);
@@ -90,10 +90,10 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
 /** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
 async function fillOrWait(store: Store, key: string): Promise<Lookup> {
   for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LEASE_MS - waitedMs)) {
-    const look = await store.fill(key, waitMs);
-    const isWaiting = look.token === undefined && (look.value === undefined || look.value.stale === "accepted");
+    const lookup = await store.fill(key, waitMs);
+    const isWaiting = lookup.token === undefined && (lookup.value === undefined || lookup.value.stale === "accepted");
     waitedMs += waitMs;
-    if (!isWaiting || waitedMs >= LEASE_MS) return look;
+    if (!isWaiting || waitedMs >= LEASE_MS) return lookup;
     const flag = await store.read(streamingKey(key));
     if (flag.value !== undefined) return flag;
   }
@@ -113,7 +113,7 @@ export class Entry {
     const { value } = place;
     const stored = value?.record.response;
     if (value === undefined || stored === undefined) return;
-    // The writer of the record may have rights to fewer keys than this reader.
+    // The writer of the record may be permitted to access fewer keys than this reader.
     if (typeof stored.body === "string" && !stored.body.startsWith(`${place.urlKey} `)) return;
     const ageSeconds = stored.ageSeconds + value.residentSeconds;
     // A soft purge ends the lifetime early.
@@ -130,9 +130,9 @@ export class Entry {
   }
 
   /**
-   * Whether the origin has left the first variant uncompressed although it was offered more codings than this caller
-   * accepts. It then suits this caller too, such as a browser that asks for a range. A caller that would replace it does not
-   * count, because the variant's name has the codings.
+   * Whether the first variant is uncompressed although its request accepted more codings than this caller does. It is
+   * then valid for this caller too, such as a browser that requests a range. A caller that would replace the variant is
+   * excluded, because the variant's name includes the codings.
    */
   get suitsFewerCodings(): boolean {
     const { codings = "" } = this.#selector;
@@ -148,14 +148,14 @@ export class Entry {
     return first === undefined ? "" : differsParameter(first, this.#checksums());
   }
 
-  /** The stale time in which the response is served while one caller loads the next. */
+  /** The stale window in which the response is served while one caller revalidates it. */
   get staleSeconds(): number {
     const { response } = this;
     if (response === undefined || this.place.value?.stale === "accepted") return 0;
     return Math.max(response.whileRevalidateSeconds, response.graceSeconds ?? 0);
   }
 
-  /** Whether the index of the URL tells apart all requests that must not share this response. */
+  /** Whether the URL's variant index distinguishes all requests that must not share this response. */
   fits({ fields }: Head, isStrict: boolean): boolean {
     const { index } = this.place;
     return index?.isStrict === isStrict && namesIn(fields.get("vary")).every((name) => index.vary.includes(name));
@@ -166,7 +166,7 @@ export class Entry {
     const { urlKey, key, index } = this.place;
     if (this.fits(response, isStrict)) return await this.#write(key, response, this.isFirst ? index : undefined);
     if (this.hasFillLease && !this.isFirst) {
-      // The right is not for the key of the index, so only the next caller can store a response there.
+      // The fill lease is not for the index key, so only the next caller can store a response there.
       await this.#store.delete(urlKey);
       return await this.markPass("vary");
     }
@@ -181,27 +181,30 @@ export class Entry {
     });
   }
 
-  /** Notes that the URL is cacheable, although this caller has only a part. The next caller then loads the whole. */
+  /** Records that the URL is cacheable although this caller got only a range. The next caller loads the full body. */
   async saveIndex(whole: Storable): Promise<void> {
     const { urlKey, token } = this.place;
     const record = encodeRecord({ index: this.#newIndex(whole, true) });
     if (token !== undefined) await this.#store.put(urlKey, record, { ttlSeconds: INDEX_SECONDS }, { token });
   }
 
-  /** Sends waiting callers to the origin until `loaded` settles. The right to store the response stays. */
+  /** Sends waiting callers to the origin until `loaded` settles. This caller keeps its fill lease. */
   async flagStreaming(loaded: Promise<unknown>): Promise<void> {
     const key = streamingKey(this.place.key);
     await this.#store.put(key, encodeRecord({ pass: "slow-body" }), { ttlSeconds: LEASE_MS / 1_000 });
     await loaded.finally(() => this.#store.delete(key));
   }
 
-  /** Notes that the origin has failed. Waiting and later callers then get the stale response at once. */
+  /** Records that the origin has failed. Waiting and later callers then get the stale response immediately. */
   async grantGrace(stale: StoredResponse, graceSeconds: number): Promise<void> {
     const { key, index } = this.place;
     if (this.hasFillLease) await this.#write(key, { ...stale, graceSeconds }, this.isFirst ? index : undefined);
   }
 
-  /** Sends waiting and later callers to the origin. `isFillLeaseLost`: a failed write has ended the right. */
+  /**
+   * Stores a hit-for-pass marker, which sends waiting and later callers to the origin. `isFillLeaseLost`: a failed
+   * write has ended the fill lease.
+   */
   async markPass(reason: string, isFillLeaseLost = false): Promise<void> {
     const { key, token } = this.place;
     if (token === undefined) return;
@@ -219,27 +222,27 @@ export class Entry {
   }
 
   /**
-   * Leaves the key of the URL to the index alone, and stores `stale` like any other variant. A stale first variant would
-   * make the callers of all others wait for each other's right to load it.
+   * Keeps only the index under the URL's key, and moves `stale` to a variant key. With a stale first variant in place,
+   * the callers of all other variants would queue for its fill lease.
    */
   async vacate(stale?: StoredResponse): Promise<void> {
     const { urlKey, index, token, value } = this.place;
     if (index === undefined) return;
     // No later request looks for an exact variant under another key.
-    const isCopied = stale !== undefined && index.isFirstExact !== true;
-    if (isCopied && index.first !== undefined) {
-      // Race: a purge may reach the shard of the copy before this write. The index keeps the tags, so the purge removes
-      // the index too, and no caller finds the copy.
+    const isMoved = stale !== undefined && index.isFirstExact !== true;
+    if (isMoved && index.first !== undefined) {
+      // Race: a purge may reach the shard of the variant key before this write. The index keeps the tags, so the purge
+      // also removes the index, and the moved variant becomes unreachable.
       const retention = { ...retentionOf(stale), ttlSeconds: 1 };
       await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
     }
     const record: CacheRecord = { index: { ...index, first: undefined, isFirstExact: undefined } };
-    const retention = { ttlSeconds: INDEX_SECONDS, tags: isCopied ? stale.tags : undefined };
+    const retention = { ttlSeconds: INDEX_SECONDS, tags: isMoved ? stale.tags : undefined };
     const isVacated = await this.#store.put(urlKey, encodeRecord(record), retention, {
       token,
       version: value?.version,
     });
-    if (isVacated && !isCopied) await this.#retire(this.response?.body);
+    if (isVacated && !isMoved) await this.#retire(this.response?.body);
   }
 
   async release(): Promise<void> {
@@ -247,7 +250,7 @@ export class Entry {
     if (token !== undefined) await this.#store.release(key, token);
   }
 
-  /** Removes what this caller has read, but nothing newer. The next caller then gets the right to load. */
+  /** Removes the version that this caller has read, but no newer one. The next caller then gets the fill lease. */
   async remove(): Promise<void> {
     const { key, value } = this.place;
     if (value !== undefined) await this.#store.delete(key, value.version);
@@ -283,7 +286,7 @@ export class Entry {
     if (body !== this.response?.body) await this.#retire(isStored ? this.response?.body : body);
   }
 
-  /** Shortens the life of a large body that no record names. If this fails, the body expires later. */
+  /** Shortens the lifetime of a large body that no record references. If this fails, the body expires later. */
   async #retire(body: StoredResponse["body"] | undefined): Promise<void> {
     if (typeof body === "string") await this.#store.touch(body, REPLACED_BODY_SECONDS).catch(() => undefined);
   }
@@ -299,16 +302,16 @@ function variantOf(
   return variantName(sent.url === selector.url ? text : `${text}\n${sent.url}`);
 }
 
-/** Makes the value stale in the store when one caller should load the next response for all. */
+/** Computes lifetimes such that the stored value goes stale when one caller should revalidate it for all. */
 function retentionOf(response: StoredResponse): Retention & { readonly staleIfErrorSeconds: number } {
   const { whileRevalidateSeconds, ifErrorSeconds, graceSeconds, tags } = response;
   const ttl = ttlSeconds(response);
-  const left = (staleSeconds: number) => Math.min(Math.max(0, staleSeconds + Math.min(ttl, 0)), KEPT_SECONDS_MAX);
+  const left = (staleSeconds: number) => Math.min(Math.max(0, staleSeconds + Math.min(ttl, 0)), RETENTION_SECONDS_MAX);
   const servedSeconds = Math.max(left(whileRevalidateSeconds), Math.min(left(graceSeconds ?? 0), PASS_SECONDS));
   // If each caller must validate the response, waiting for another caller gains nothing.
   const pauseSeconds = graceSeconds !== undefined ? RETRY_SECONDS : servedSeconds > 0 ? 1 : PASS_SECONDS;
   return {
-    ttlSeconds: ttl > 0 ? Math.min(ttl, KEPT_SECONDS_MAX) : pauseSeconds,
+    ttlSeconds: ttl > 0 ? Math.min(ttl, RETENTION_SECONDS_MAX) : pauseSeconds,
     staleWhileRevalidateSeconds: ttl > 0 ? servedSeconds : Math.max(0, servedSeconds - pauseSeconds),
     staleIfErrorSeconds: Math.max(servedSeconds, left(ifErrorSeconds), STALE_SECONDS),
     tags,

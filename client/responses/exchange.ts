@@ -1,4 +1,4 @@
-// One request on its way through the cache, and the two ways in which it reaches the origin.
+// The state of one request in the cache, and the two ways to send it to the origin: shared and unshared.
 
 import type { FetchOptions } from "../options/response-options.ts";
 import { initOf } from "./reply.ts";
@@ -18,17 +18,17 @@ import type { Store } from "./store.ts";
 export interface Exchange extends Selector {
   readonly store: Store;
   readonly method: string;
-  /** The directives of the request. */
-  readonly wishes: Directives;
+  /** The request's Cache-Control directives. */
+  readonly directives: Directives;
   readonly policy: Omit<FetchOptions, "fetch">;
-  /** Whether the caller takes a redirect as its answer. */
+  /** Whether a redirect is returned to the caller instead of being followed. */
   readonly takesRedirects: boolean;
-  /** Whether the caller may remove a fresh response by loading a newer one. Absent: it may be any visitor, and may not. */
+  /** Whether this caller's reload may evict a fresh response. Default: false, because the caller may be untrusted. */
   readonly replacesFresh?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /**
-   * Sends the request to the origin with this URL and these fields. Rejects if there is no response. `isShared`: the response may be
-   * stored, so nothing else of the caller's request may reach the origin.
+   * Sends the request to the origin with this URL and these fields. Rejects if there is no response. If `isShared`, the
+   * response may be stored, so no other part of the caller's request may reach the origin.
    */
   send(request: OriginRequest, isShared: boolean): Promise<Response>;
 }
@@ -37,8 +37,8 @@ export interface Exchange extends Selector {
 const CLOUDFLARE_BYPASS = { cacheTtl: -1, cacheLevel: "bypass" };
 
 /**
- * Passes by the runtime's own cache, which no purge reaches. A browser's cache stays in use for unshared requests.
- * `ofWorkers`: more options for workerd's `fetch`.
+ * Bypasses the runtime's own cache, which Halo cannot purge. Unshared requests still use a browser's cache.
+ * `ofWorkers`: additional options for workerd's `fetch`.
  */
 export function fetchUncached(request: Request, isShared: boolean, ofWorkers: object = {}): Promise<Response> {
   if (!("cf" in request)) return fetch(request, isShared ? { cache: "no-store" } : {});
@@ -69,7 +69,8 @@ export async function sendShared(
 ): Promise<Response> {
   const response = await send({ url, fields: new Map([...OWN_FIELDS, ...fields, ...more]) }, true);
   if (codings !== undefined) return response;
-  // Some origins compress unasked. Every runtime's `fetch` decodes these two codings, and leaves their headers.
+  // Some origins compress regardless of Accept-Encoding. Every runtime's `fetch` decodes these two codings but keeps
+  // their headers.
   const isDecoded = response.url !== "" && /^(?:gzip|br)$/.test(response.headers.get("content-encoding") ?? "");
   if (!isDecoded || response.redirected) return response;
   const decoded = new Response(response.body, initOf(response));
@@ -79,7 +80,7 @@ export async function sendShared(
   return decoded;
 }
 
-/** Returns what to store of a response that has just arrived, or the reason against it. */
+/** Returns the storable form of a response that has just arrived, or the reason why it cannot be stored. */
 export function verdictOn(exchange: Exchange, response: Response, head: Head, requestMs: number): Storable | string {
   const { policy } = exchange;
   // The response is that of another URL, and the lifetime of the redirect is unknown.
@@ -97,8 +98,8 @@ export function verdictOn(exchange: Exchange, response: Response, head: Head, re
 }
 
 /**
- * Lets a change of the store finish after the reply. Without `waitUntil`, returns a promise that the reply must wait for.
- * A failure of the change does not concern the caller.
+ * Lets a store write finish after the reply, and ignores its failure. Without `waitUntil`, returns a promise that the
+ * reply must await.
  */
 export function inBackground({ policy }: Exchange, work: Promise<unknown>): Promise<void> | undefined {
   const ended = work.then(ignore, ignore);

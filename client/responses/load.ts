@@ -1,9 +1,10 @@
-// Asks the origin for a response that is missing or stale, answers the caller, and stores what others may use.
+// Fetches a missing or stale response from the origin, answers the caller, and stores the response if it is cacheable.
 //
-// Invariant: a caller with the right to load ends it by a write that lets all waiting callers go on: the response, the
-// stale response, or a marker. Releasing the right would send them to the origin one after another.
+// Invariant: the holder of a fill lease ends it with a write that unblocks all waiting callers: the response, the stale
+// response, or a hit-for-pass marker. Releasing the lease would send them to the origin one at a time.
 //
-// Invariant: a response that is not stored answers the caller's own request. If the origin got less, it is asked again.
+// Invariant: a response that is not stored answers the caller's original request. If the origin received a stripped
+// request, the original is sent as well.
 
 import type { Entry } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendShared, sendUnshared, verdictOn } from "./exchange.ts";
@@ -19,7 +20,7 @@ import { LEASE_MS } from "./store.ts";
 
 /** The time in which the whole body must arrive. The rest of the lease is for storing it. */
 export const LOAD_MS = LEASE_MS - 5_000;
-/** Reasons against storing that the head of the next response cannot refute. */
+/** Reasons for not storing that the headers of the next response cannot rule out. */
 export const UNFORESEEN: readonly string[] = [...BODY_FAILURES, "encoded", "store-refused"];
 /** Codings that some runtimes decode and encode by themselves, so the meaning of the bytes is unknown. */
 const RUNTIME_CODINGS = /\b(?:gzip|br|deflate|zstd)\b/i;
@@ -35,7 +36,7 @@ export class Load {
   readonly #exchange: Exchange;
   readonly #entry: Entry;
   readonly #requestMs = Date.now();
-  /** Whether the origin can be asked a second time, and a caller would get that response. */
+  /** Whether a second origin request is possible, and a caller would receive its response. */
   readonly #mayAskAgain: boolean;
   /** The caller's range, if the origin gets it. It does as long as the URL is not known to be cacheable. */
   readonly #range: Fields;
@@ -47,7 +48,7 @@ export class Load {
   /** The parameters of Cache-Status so far. */
   #note: string;
 
-  /** `purpose`: `refresh` if the caller has already got the stale response. */
+  /** `purpose` is `refresh` if the caller has already received the stale response. */
   constructor(exchange: Exchange, entry: Entry, purpose: "answer" | "refresh") {
     this.#exchange = exchange;
     this.#entry = entry;
@@ -67,7 +68,7 @@ export class Load {
         await sendShared(exchange, entry.place.request, (await this.#conditions()) ?? this.#range),
       );
     } catch (error) {
-      // A caller that gives up says nothing about the origin.
+      // An abort by the caller does not mean that the origin has failed.
       const isAborted = exchange.signal?.aborted === true;
       const stale = isAborted ? undefined : await this.#replaceFailure("ifDownSeconds");
       if (stale !== undefined) return stale;
@@ -129,25 +130,26 @@ export class Load {
       const reason = "first-request";
       return lacksRange ? await this.#replace(response, head, reason) : this.#relay(response, head, reason);
     }
-    // Without the right, this caller can only make room for the next one.
+    // Without the fill lease, this caller can only remove the stored response, so that the next caller loads it.
     if (stored !== undefined && Math.max(ttlSeconds(stored), ttlSeconds(verdict)) > 0)
       await inBackground(exchange, this.#remove());
     return this.#relay(response, head, "not-loader");
   }
 
-  /** Whether to store a body of this size. If not, the right is released, and the next caller stores the body. */
+  /** Whether to store a body of this size. If not, the fill lease is released, and the next caller stores the body. */
   async #isAdmitted(bytes: number): Promise<boolean> {
     const { key, value } = this.#entry.place;
     // Anything stored under the key shows an earlier request.
     return value !== undefined || ((await this.#exchange.store.admits?.(key, bytes).catch(() => false)) ?? true);
   }
 
-  /** Whether the caller's own request might have got another response than this one, which is not stored. */
+  /** Whether the caller's original request might have received a different response from this uncacheable one. */
   #isForeign({ status, fields }: Head, reason: string): boolean {
     const exchange = this.#exchange;
     const { request, index } = this.#entry.place;
     if (status === 200 && exchange.fields.has("range") && this.#range.size === 0) return true;
-    // A refusal has changed nothing, so asking again is safe. A document, which has a date, is no access rule's answer.
+    // A rejected request has no effect, so repeating it is safe. A response with Last-Modified is a document, not the
+    // result of an access rule.
     if (REFUSALS.includes(status) && !fields.has("last-modified") && lacksRoute(request, exchange)) return true;
     if (reason === "vary" && variesByRoute(fields, exchange.policy) && lacksRoute(request, exchange)) return true;
     // Another variant is cacheable, and the origin does not call this one personal.
@@ -155,7 +157,7 @@ export class Load {
     return !isShareable && isStripped(request, exchange);
   }
 
-  /** Answers with the response to the caller's own request, unless the first request has used up a one-time link. */
+  /** Answers with the response to the caller's original request, unless the first request consumed a one-time link. */
   async #replace(first: Response, head: Head, reason: string): Promise<Response> {
     const own = await sendUnshared(this.#exchange).catch(ignore);
     if (own === undefined || (first.status < 400 && SPENT_STATUSES.includes(own.status))) {
@@ -166,7 +168,7 @@ export class Load {
     return relayed(own, `fwd=bypass; detail=${reason}`);
   }
 
-  /** Removes the stored response. A visitor's `no-cache` must not remove one that is fresh for the others. */
+  /** Removes the stored response. An untrusted `no-cache` must not remove one that is fresh for other callers. */
   async #remove(): Promise<void> {
     const { response } = this.#entry;
     const isFresh = response !== undefined && ttlSeconds(response) > 0;
@@ -218,7 +220,7 @@ export class Load {
     return reply;
   }
 
-  /** Lets waiting callers go on if the body is slow. They would otherwise get their first byte after its last. */
+  /** Unblocks waiting callers if the body is slow. Otherwise they would get their first byte only after its last. */
   async #watchSpeed(recorded: Promise<unknown>): Promise<void> {
     const isSlow = await new Promise<boolean>((resolve) => {
       const timer = setTimeout(() => resolve(true), SLOW_BODY_MS);
@@ -265,14 +267,18 @@ export class Load {
   async #replaceFailure(staleTime: StaleTime): Promise<Response | undefined> {
     const exchange = this.#exchange;
     const { response } = this.#entry;
-    if (response === undefined || !mayReplaceFailure(response, exchange.wishes, response[staleTime])) return undefined;
+    if (response === undefined || !mayReplaceFailure(response, exchange.directives, response[staleTime]))
+      return undefined;
     const note = `${this.#note}; ttl=${ttlSeconds(response)}; detail=origin-error`;
     const reply = await storedReply(exchange.store, this.#answered, response, note).catch(ignore);
     if (reply !== undefined) await inBackground(exchange, this.#noteFailure(staleTime, "origin-error"));
     return reply;
   }
 
-  /** Ends the right after a failure. The stale response stays if other callers may use it, whatever this one wishes. */
+  /**
+   * Ends the fill lease after a failure. The stale response stays if others may use it, regardless of this request's
+   * directives.
+   */
   #noteFailure(staleTime: StaleTime, reason: string): Promise<void> {
     const entry = this.#entry;
     if (entry.response === undefined) return entry.markPass(reason);
@@ -299,5 +305,5 @@ export class Load {
   }
 }
 
-/** The stale time that applies to a kind of failure. */
+/** The stale window that applies to a kind of failure. */
 type StaleTime = "ifErrorSeconds" | "ifDownSeconds";

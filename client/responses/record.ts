@@ -15,9 +15,9 @@ import type { Storable } from "./rules/storing.ts";
 
 /** The largest body inside a record. With its head, the record is then small enough for NearCache. */
 export const INLINE_BYTES_MAX = 128 * 1024;
-/** The most characters of a URL in a key. The rest of the key's 1,024 bytes is for digests. */
+/** The maximum number of characters of a URL in a key. The rest of the key's 1,024 bytes is for digests. */
 const URL_CHARS_MAX = 768;
-/** The most texts whose digests are remembered, and the longest such text. */
+/** The maximum number of texts whose digests are remembered, and the longest such text. */
 const DIGESTS_MAX = 1_024;
 const DIGESTED_CHARS_MAX = 512;
 const LINE_END = 0x0a;
@@ -48,14 +48,14 @@ export interface StoredResponse extends Storable {
   readonly isEncoded?: boolean | undefined;
   /** The body, or its key. */
   readonly body: Bytes | string;
-  /** The stale time that applies because the origin has just failed. Absent: it has not. */
+  /** The stale window that applies because the origin has just failed. Absent: it has not. */
   readonly graceSeconds?: number | undefined;
 }
 
 export interface CacheRecord {
   readonly index?: VariantIndex | undefined;
   readonly response?: StoredResponse | undefined;
-  /** Why the last response was not stored. While this marker exists, callers do not wait for each other. */
+  /** A hit-for-pass marker: why the last response was not stored. While it exists, requests are not collapsed. */
   readonly pass?: string | undefined;
 }
 
@@ -99,7 +99,7 @@ export function encodeRecord({ response, ...record }: CacheRecord): Bytes {
   return concat([encoder.encode(`${JSON.stringify({ ...record, response: head })}\n`), ...inline]);
 }
 
-/** Decodes a value. One that is no record becomes a marker, which the next storable response removes. */
+/** Decodes a value. Anything that is not a record becomes a marker, which the next cacheable response removes. */
 export function decodeRecord(bytes: Bytes): CacheRecord {
   const end = bytes.indexOf(LINE_END);
   try {

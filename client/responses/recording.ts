@@ -1,5 +1,5 @@
-// Reads a body for the cache while its caller reads it too. The recording runs at the origin's speed, so a slow caller
-// delays no other. When it reaches a limit, it ends, and the caller gets the rest at its own speed.
+// Tees a body to the cache and the caller. The recording runs at the origin's speed, so a slow caller delays no one
+// else. If it reaches a limit, recording stops and the caller reads the rest at its own speed.
 
 import { isolateBudget, RESPONSES_CALLER, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
 import type { ByteStream, Bytes } from "../transport.ts";
@@ -10,8 +10,8 @@ import type { BodyMemory } from "./store.ts";
 /** The estimated memory of a chunk beside its bytes. */
 const CHUNK_OVERHEAD_BYTES = 256;
 /**
- * After this time, a body that its caller has not read gives way to new ones. The caller may be gone: the platform ends
- * requests without running their cleanup.
+ * After this time, the memory of an unread body can be reclaimed. The caller may be gone: the platform ends requests
+ * without running their cleanup.
  */
 export const RESERVATION_MS = 120_000;
 
@@ -81,7 +81,7 @@ export class Recording {
     return new ReadableStream(source, { highWaterMark: 0 });
   }
 
-  /** Says that the caller reads no more. The recording goes on. */
+  /** Signals that the caller has stopped reading. The recording continues. */
   skip(): void {
     if (this.#unread === undefined) return;
     this.#unread = undefined;

@@ -24,7 +24,9 @@ export function headOf(response: Response): Head {
   return { status: response.status, fields: fieldsOf(response) };
 }
 
-/** Returns what makes a copy of a response. Node's `fetch` passes on reason phrases that its `Response` refuses. */
+/**
+ * Returns the `ResponseInit` to clone a response. Node's `fetch` accepts reason phrases that its `Response` rejects.
+ */
 export function initOf(response: Required<Pick<ResponseInit, "status" | "statusText" | "headers">>): ResponseInit {
   return /[^\t -\xff]/.test(response.statusText) ? { status: response.status, headers: response.headers } : response;
 }
@@ -72,7 +74,7 @@ function templateOf({ status, statusText, fields, size, isEncoded }: StoredRespo
   return template;
 }
 
-/** Passes the origin's response on, without the fields that end here. */
+/** Relays the origin's response without its hop-by-hop fields. */
 export function relayed(response: Response, note: string, body: ByteStream | null = response.body): Response {
   // No response can be made with another status, such as that of a WebSocket.
   if (response.status < 200 || response.status > 599) return response;

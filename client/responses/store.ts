@@ -5,7 +5,7 @@ import type { ByteRange } from "../../common/http/range.ts";
 import type { ByteStream, Bytes } from "../transport.ts";
 import type { CacheRecord } from "./record.ts";
 
-/** How long one caller has the right to load a response, and how long the others wait for it. */
+/** The duration of a fill lease, which is also how long other callers wait for its holder. */
 export const LEASE_MS = 30_000;
 
 export interface StoredValue {
@@ -13,18 +13,21 @@ export interface StoredValue {
   readonly version: number;
   /** Whole seconds since the value was written, by the shard's clock. */
   readonly residentSeconds: number;
-  /** Undefined: the value is fresh. `revalidate`: stale, and callers do not wait for the next. `accepted`: they do. */
+  /**
+   * Undefined: the value is fresh. `revalidate`: it is stale and served during the refresh. `accepted`: it is stale,
+   * and callers wait for the refresh.
+   */
   readonly stale: string | undefined;
 }
 
 export interface Lookup {
   readonly value: StoredValue | undefined;
-  /** The right to load the next value. Undefined: this caller does not have it. */
+  /** The fill lease token. Undefined: this caller does not hold the lease. */
   readonly token?: number | undefined;
 }
 
 export interface Retention {
-  /** How long the shard grants no right to load the next value. At least 1. */
+  /** Seconds before the shard grants the next fill lease. At least 1. */
   readonly ttlSeconds: number;
   readonly staleWhileRevalidateSeconds?: number | undefined;
   readonly staleIfErrorSeconds?: number | undefined;
@@ -33,7 +36,7 @@ export interface Retention {
 
 /** The condition of a write. Absent fields set none. */
 export interface Guard {
-  /** A right to load the value, which must still be in force. */
+  /** The token of a fill lease, which must still be valid. */
   readonly token?: number | undefined;
   /** The version that the write must replace. */
   readonly version?: number | undefined;
@@ -48,13 +51,13 @@ export interface BodyMemory {
 
 /** Every method rejects if the cluster fails or refuses. */
 export interface Store {
-  /** Reads a value, however stale. */
+  /** Reads a value, even if it is stale. */
   read(key: string): Promise<Lookup>;
-  /** Reads a fresh value, or gets the right to load it, or waits up to `waitMs` for the caller that has this right. */
+  /** Reads a fresh value, or acquires the fill lease, or waits up to `waitMs` for the lease holder. */
   fill(key: string, waitMs: number): Promise<Lookup>;
   /** Reads a range of a value that never changes. Undefined: the value is gone. */
   open(key: string, range: ByteRange): Promise<Bytes | ByteStream | undefined>;
-  /** Returns false if the guard does not hold, for instance after a purge. A right ends in any case. */
+  /** Returns false if the guard fails, for example after a purge. The fill lease ends in either case. */
   put(key: string, bytes: Bytes, retention: Retention, guard?: Guard): Promise<boolean>;
   release(key: string, token: number): Promise<void>;
   touch(key: string, ttlSeconds: number): Promise<void>;

@@ -4,7 +4,6 @@
 // an object is created, and neither the owners of keys nor the names of objects depend on them.
 
 import * as z from "zod";
-import { once } from "../../common/once.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 
 /** Everything that determines epoch 0, except what is part of each object's name. */
@@ -12,14 +11,12 @@ export type BootstrapConfig = Omit<ClusterConfig, "cluster" | "incarnation">;
 
 type Placed = Pick<BootstrapConfig, "regions" | "leadsFromFirst">;
 
-const bootstrapConfigSchema = once(() =>
-  z.object({
-    replicas: z.int().min(1),
-    regions: z.array(z.string()).min(1).max(16),
-    leadsFromFirst: z.boolean().optional(),
-    weights: z.array(z.number().min(0)).min(1).max(256),
-  }),
-);
+const bootstrapConfigSchema = z.object({
+  replicas: z.int().min(1),
+  regions: z.array(z.string()).min(1).max(16),
+  leadsFromFirst: z.boolean().optional(),
+  weights: z.array(z.number().min(0)).min(1).max(256),
+});
 
 export function bootstrapConfigOf({
   cluster: _cluster,
@@ -39,7 +36,7 @@ export function bootstrappedConfig(config: ClusterConfig, bootstrapped: Bootstra
 
 /** Reads a stored foundation. Undefined if it is malformed. */
 export function parseBootstrapConfig(bootstrapConfig: unknown): BootstrapConfig | undefined {
-  const parsed = bootstrapConfigSchema().safeParse(bootstrapConfig);
+  const parsed = bootstrapConfigSchema.safeParse(bootstrapConfig);
   return parsed.success ? (parsed.data as BootstrapConfig) : undefined;
 }
 

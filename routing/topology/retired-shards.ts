@@ -2,7 +2,6 @@
 // and generations are never reused, so the names of these objects never refer to anything else.
 
 import * as z from "zod";
-import { once } from "../../common/once.ts";
 import type { ReplicaPlacement, RetiredShard, ShardPlacement, Topology } from "./topology.ts";
 
 /**
@@ -78,15 +77,13 @@ function shapeOf(retired: readonly RetiredShard[] = []) {
   ]);
 }
 
-const reportSchema = once(() =>
-  z
-    .array(z.object({ shard: z.int().min(0), replica: z.int().min(0), generation: z.int().min(1) }))
-    .max(RETIRED_SHARDS_MAX * 64),
-);
+const reportSchema = z
+  .array(z.object({ shard: z.int().min(0), replica: z.int().min(0), generation: z.int().min(1) }))
+  .max(RETIRED_SHARDS_MAX * 64);
 
 /** Reads a report of wiped objects. Undefined if it is malformed. */
 export function parseWiped(report: unknown): readonly RetiredReplica[] | undefined {
-  const parsed = reportSchema().safeParse(report);
+  const parsed = reportSchema.safeParse(report);
   return parsed.success ? parsed.data : undefined;
 }
 

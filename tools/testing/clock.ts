@@ -1,13 +1,12 @@
-// The time of a test Halo: the machine's, plus what the test has skipped. This clock keeps all timers itself. While a
-// request is under way, a timer of the platform waits for the earliest of them. At other times none does, so an idle
-// test Halo keeps no process alive.
+// The clock of a test Halo: the system time plus the time that the test has skipped. It manages its own timers, and
+// arms a real timer only while a request is in flight. So an idle test Halo does not keep the process alive.
 
-/** The clock of a test Halo. It follows `Date.now()`, also under fake timers, and goes back only at `clear()`. */
+/** The clock of a test Halo. It follows `Date.now()`, including under fake timers. Only `clear()` sets it back. */
 export interface TestClock {
   /** Milliseconds since the Unix epoch. */
   readonly nowMs: number;
   /**
-   * Skips `ms` milliseconds. Values, locks and rate limits end as if the time had passed.
+   * Advances the clock by `ms` milliseconds. Values, locks and rate limit windows expire as if that time had passed.
    *
    * ```ts
    * await halo.set("code", "1234", { ttlSeconds: 60 });
@@ -44,7 +43,7 @@ export class SkippingClock implements TestClock {
     this.#runUntil(this.#nowMs + ms);
   }
 
-  /** The time for the code behind the client. As in Workers, it stands still while that code runs. */
+  /** The time as the cluster sees it. As in Workers, it does not advance during synchronous execution. */
   readonly now = (): number => this.#nowMs;
 
   /** Calls `run` after `ms` milliseconds of this clock. Returns a function that cancels the timer. */
@@ -56,7 +55,7 @@ export class SkippingClock implements TestClock {
   }
 
   /**
-   * Runs a request. Meanwhile, timers fire when they are due. At other times, they wait for the next use of the clock.
+   * Runs a request and fires timers as they become due. Between requests, timers wait for the next use of the clock.
    */
   async during<T>(request: () => Promise<T>): Promise<T> {
     this.#catchUp();

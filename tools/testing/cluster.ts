@@ -1,5 +1,5 @@
-// A cluster of one replica in memory: the code of the edge and of the replica as in production, without a network
-// between them. So a test meets the same answers, limits and errors as a deployment.
+// An in-memory cluster of one replica. It runs the production code of the edge and the replica without a network, so
+// tests get the same responses, limits and errors as a deployment.
 
 import type { HaloBinding } from "../../client/transport.ts";
 import { replicaSettings } from "../../durable/object/replica-settings.ts";
@@ -23,7 +23,6 @@ import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
 // Loads these modules in advance. They would be loaded at their first use, which takes real time, and a test with
 // fake timers would not wait for it.
 await import("../../worker/v1/other-routes.ts");
-await import("../../client/responses/client.ts");
 
 /** The most bytes of log that the replica keeps in memory: more than it can have proposed and not applied yet. */
 const LOG_BYTES_MAX = 16 * 1_048_576;

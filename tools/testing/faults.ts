@@ -1,18 +1,18 @@
-// The faults that a test asks for, and which requests meet them.
+// Fault injection for the test Halo.
 
 import type { HaloRequest } from "../../client/transport.ts";
 
-/** Which requests meet a fault. Without options, all do until `faults.clear()`. */
+/** Selects the requests that a fault affects. By default it affects all requests until `faults.clear()`. */
 export interface FaultOptions {
-  /** How many requests meet the fault. Default: all. */
+  /** How many requests to affect. Default: all. */
   readonly times?: number | undefined;
-  /** Only requests for this key, or for a key that matches. Names of locks and rate limits count as keys. */
+  /** Affects only requests for this key, or for keys that match. Names of locks and rate limits count as keys. */
   readonly key?: string | RegExp | undefined;
-  /** Only requests that read, or only those that may change something. `getOrSet` reads first, then writes. */
+  /** Affects only reads or only writes. `getOrSet` makes a read, then a write. */
   readonly on?: "read" | "write" | undefined;
 }
 
-/** What goes wrong between a client and the test Halo. */
+/** Injects faults between a client and the test Halo. */
 export interface TestFaults {
   /**
    * Refuses requests: calls reject with `HaloUnavailableError`, and nothing is changed.
@@ -24,7 +24,7 @@ export interface TestFaults {
    */
   unavailable(options?: FaultOptions): void;
   /**
-   * Carries requests out and loses their replies. Changes reject with `HaloUnknownOutcomeError`, reads with
+   * Executes requests but drops their replies. Writes reject with `HaloUnknownOutcomeError`, and reads with
    * `HaloNetworkError`.
    *
    * ```ts
@@ -34,25 +34,25 @@ export interface TestFaults {
    */
   loseReply(options?: FaultOptions): void;
   /**
-   * Holds requests back for `ms` milliseconds of `halo.clock`. So `halo.clock.advance(ms)` ends the wait at once.
+   * Delays requests by `ms` milliseconds of `halo.clock`. `halo.clock.advance(ms)` ends the delay immediately.
    *
    * ```ts
    * halo.faults.delay(2_000, { key: /^page:/ });
    * ```
    */
   delay(ms: number, options?: FaultOptions): void;
-  /** Ends all faults. */
+  /** Removes all faults. */
   clear(): void;
 }
 
-/** What happens to one request. */
-export interface Fate {
+/** The combined effect of all faults on one request. */
+export interface Effect {
   readonly delayMs: number;
   readonly isRefused: boolean;
   readonly isReplyLost: boolean;
 }
 
-interface Fault extends FaultOptions, Partial<Fate> {
+interface Fault extends FaultOptions, Partial<Effect> {
   timesLeft: number;
 }
 
@@ -75,8 +75,8 @@ export class Faults implements TestFaults {
     this.#faults = [];
   }
 
-  /** Returns what happens to this request, and counts it for each fault that it meets. */
-  meet(request: HaloRequest): Fate {
+  /** Returns the effect on this request, and counts the request against each fault that matches. */
+  effectOn(request: HaloRequest): Effect {
     const met = this.#faults.filter((fault) => isMet(fault, request));
     for (const fault of met) fault.timesLeft--;
     this.#faults = this.#faults.filter(({ timesLeft }) => timesLeft > 0);
@@ -87,8 +87,8 @@ export class Faults implements TestFaults {
     };
   }
 
-  #add(fate: Partial<Fate>, options: FaultOptions = {}): void {
-    this.#faults.push({ ...options, ...fate, timesLeft: options.times ?? Number.POSITIVE_INFINITY });
+  #add(effect: Partial<Effect>, options: FaultOptions = {}): void {
+    this.#faults.push({ ...options, ...effect, timesLeft: options.times ?? Number.POSITIVE_INFINITY });
   }
 }
 

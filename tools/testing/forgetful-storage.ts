@@ -1,5 +1,5 @@
-// The storage of a replica that never restarts and takes no checkpoint. Its store and the end of its log are in memory,
-// so nothing that it writes is ever read.
+// No-op storage for a replica that never restarts and takes no checkpoints. Its store and its log tail are in memory,
+// so it never reads what it writes.
 
 import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import type { CheckpointLimits } from "../../durable/shard/maintenance/checkpoint-limits.ts";

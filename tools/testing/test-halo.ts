@@ -1,4 +1,4 @@
-// The client of a cluster in memory. It is a client like any other, so code under test cannot tell the difference.
+// A regular client that is connected to an in-memory cluster.
 
 import { utf8 } from "../../client/codec.ts";
 import { Halo } from "../../client/halo.ts";
@@ -9,12 +9,12 @@ import { SkippingClock, type TestClock } from "./clock.ts";
 import { createCluster } from "./cluster.ts";
 import { Faults, type TestFaults } from "./faults.ts";
 
-/** A `Halo` in memory, and what tests need to control it. */
+/** An in-memory `Halo` with controls for tests. */
 export interface TestHalo extends Halo {
   readonly clock: TestClock;
   readonly faults: TestFaults;
   /**
-   * Takes the place of the service binding in the environment of a Worker under test.
+   * Replaces the service binding in the environment of a Worker under test.
    *
    * ```ts
    * const response = await worker.fetch(request, { HALO: halo.binding });
@@ -54,7 +54,7 @@ export function createTestHalo(options: ClientOptions = {}): TestHalo {
     async request(request) {
       // Race: `clear()` is called while this request is delayed. It must not reach the cluster of the next test.
       const { clock, cluster } = current;
-      const { delayMs, isRefused, isReplyLost } = faults.meet(request);
+      const { delayMs, isRefused, isReplyLost } = faults.effectOn(request);
       return await clock.during(async () => {
         if (delayMs > 0) await new Promise<void>((resolve) => clock.after(delayMs, resolve));
         if (isRefused) return UNAVAILABLE;

@@ -91,7 +91,7 @@ export class CachingProxy {
       method: request.method,
       fields,
       codings: acceptedCodings(fields),
-      wishes: directivesOf(fields),
+      directives: directivesOf(fields),
       policy: { ...rule, waitUntil },
       store,
       takesRedirects: true,

@@ -138,7 +138,7 @@ export function isWebSocket(fields: Fields): boolean {
   return fields.get("upgrade")?.toLowerCase() === "websocket";
 }
 
-/** Whether a response needs the origin's explicit leave to be stored (RFC 9111 section 3.5). */
+/** Whether a response needs the origin's explicit permission to be stored (RFC 9111 section 3.5). */
 export function hasCredentials(sent: Fields, policy: ResponsePolicy): boolean {
   return sent.has("authorization") || (sent.has("cookie") && isIn(policy.trustHeaders, "cookie"));
 }

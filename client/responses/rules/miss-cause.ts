@@ -5,10 +5,10 @@ import type { Fields } from "./fields.ts";
 /** A checksum of each header's value, by the header's name. It has 16 bits, so it does not reveal a credential. */
 export type Checksums = readonly (readonly [name: string, checksum: number])[];
 
-/** The most headers that are compared, and the longest name. */
+/** The maximum number of headers that are compared, and the longest name. */
 const COMPARED_MAX = 48;
 const NAME_CHARS_MAX = 64;
-/** The most headers that Cache-Status names. */
+/** The maximum number of headers that Cache-Status names. */
 const NAMED_MAX = 8;
 const DIFFERS = /; differs="([^"]*)"[^,]*$/;
 

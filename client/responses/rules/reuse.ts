@@ -31,21 +31,21 @@ export function shownAge({ ageSeconds, bornMs }: Storable, nowMs: number): numbe
   return nowMs - bornMs >= (ageSeconds + 1) * 1_000 ? ageSeconds + 1 : ageSeconds;
 }
 
-/** Whether the response may be served without validation. `staleSeconds`: the stale time that applies now. */
-export function mayReuse(stored: Aged, wishes: Directives, staleSeconds: number): boolean {
+/** Whether the response may be served without validation. `staleSeconds`: the stale window that applies now. */
+export function mayReuse(stored: Aged, directives: Directives, staleSeconds: number): boolean {
   const ttl = ttlSeconds(stored);
   // Section 5.2.1.
-  if (wishes.has("no-cache") || ttl < (deltaSeconds(wishes.get("min-fresh")) ?? ttl)) return false;
-  const maxAge = deltaSeconds(wishes.get("max-age"));
+  if (directives.has("no-cache") || ttl < (deltaSeconds(directives.get("min-fresh")) ?? ttl)) return false;
+  const maxAge = deltaSeconds(directives.get("max-age"));
   // A reload does not validate a fresh response that is immutable (RFC 8246 section 2.1).
   if (maxAge !== undefined && stored.ageSeconds >= maxAge && !(stored.isImmutable && ttl > 0)) return false;
-  const maxStale = stored.mustRevalidate ? undefined : wishes.get("max-stale");
+  const maxStale = stored.mustRevalidate ? undefined : directives.get("max-stale");
   return maxStale === "" || -ttl < Math.max(staleSeconds, deltaSeconds(maxStale) ?? 0);
 }
 
-/** Whether the response may replace a failure (RFC 5861 section 4). `staleSeconds`: its stale time for this failure. */
-export function mayReplaceFailure(stored: Aged, wishes: Directives, staleSeconds: number): boolean {
-  const wished = stored.mustRevalidate ? undefined : deltaSeconds(wishes.get("stale-if-error"));
-  if (wishes.has("no-cache") && wished === undefined) return false;
-  return -ttlSeconds(stored) < Math.max(staleSeconds, wished ?? 0);
+/** Whether the response may replace a failure (RFC 5861 section 4). `staleSeconds`: its stale window for this failure. */
+export function mayReplaceFailure(stored: Aged, directives: Directives, staleSeconds: number): boolean {
+  const requested = stored.mustRevalidate ? undefined : deltaSeconds(directives.get("stale-if-error"));
+  if (directives.has("no-cache") && requested === undefined) return false;
+  return -ttlSeconds(stored) < Math.max(staleSeconds, requested ?? 0);
 }

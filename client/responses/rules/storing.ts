@@ -8,7 +8,7 @@ import { type Directives, deltaSeconds, parseCacheControl, parseTargeted } from 
 import { FIELD_NAME, type Fields, type Head, hopByHop, namesIn, without } from "./fields.ts";
 
 export const BODY_BYTES_MAX = LARGE_VALUE_BYTES_MAX;
-/** The most characters in the names and values of a stored response's fields. */
+/** The maximum number of characters in the names and values of a stored response's fields. */
 export const HEAD_CHARS_MAX = 32 * 1024;
 /** How long a stale response is kept for validation, and served if the origin cannot be reached (section 4.2.4). */
 export const STALE_SECONDS = 3_600;
@@ -16,18 +16,18 @@ export const STALE_SECONDS = 3_600;
 const HEURISTIC_SHARE = 0.1;
 const HEURISTIC_SECONDS_MAX = 86_400;
 
-/** Statuses that may be stored without an explicit lifetime (RFC 9110 section 15.1). */
+/** Statuses that are heuristically cacheable (RFC 9110 section 15.1). */
 const HEURISTIC_STATUSES = [200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501];
 /** Statuses that answer one request's range or condition, and those that RFC 6585 forbids to store. */
 const UNSTORED_STATUSES = [206, 304, 412, 416, 428, 429, 431, 511];
 
-/** How long a response may be served. The stale times begin at the end of the lifetime. */
+/** How long a response may be served. The stale windows begin at the end of the freshness lifetime. */
 export interface Freshness {
   readonly lifetimeSeconds: number;
   readonly whileRevalidateSeconds: number;
-  /** The stale time if the origin answers with an error. */
+  /** The stale window if the origin answers with an error. */
   readonly ifErrorSeconds: number;
-  /** The stale time if the origin does not answer. */
+  /** The stale window if the origin does not answer. */
   readonly ifDownSeconds: number;
   /** Whether the origin forbids callers to ask for the stale response. */
   readonly mustRevalidate: boolean;
@@ -52,7 +52,7 @@ export interface Circumstances {
   readonly responseMs: number;
 }
 
-/** Returns what to store (section 3), or the reason against it, as a token for Cache-Status. */
+/** Returns the storable form (section 3), or the reason for not storing, as a token for Cache-Status. */
 export function judge(head: Head, circumstances: Circumstances): Storable | string {
   const { status, fields } = head;
   const targeted = parseTargeted(fields.get("cdn-cache-control"));
@@ -145,7 +145,7 @@ function lifetimeOf({ status, fields }: Head, directives: Directives, at: Circum
 function freshnessOf(directives: Directives, lifetimeSeconds: number, policy: ResponsePolicy): Freshness {
   const isNoCache = coversAll(directives.get("no-cache"));
   const isNeverStale = isNoCache || directives.has("must-revalidate") || directives.has("proxy-revalidate");
-  // s-maxage forbids stale responses too (section 5.2.2.10). An origin that adds a stale time to it still means that time.
+  // s-maxage forbids stale responses too (section 5.2.2.10). An origin that adds a stale window to it still means that time.
   const mustRevalidate = isNeverStale || directives.has("s-maxage");
   const staleTime = (name: string, usual: number | undefined) =>
     isNeverStale ? 0 : (deltaSeconds(directives.get(name)) ?? (mustRevalidate || lifetimeSeconds === 0 ? 0 : usual));

@@ -4,7 +4,7 @@ import { parseHttpDateMs } from "../../../common/http/http-date.ts";
 import { type ByteRange, parseRange } from "../../../common/http/range.ts";
 import { type Fields, type Head, without } from "./fields.ts";
 
-/** Returns the conditions that ask whether the stored response is still good (section 4.3.1). */
+/** Returns the preconditions that validate the stored response (section 4.3.1). */
 export function conditionsFor({ status, fields }: Head): Fields {
   const conditions = new Map<string, string>();
   // A 304 stands for a 200 (RFC 9110 section 15.4.5), so it cannot confirm an error or a redirect.

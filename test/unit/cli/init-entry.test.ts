@@ -74,12 +74,25 @@ describe("the user's scheduled job", () => {
     }
   });
 
+  test.each([
+    ["* as halo", "scheduled: halo.scheduled", false],
+    ["{ scheduled }", "fetch, scheduled", false],
+    ["{ scheduled as check }", "scheduled: check", false],
+    ["{ scheduled }", "scheduled(controller, env) { return scheduled(controller, env); }", false],
+    ["{ scheduled }", "scheduled(controller, env) { job(); }", true],
+  ])("with import %s and { %s }, advice is needed: %s", async (names, members, isNeeded) => {
+    const entry = `${CLASSES}import ${names} from "halo-cache/worker";\nexport default { ${members} };`;
+    const project = await createProject({ triggers: { crons: ["*/10 * * * *"] } }, { "src/index.ts": entry });
+    const { stdout } = await halo(["doctor", "--offline", "--config", project.file]);
+    expect(stdout.includes("does not start it")).toBe(isNeeded);
+  });
+
   test("needs no more advice once it calls Halo", async () => {
     const project = await createProject({}, { "src/index.ts": "export default { scheduled() {} };" });
     const { stdout } = await project.init();
     expect(stdout).toContain("cron triggers that were set in the dashboard");
     const line = /if \(controller.*/.exec(stdout)?.[0];
-    const entry = `import halo from "halo-cache/worker";\nexport default { scheduled() { ${line} } };`;
+    const entry = `${/import \* as halo.*/.exec(stdout)?.[0]}\nexport default { scheduled() { ${line} } };`;
     await project.write("src/index.ts", CLASSES + entry);
     expect((await project.init()).stdout).not.toContain("Add to");
   });

@@ -9,10 +9,8 @@ import { op } from "../../../client/index.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { connect } from "./connect.ts";
 
-/** The limit for the client, minified and compressed, without what it loads later. */
-const GZIP_BYTES_MAX = 11_100;
-/** The code for whole responses, which the client loads at its first use. */
-const RESPONSES = "./responses/client.ts";
+/** The limit for the client, minified and compressed, including `fetch` and `cache`. */
+const GZIP_BYTES_MAX = 26_000;
 
 let inputs: readonly string[];
 let code: string;
@@ -28,16 +26,15 @@ beforeAll(async () => {
     target: "es2022",
     platform: "neutral",
     metafile: true,
-    external: [RESPONSES],
     logLevel: "silent",
   });
   inputs = Object.keys(metafile.inputs);
   code = outputFiles[0]?.text ?? "";
 });
 
-test("the client imports only files of its own folder", () => {
-  expect(inputs.filter((input) => !input.startsWith("client/"))).toEqual([]);
-  expect(code.replace(`import("${RESPONSES}")`, "")).not.toMatch(/\bimport\b|\brequire\(|node:|\bprocess\.|\bBuffer\b/);
+test("the client imports only files of client/ and common/", () => {
+  expect(inputs.filter((input) => !/^(client|common)\//.test(input))).toEqual([]);
+  expect(code).not.toMatch(/\bimport\b|\brequire\(|node:|\bprocess\.|\bBuffer\b/);
 });
 
 test(`the client has at most ${GZIP_BYTES_MAX} bytes, minified and compressed`, () => {

@@ -74,12 +74,21 @@ function obstacleIn(main: string, code: string | undefined, isUnbundled: boolean
 }
 
 function scheduledIn(code: string): Entry["scheduled"] {
-  const imported = String.raw`\bimport\s+(\w+)\s*(?:,\s*\{[^}]*\}\s*)?${FROM_PACKAGE}`;
+  const imported = String.raw`\bimport\s+(?:\*\s*as\s+)?(\w+)\s*(?:,\s*\{[^}]*\}\s*)?${FROM_PACKAGE}`;
   const created = String.raw`\b(\w+)\s*=\s*createHandler\(`;
-  const handlers = [...code.matchAll(new RegExp(`${imported}|${created}`, "g"))].map(([, one, other]) => one ?? other);
-  const has = (pattern: string) => new RegExp(pattern).test(code);
-  if (handlers.some((name) => has(String.raw`\bscheduled\s*:\s*${name}\.scheduled\s*[,}]`))) return "halo";
-  if (handlers.some((name) => has(String.raw`\b${name}\.scheduled\b`))) return "calls-halo";
+  const named = String.raw`\bimport\s*\{[^}]*\bscheduled\b(?:\s+as\s+(\w+))?[^}]*\}\s*${FROM_PACKAGE}`;
+  const matches = (pattern: string) => [...code.matchAll(new RegExp(pattern, "g"))];
+  // The expressions by which the file can refer to Halo's handler.
+  const handlers = [
+    ...matches(`${imported}|${created}`).map(([, one, other]) => String.raw`${one ?? other}\.scheduled`),
+    ...matches(named).map(([, alias]) => alias ?? "scheduled"),
+  ];
+  const body = code.replaceAll(new RegExp(named, "g"), "");
+  const has = (pattern: string) => new RegExp(pattern).test(body);
+  if (handlers.some((name) => has(String.raw`\bscheduled\s*:\s*${name}\s*[,}]`))) return "halo";
+  if (handlers.includes("scheduled") && has(String.raw`[{,]\s*scheduled\s*[,}]`)) return "halo";
+  // `scheduled(…) {` declares the user's own method.
+  if (handlers.some((name) => has(String.raw`\b${name}\b(?!\s*:|\([^)]*\)\s*[:{])`))) return "calls-halo";
   // Any other default export, and a spread, may bring a handler from another file.
   const isLiteral = /\bexport\s+default\s*\{(?!.*\.\.\.)/s.test(code);
   return isLiteral && !/\bscheduled\b/.test(code) ? "none" : "own";
