@@ -32,8 +32,8 @@ import {
   byteStream,
   type HaloRequest,
   type HaloResponse,
-  type Transport,
   readBytes,
+  type Transport,
 } from "./transport.ts";
 
 export type { CallOptions, Consistency, ReadOptions, WriteOptions };

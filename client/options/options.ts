@@ -3,13 +3,7 @@
 import { Core } from "../core.ts";
 import { invalid } from "../errors.ts";
 import { RETRIES_MAX, RETRY_DEFAULTS, type RetryOptions } from "../retry.ts";
-import {
-  bindingTransport,
-  type Fetch,
-  type HaloBinding,
-  httpTransport,
-  type Transport,
-} from "../transport.ts";
+import { bindingTransport, type Fetch, type HaloBinding, httpTransport, type Transport } from "../transport.ts";
 import type { Defaults } from "./defaults.ts";
 import { defined } from "./given.ts";
 
