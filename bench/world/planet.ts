@@ -183,7 +183,7 @@ export class Planet {
   }
 
   get #leader(): ReplicaHost {
-    const leader = this.#world.hosts.find(({ current }) => current?.core.role === "leader");
+    const leader = this.#world.hosts.find(({ current }) => current?.core.status.role === "leader");
     if (leader === undefined) throw new Error("no replica leads");
     return leader;
   }

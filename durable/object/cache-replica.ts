@@ -14,10 +14,10 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { type ObjectSettings, objectSettings, type Variables } from "../../settings/read.ts";
-import type { Message } from "../raft/message.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
 import { Ownership } from "../shard/ownership.ts";
-import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyDebt } from "../shard/ports.ts";
+import type { PeerMessage } from "../shard/peer-message.ts";
+import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "../shard/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
 import { type Packed, pack, unpack } from "../wire/codec.ts";
@@ -154,7 +154,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    */
   override async alarm(): Promise<void> {
     const { reminder } = this.#standbyAlarm;
-    if (reminder !== undefined) return this.#visitStandby(reminder);
+    if (reminder !== undefined) return this.#syncStandby(reminder);
     const name = this.#open?.name ?? this.ctx.id.name;
     if (name === undefined || !(await this.#mayEnd(name))) return;
     const open = this.#open;
@@ -165,10 +165,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (open !== undefined) this.#end("this read replica had no reads for a day");
   }
 
-  async #visitStandby({ name, ...debt }: StandbyReminder): Promise<void> {
+  async #syncStandby({ name, ...debt }: StandbyReminder): Promise<void> {
     // The replica may have been replaced, or belong to a home that was given up.
     if (this.#retirement.isRetired || this.#placementOf(name) === undefined) return;
-    await (await this.#replica(name)).visitStandby(debt);
+    await (await this.#replica(name)).syncStandby(debt);
     // A visit that has failed has set the next alarm.
     this.#standbyAlarm.noteActedOn(this.#settings.HALO_STANDBY);
   }
@@ -229,9 +229,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     replica.pauseBackground(forMs);
   }
 
-  async receive(name: string, message: Message, epoch: number, trace?: string): Promise<readonly Message[]> {
+  async receive(name: string, message: PeerMessage, epoch: number, trace?: string): Promise<readonly PeerMessage[]> {
     const replica = await this.#replica(name);
-    if (message.kind === "keep") this.ctx.waitUntil(this.#idleExpiry.noteUse(this.#timers.now()));
+    if (message.kind === "ship_append" && message.ack === "durable")
+      this.ctx.waitUntil(this.#idleExpiry.noteUse(this.#timers.now()));
     this.#topology.heardFromPeer(epoch, () => this.#open?.transport.tellEpoch(message.from));
     return replica.receive(message, trace);
   }
@@ -404,7 +405,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       restart: (error: unknown) => this.#restart(error),
-      remindOfStandby: (debt: StandbyDebt, afterMs: number) =>
+      scheduleStandbySync: (debt: StandbyBacklog, afterMs: number) =>
         this.ctx.waitUntil(this.#standbyAlarm.remind({ name, ...debt }, this.#timers.now() + afterMs)),
     };
     const open = openReplica(host, identity, placement);

@@ -12,7 +12,7 @@ import type { ObjectSettings } from "../../settings/read.ts";
 import { telemetryOf } from "../../settings/telemetry-config.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
 import type { Ownership } from "../shard/ownership.ts";
-import type { MovePort, StandbyDebt } from "../shard/ports.ts";
+import type { MovePort, StandbyBacklog } from "../shard/ports.ts";
 import { ShardReplica } from "../shard/shard-replica.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
@@ -35,7 +35,7 @@ export interface ReplicaHost {
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
   /** As in `ShardReplicaPorts`. */
-  readonly remindOfStandby: (debt: StandbyDebt, afterMs: number) => void;
+  readonly scheduleStandbySync: (debt: StandbyBacklog, afterMs: number) => void;
 }
 
 export interface OpenReplica {
@@ -48,7 +48,7 @@ export interface OpenReplica {
 }
 
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
-  const { env, settings, ownership, topology, timers, pausedUntilMs, restart, remindOfStandby } = host;
+  const { env, settings, ownership, topology, timers, pausedUntilMs, restart, scheduleStandbySync } = host;
   const telemetry = telemetryOf(settings);
   const transport = new RpcTransport(
     (member) => peerOf(host, identity.shard, member),
@@ -76,7 +76,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
         send: async (to, request) => unpack(await shardPeer(replicaNamespace(env, to), to).transact(pack(request))),
         learned: (newer) => topology.take(newer),
       },
-      remindOfStandby,
+      scheduleStandbySync,
     },
   );
   return {

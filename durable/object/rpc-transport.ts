@@ -2,7 +2,7 @@
 // stub that failed once always fails, so it is replaced.
 
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
-import type { Message } from "../raft/message.ts";
+import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, ReplicaTransport, SnapshotPart, SnapshotPartReply } from "../shard/ports.ts";
 import type { ReplicaNamespace } from "../wire/stubs/namespaces.ts";
 import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
@@ -49,7 +49,7 @@ export class RpcTransport implements ReplicaTransport {
     this.#epoch = epoch;
   }
 
-  send(message: Message, trace?: string): Promise<readonly Message[]> {
+  send(message: PeerMessage, trace?: string): Promise<readonly PeerMessage[]> {
     return this.#call(message.to, (stub, name) =>
       trace === undefined
         ? stub.receive(name, message, this.#epoch())

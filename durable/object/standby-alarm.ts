@@ -2,7 +2,7 @@
 // may be out of memory by then.
 
 import type { StandbyRegion } from "../../routing/regions/standby.ts";
-import type { StandbyDebt } from "../shard/ports.ts";
+import type { StandbyBacklog } from "../shard/ports.ts";
 import type { AlarmStorage } from "./idle-expiry.ts";
 
 /** Key in the object's key-value storage: what the alarm is about. Only replicas that vote have it. */
@@ -10,7 +10,7 @@ const REMINDER_KEY = "standby_debt";
 /** Key in the object's key-value storage: the last value of HALO_STANDBY that this replica has acted on. */
 const SETTING_KEY = "standby_setting";
 
-export interface StandbyReminder extends StandbyDebt {
+export interface StandbyReminder extends StandbyBacklog {
   /** The object's own name, which an object of a local cluster cannot read. */
   readonly name: string;
 }

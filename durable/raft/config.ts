@@ -14,10 +14,10 @@ export interface ReplicationLimits {
   /** Maximum size of the recent entries that are kept in memory for followers. Older entries are read from storage. */
   readonly logCacheBytesMax: number;
   /**
-   * Maximum number of requests in a second that a sleeping leader serves without waking its group (quiet.ts). 0: every
+   * Maximum number of requests in a second that a quiescent leader serves without waking its group (rounds.ts). 0: every
    * request wakes the group.
    */
-  readonly quietRequestsMax: number;
+  readonly quiescentRequestsMax: number;
 }
 
 export interface ReplicationConfig extends ReplicaTiming, ReplicationLimits {
@@ -35,7 +35,7 @@ export const DEFAULT_LIMITS: ReplicationLimits = {
   uncommittedBytesMax: 2 * 1024 * 1024,
   logCacheBytesMax: 2 * 1024 * 1024,
   // At this rate, the calls to followers cost as much as three objects that stay in memory with their heartbeats.
-  quietRequestsMax: 40,
+  quiescentRequestsMax: 40,
 };
 
 /** Minimum length of a near lease, in heartbeats. A shorter lease would lapse as soon as one heartbeat is late. */
@@ -89,9 +89,9 @@ export const CAMPAIGN_JITTER_MS = 8;
 /** How long a follower may take to answer before the leader asks the others too. It may have to start first. */
 export const ANSWER_DUE_MS = 30;
 
-/** Whether the group may sleep on while it serves a request. Distant replicas need a lease: without it, reads are slow. */
-export function isQuietGroup({ config }: { readonly config: ReplicationConfig }): boolean {
-  return config.quietRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
+/** Whether the leader may skip followers and serve requests while quiescent. Distant replicas need a lease for fast reads. */
+export function isNearGroup({ config }: { readonly config: ReplicationConfig }): boolean {
+  return config.quiescentRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
 }
 
 /** How long a message of a live leader may take to arrive, in milliseconds. */

@@ -2,60 +2,70 @@
 // voter refuses while a lease that it granted may still be in force (dissertation, section 6.4.1).
 
 import { othersNeeded, voteResult } from "../../routing/topology/quorum.ts";
-import { ANSWER_DUE_MS, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isQuietGroup, leaderAnswerMs } from "./config.ts";
+import { ANSWER_DUE_MS, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
 import { campaignTurnMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import type { PreVoteMessage, PreVoteReplyMessage, VoteMessage, VoteReplyMessage } from "./message.ts";
-import { askingOrder } from "./quiescence/quiet.ts";
-import { wake } from "./quiescence/waking.ts";
-import type { ReplicaState } from "./replica-state.ts";
+import { wake } from "./quiescence.ts";
+import type { Ballot, ReplicaState } from "./replica-state.ts";
+import { voterOrder } from "./rounds.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./transitions.ts";
 
-export type CampaignKind = "pre_vote" | "vote" | "transfer";
+/** See `Replica.suspect`. */
+export function suspect(replica: ReplicaState, leader: string, isMissing: boolean): void {
+  if (replica.role !== "follower" || !replica.isVoter) return;
+  if (replica.leader !== undefined && replica.leader !== leader) return;
+  replica.lastActivityMs = replica.nowMs;
+  replica.missesLeader ||= isMissing;
+  // Every client of a dead leader reports it. If each report set the election timer again, it would never fire.
+  if (replica.suspectsLeader && !replica.quiescent) return;
+  replica.quiescent = false;
+  replica.suspectsLeader = true;
+  resetElectionTimer(replica);
+}
 
 /**
  * Called when the election timer fires: no leader is known, the leader is suspected, or a round of votes ended without a
  * winner.
  */
 export function electionTimedOut(replica: ReplicaState): void {
-  if (replica.role === "candidate" && replica.votersLeft.length > 0) {
+  if (replica.role === "candidate" && replica.ballot.votersLeft.length > 0) {
     // The voter that was asked alone is late.
-    askForVotes(replica, replica.votersLeft);
-    replica.votersLeft = [];
+    askForVotes(replica, replica.ballot.votersLeft);
+    replica.ballot.votersLeft = [];
     replica.electionDeadlineMs = replica.nowMs + replica.config.campaignMs * (1 + replica.config.random());
     return;
   }
-  // Neither a client nor a leader needs this replica, so it sleeps instead of campaigning for ever.
+  // Neither a client nor a leader needs this replica, so it quiesces instead of campaigning for ever.
   if (replica.nowMs - replica.lastActivityMs >= replica.config.quiesceAfterMs) {
     becomeFollower(replica, replica.term, undefined);
-    replica.asleep = true;
+    replica.quiescent = true;
     return;
   }
-  const kind = isElectable(replica) || skipsPreVoteOnce(replica) ? "vote" : "pre_vote";
+  const kind = isElectable(replica) ? "vote" : firstRound(replica);
   if (replica.isVoter) campaign(replica, kind);
   else resetElectionTimer(replica);
 }
 
 /**
- * Whether to skip the pre-vote round. This happens once, after a client woke a replica that led the group before it
- * slept. Clients ask this replica first, so it will probably win. Skipping the round deposes no leader: a leader
+ * How an election begins. It skips the pre-vote round once, after a client woke a replica that led the group when it
+ * quiesced. Clients ask this replica first, so it will probably win. Skipping the round deposes no leader: a leader
  * elected in the meantime has at least the term that this replica would ask for, and voters still refuse while a lease
  * that they granted is in force.
  */
-function skipsPreVoteOnce(replica: ReplicaState): boolean {
-  const skips = replica.ledSleepingGroup && replica.nowMs >= replica.leaseGrantedUntilMs;
-  replica.ledSleepingGroup = false;
-  replica.isQuietElection = skips && isQuietGroup(replica);
-  return skips;
+function firstRound(replica: ReplicaState): Ballot["kind"] {
+  const skips = replica.wasLastLeader && replica.nowMs >= replica.leaseGrantedUntilMs;
+  replica.wasLastLeader = false;
+  if (!skips) return "pre_vote";
+  return isNearGroup(replica) ? "quiescent" : "vote";
 }
 
-export function campaign(replica: ReplicaState, kind: CampaignKind): void {
+export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
   const { config } = replica;
   if (replica.log.lost !== undefined) {
     callForLeader(replica);
     return;
   }
-  if (kind !== "vote") replica.isQuietElection = false;
   if (kind === "pre_vote") becomePreCandidate(replica);
   else {
     // A candidate votes for itself, so the lease that it granted binds it like any other voter.
@@ -63,25 +73,25 @@ export function campaign(replica: ReplicaState, kind: CampaignKind): void {
       kind === "transfer" || replica.nowMs >= replica.leaseGrantedUntilMs,
       "a candidate must not vote for itself while a lease that it granted is in force",
     );
-    becomeCandidate(replica);
-    replica.isTransferElection = kind === "transfer";
+    becomeCandidate(replica, kind);
   }
-  replica.asleep = false;
+  replica.quiescent = false;
   // If no candidate wins this round, the next one starts after a random delay, so that two rivals do not collide again.
   replica.electionDeadlineMs = replica.nowMs + config.campaignMs * (1 + config.random());
   const { lastIndex, lastTerm } = replica.log;
-  const others = replica.isQuietElection
-    ? askingOrder(replica)
-    : replica.membership.voters.filter((voter) => voter !== replica.id);
+  const others =
+    kind === "quiescent"
+      ? voterOrder(replica.id, replica.membership.voters, lastIndex)
+      : replica.membership.voters.filter((voter) => voter !== replica.id);
   if (kind === "pre_vote") {
     for (const to of others) {
       replica.outbox.send({ kind: "pre_vote", to, term: replica.term + 1, lastIndex, lastTerm });
     }
   } else {
-    // Each vote costs a row, so a quiet election asks no more voters than it needs.
-    const asked = replica.isQuietElection ? othersNeeded(replica) : others.length;
-    replica.votersLeft = others.slice(asked);
-    if (replica.votersLeft.length > 0) replica.electionDeadlineMs = replica.nowMs + ANSWER_DUE_MS;
+    // Each vote costs a row, so a quiescent election asks no more voters than it needs.
+    const asked = kind === "quiescent" ? othersNeeded(replica) : others.length;
+    replica.ballot.votersLeft = others.slice(asked);
+    if (replica.ballot.votersLeft.length > 0) replica.electionDeadlineMs = replica.nowMs + ANSWER_DUE_MS;
     askForVotes(replica, others.slice(0, asked));
   }
   replica.outbox.requireFenceCheck();
@@ -97,8 +107,8 @@ function askForVotes(replica: ReplicaState, voters: readonly string[]): void {
       term: replica.term,
       lastIndex,
       lastTerm,
-      transfer: replica.isTransferElection,
-      ...(replica.isQuietElection ? { isQuiet: true } : {}),
+      transfer: replica.ballot.kind === "transfer",
+      ...(replica.ballot.kind === "quiescent" ? { isQuiescent: true } : {}),
     });
   }
 }
@@ -135,16 +145,16 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   const isStranger = !replica.isMember(message.from) && replica.isMembershipCommitted;
   // Race: the candidate asked before it knew of the election that is just ending. Its request is no reason for another.
   const isNeeded = !isUpToDate && !isStranger && winnerDueMs === 0;
-  // A sleeping leader wakes too, because the candidate lacks entries: it was out of reach when the group fell asleep.
-  if (isNeeded && replica.asleep) wake(replica);
+  // A quiescent leader wakes too, because the candidate lacks entries: it was out of reach when the group quiesced.
+  if (isNeeded && replica.quiescent) wake(replica);
   if (isNeeded) maybeCampaignInstead(replica);
-  // Race: this leader has slept through a later term, and would refuse for ever. The replies to its appends depose it.
-  if (leads && replica.asleep && !isStranger && message.term > replica.term + 1) wake(replica);
+  // Race: this leader was quiescent throughout a later term, and would refuse for ever. The replies to its appends depose it.
+  if (leads && replica.quiescent && !isStranger && message.term > replica.term + 1) wake(replica);
   if (granted) maybeYield(replica, message, grantedMs);
   // Only the live instance may say that it leads.
   if (leads) replica.outbox.requireFenceCheck();
   // The candidate has lost sight of this leader, so it gets an append.
-  if (replica.leaderState !== undefined && !replica.asleep) replica.leaderState.roundWanted = true;
+  if (replica.leaderState !== undefined && !replica.quiescent) replica.leaderState.roundWanted = "all";
   replica.outbox.send({
     kind: "pre_vote_reply",
     to: message.from,
@@ -158,7 +168,6 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
 }
 
 export function handlePreVoteReply(replica: ReplicaState, message: PreVoteReplyMessage): void {
-  if (message.stranger) replica.isDisowned = true;
   if (!message.granted && message.term > replica.term) {
     becomeFollower(replica, message.term, undefined);
     return;
@@ -167,10 +176,10 @@ export function handlePreVoteReply(replica: ReplicaState, message: PreVoteReplyM
   if (message.granted && message.term !== replica.term + 1) return;
   // Ignores the leader of an earlier term. It would be a second leader for the current term.
   if (message.leads === true && message.term === replica.term) {
-    // This replica sends its clients to the leader, and sleeps until the leader's next append.
+    // This replica sends its clients to the leader, and is quiescent until the leader's next append.
     replica.suspectsLeader = false;
     becomeFollower(replica, replica.term, message.from);
-    replica.asleep = true;
+    replica.quiescent = true;
     return;
   }
   recordVote(replica, message.from, message.granted, message.grantRemainingMs);
@@ -189,21 +198,21 @@ export function handleVote(replica: ReplicaState, message: VoteMessage): void {
   if (granted) {
     replica.vote = message.from;
     replica.lastActivityMs = replica.nowMs;
-    replica.asleep = false;
+    replica.quiescent = false;
     // Race: if the candidate wins, its first message takes a while to arrive. Until then, reports of a missing leader
     // must not make this replica campaign against the winner. Such reports have no effect if the leader is already
     // suspected.
     replica.suspectsLeader = true;
     replica.winnerDueMs = replica.nowMs + leaderAnswerMs(replica.config);
     replica.electionDeadlineMs = replica.nowMs + replica.config.campaignMs * (1 + replica.config.random());
-    if (message.isQuiet === true) sleepUnderWinner(replica);
+    if (message.isQuiescent === true) quiesceUnderWinner(replica);
   }
   sendVote(replica, message, granted, 0);
 }
 
 /** The winner sends nothing until a client needs it. A candidate that has not won goes on by itself. */
-function sleepUnderWinner(replica: ReplicaState): void {
-  replica.asleep = true;
+function quiesceUnderWinner(replica: ReplicaState): void {
+  replica.quiescent = true;
   replica.suspectsLeader = false;
   replica.electionDeadlineMs = Number.POSITIVE_INFINITY;
 }
@@ -218,10 +227,9 @@ export function handleVoteReply(replica: ReplicaState, message: VoteReplyMessage
   const { lastIndex, lastTerm } = replica.log;
   // Log matching (Raft, section 5.3): two logs whose last entries have the same index and term are equal.
   if (message.lastIndex === lastIndex && message.lastTerm === lastTerm) {
-    replica.sameLogs.add(message.from);
-    if (message.hasEndOfItsTerm === true) replica.sameLogsInTerm.add(message.from);
+    replica.ballot.sameLogs.set(message.from, message.hasEndOfItsTerm === true);
   }
-  if (message.granted) replica.isElectedAtRest &&= message.isAtRest === true;
+  if (message.granted) replica.ballot.leasesReleased &&= message.leasesReleased === true;
   recordVote(replica, message.from, message.granted, message.grantRemainingMs);
 }
 
@@ -240,8 +248,8 @@ function hasMissedHeartbeats(replica: ReplicaState): boolean {
  * this follower gets another report.
  */
 function maybeCampaignInstead(replica: ReplicaState): void {
-  const { asleep, isVoter, role, suspectsLeader } = replica;
-  if (role !== "follower" || asleep || !isVoter || suspectsLeader || !hasMissedHeartbeats(replica)) return;
+  const { quiescent, isVoter, role, suspectsLeader } = replica;
+  if (role !== "follower" || quiescent || !isVoter || suspectsLeader || !hasMissedHeartbeats(replica)) return;
   replica.suspectsLeader = true;
   resetElectionTimer(replica);
 }
@@ -254,12 +262,11 @@ function maybeCampaignInstead(replica: ReplicaState): void {
 function maybeYield(replica: ReplicaState, { from, term }: PreVoteMessage, grantedMs: number): void {
   const { voters } = replica.membership;
   const isLater = replica.role === "follower" || voters.indexOf(from) < voters.indexOf(replica.id);
-  if (!isLater || replica.role === "candidate" || replica.yieldedTerm === term) return;
-  replica.yieldedTerm = term;
+  if (!isLater || replica.role === "candidate" || replica.yielded.term === term) return;
   if (replica.role === "pre_candidate") becomeFollower(replica, replica.term, undefined);
   const { campaignMs, random } = replica.config;
-  replica.yieldsUntilMs = replica.nowMs + grantedMs + campaignMs * (1 + random());
-  replica.electionDeadlineMs = Math.max(replica.electionDeadlineMs, replica.yieldsUntilMs);
+  replica.yielded = { term, untilMs: replica.nowMs + grantedMs + campaignMs * (1 + random()) };
+  replica.electionDeadlineMs = Math.max(replica.electionDeadlineMs, replica.yielded.untilMs);
 }
 
 /** How long this replica is still bound by a lease: one that it has granted, or one that it holds as leader. */
@@ -279,14 +286,14 @@ function sendVote(replica: ReplicaState, message: VoteMessage, granted: boolean,
     grantRemainingMs: remainingMs,
     ...(granted ? { lastIndex, lastTerm } : {}),
     ...(granted && replica.hasEndOfItsTerm ? { hasEndOfItsTerm: true } : {}),
-    ...(granted && replica.quiesced ? { isAtRest: true } : {}),
+    ...(granted && replica.leasesReleased ? { leasesReleased: true } : {}),
   });
 }
 
 function recordVote(replica: ReplicaState, from: string, granted: boolean, grantedMs: number): void {
   if (!replica.membership.voters.includes(from)) return;
-  if (!replica.votes.has(from)) replica.votes.set(from, granted);
-  if (granted) replica.electableMs = Math.max(replica.electableMs, replica.nowMs + grantedMs);
+  if (!replica.ballot.votes.has(from)) replica.ballot.votes.set(from, granted);
+  if (granted) replica.ballot.electableMs = Math.max(replica.ballot.electableMs, replica.nowMs + grantedMs);
   else {
     // A single refusal leaves the election undecided if one of three members is dead, so this replica asks again. If
     // the voter has refused because of a lease, this replica asks when that lease ends. Otherwise another candidate has
@@ -300,7 +307,7 @@ function recordVote(replica: ReplicaState, from: string, granted: boolean, grant
 }
 
 function countVotes(replica: ReplicaState): void {
-  const result = voteResult(replica.membership.voters, replica.votes);
+  const result = voteResult(replica.membership.voters, replica.ballot.votes);
   if (result === "lost") {
     const retryMs = replica.electionDeadlineMs;
     becomeFollower(replica, replica.term, undefined);
@@ -318,14 +325,14 @@ function countVotes(replica: ReplicaState): void {
  */
 function isElectable(replica: ReplicaState): boolean {
   if (replica.role !== "pre_candidate" || replica.nowMs < electableFromMs(replica)) return false;
-  return voteResult(replica.membership.voters, replica.votes) === "won";
+  return voteResult(replica.membership.voters, replica.ballot.votes) === "won";
 }
 
 /**
  * When this pre-candidate may ask for votes. Race: another voter's pre-vote may arrive before the answer of a leader
  * that lives, and would make a majority.
  */
-function electableFromMs({ electableMs, leaderDueMs, membership, votes }: ReplicaState): number {
+function electableFromMs({ ballot: { electableMs, leaderDueMs, votes }, membership }: ReplicaState): number {
   const hasHeardAll = membership.voters.every((voter) => votes.has(voter));
   return hasHeardAll ? electableMs : Math.max(electableMs, leaderDueMs);
 }

@@ -22,22 +22,28 @@ export function handleAppend(replica: ReplicaState, message: AppendMessage): voi
     `two leaders in term ${message.term}: ${message.from} and ${replica.id}`,
   );
   followLeader(replica, message);
-  if (message.repair === replica.instance) replica.mustBeginAnew = true;
 
   const accepted = acceptEntries(replica, message);
   const isNewest = message.sequence > replica.leaderSequence;
-  const isOwnEcho = message.echoInstance === replica.instance;
-  if (accepted.success && isNewest && isOwnEcho && message.leaseHeld && replica.commitIndex >= message.commit) {
-    replica.freshAsOfMs = Math.max(replica.freshAsOfMs, message.echoMs);
-  }
   if (isNewest) {
     replica.leaderSequence = message.sequence;
-    replica.leaderClock = { sentAtMs: message.sentAtMs, receivedMs: replica.nowMs };
-    replica.noteDrained(message);
+    noteContact(replica, message, accepted.success);
     if (message.quiesce) quiesce(replica, message);
     else grantLease(replica, message.leaseMs);
   }
   replyToAppend(replica, message, accepted);
+}
+
+function noteContact(replica: ReplicaState, message: AppendMessage, isAccepted: boolean): void {
+  const { commit, sentAtMs } = message;
+  const { drained, freshAsOfMs } = replica.contact;
+  const isComplete = replica.commitIndex >= commit;
+  const isFresh = isAccepted && message.echoInstance === replica.instance && message.leaseHeld && isComplete;
+  replica.contact = {
+    freshAsOfMs: isFresh ? Math.max(freshAsOfMs, message.echoMs) : freshAsOfMs,
+    leaderClock: { sentAtMs, receivedMs: replica.nowMs },
+    drained: message.isDrained === true && isComplete ? { index: commit, atMs: sentAtMs } : drained,
+  };
 }
 
 function followLeader(replica: ReplicaState, message: AppendMessage): void {
@@ -50,7 +56,7 @@ function followLeader(replica: ReplicaState, message: AppendMessage): void {
   );
   replica.suspectsLeader = false;
   replica.missesLeader = false;
-  replica.yieldedTerm = undefined;
+  replica.yielded.term = undefined;
 }
 
 interface Accepted {
@@ -71,12 +77,12 @@ function acceptEntries(replica: ReplicaState, message: AppendMessage): Accepted 
     (entry) => entry.index > replica.commitIndex && log.term(entry.index) !== entry.term,
   );
   if (conflictAt !== -1) {
-    const news = message.entries.slice(conflictAt);
-    const intact = intactOf(replica, news);
+    const added = message.entries.slice(conflictAt);
+    const intact = intactOf(replica, added);
     replica.appendToLog(intact);
     // Tells the leader where to continue. The leader resends only with the next heartbeat, since the damage may be on
     // its side.
-    if (intact.length < news.length) {
+    if (intact.length < added.length) {
       const index = message.prevIndex + conflictAt + intact.length;
       replica.commitTo(Math.min(message.commit, index));
       return { success: false, damaged: true, at: { index, term: log.term(index) ?? 0 } };
@@ -96,8 +102,8 @@ function intactOf(replica: ReplicaState, entries: readonly LogEntry[]): readonly
 }
 
 function grantLease(replica: ReplicaState, askedMs: number): void {
-  replica.asleep = false;
-  replica.quiesced = false;
+  replica.quiescent = false;
+  replica.leasesReleased = false;
   replica.heardMs = replica.nowMs;
   const { leaseMs: usualMs, electionMinMs } = replica.config;
   const leaseMs = Math.min(askedMs, electionMinMs);
@@ -109,23 +115,23 @@ function grantLease(replica: ReplicaState, askedMs: number): void {
 }
 
 /**
- * Follows the leader to sleep. The leader gave up its lease before it sent this message, so the lease grant can end
+ * Quiesces with the leader. The leader gave up its lease before it sent this message, so the lease grant can end
  * now. Race: the message may be late. The leader may have woken since, and an earlier instance of this replica may have
  * granted it a new lease. If this instance ended that grant, it could vote too early. So the grant ends only if the
  * leader had heard from this instance before it sent the message. Otherwise the grant expires by itself.
  */
 function quiesce(replica: ReplicaState, message: AppendMessage): void {
   replica.heardMs = replica.nowMs;
-  replica.asleep = true;
+  replica.quiescent = true;
   replica.electionDeadlineMs = Number.POSITIVE_INFINITY;
   if (message.echoInstance !== replica.instance) return;
-  replica.quiesced = true;
+  replica.leasesReleased = true;
   replica.grantsLongLeases = false;
   replica.leaseGrantedUntilMs = Number.NEGATIVE_INFINITY;
 }
 
 function replyToAppend(replica: ReplicaState, message: AppendMessage, { success, at, damaged }: Accepted): void {
-  replica.hasToldOfReaders = replica.nowMs - replica.readMs < READERS_STAY_MS;
+  replica.readers.areReported = replica.nowMs - replica.readers.readMs < READERS_STAY_MS;
   // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
   replica.outbox.requireFenceCheck();
   replica.outbox.send({
@@ -140,11 +146,8 @@ function replyToAppend(replica: ReplicaState, message: AppendMessage, { success,
     grantedMs: Math.max(0, replica.leaseGrantedUntilMs - replica.nowMs),
     clockMs: replica.nowMs,
     instance: replica.instance,
-    quiesced: replica.asleep,
-    ...(replica.hasToldOfReaders ? { hasReaders: true } : {}),
+    ...(replica.readers.areReported ? { hasReaders: true } : {}),
     ...(replica.log.lost === undefined ? {} : { lost: true }),
     ...(damaged === undefined ? {} : { damaged }),
-    ...(replica.stateCheck === replica.toldCheck ? {} : { check: replica.stateCheck }),
   });
-  replica.toldCheck = replica.stateCheck;
 }

@@ -6,7 +6,7 @@ import { ANSWER_DUE_MS, FAR_ROUND_TRIP_MS, type ReplicationConfig } from "./conf
 import type { ReplicatedLog } from "./log/log.ts";
 import { isMember, type Membership } from "./membership/membership.ts";
 import { Progress } from "./progress.ts";
-import { ReadLeases } from "./read-replicas/read-leases.ts";
+import type { LeaderStatus, Tenure } from "./status.ts";
 
 /** What the leader's state reads of its replica. See ReplicaState. */
 export interface LeadingReplica {
@@ -14,12 +14,20 @@ export interface LeadingReplica {
   readonly config: ReplicationConfig;
   readonly log: Pick<ReplicatedLog, "lastIndex">;
   readonly membership: Membership;
-  readonly sameLogs: ReadonlySet<string>;
-  readonly isElectedAtRest: boolean;
   readonly commitIndex: number;
-  readonly asleep: boolean;
+  readonly quiescent: boolean;
   readonly nowMs: number;
   readonly lastActivityMs: number;
+}
+
+/** What the host may ask of a leader's timing. */
+export interface LeaderTiming {
+  /** Another proposal is expected by then. Before that time, the leader sends no append for the commit index alone. */
+  nextProposalMs: number;
+  /** Whether heartbeats must show which members are alive, because the members are about to change. */
+  watchesMembers: boolean;
+  /** The group does not quiesce before this time. */
+  awakeUntilMs: number;
 }
 
 export interface PendingRead {
@@ -35,12 +43,12 @@ export interface PendingRead {
 
 export class LeaderState {
   readonly progress = new Map<string, Progress>();
-  readonly readLeases: ReadLeases;
-  /**
-   * Index of this term's first entry. The leader counts acknowledgements only once this entry can be committed (Raft,
-   * section 5.4.2).
-   */
-  readonly termStartIndex: number;
+  readonly tenure: Tenure;
+  readonly timing: LeaderTiming = {
+    nextProposalMs: Number.NEGATIVE_INFINITY,
+    watchesMembers: false,
+    awakeUntilMs: Number.NEGATIVE_INFINITY,
+  };
   /** Sequence number of the newest append of this term, to any member. */
   sequence = 0;
   /**
@@ -58,8 +66,7 @@ export class LeaderState {
    * time starts here at the earliest.
    */
   quorumFloorMs: number;
-  transferee: string | undefined;
-  transferDeadlineMs = Number.POSITIVE_INFINITY;
+  transfer: { readonly to: string; readonly deadlineMs: number } | undefined;
   /**
    * Whether the leader has given up its lease for the rest of the term. A `timeout_now` may still be under way, and
    * votes for a transfer ignore lease grants.
@@ -70,39 +77,53 @@ export class LeaderState {
   /** When the newest entry was proposed. */
   #proposedMs = Number.NEGATIVE_INFINITY;
   pendingReads: PendingRead[] = [];
-  /**
-   * Time by which another batch is expected. The batch will tell the followers the commit index. Until then, the leader
-   * sends no append for the commit index alone.
-   */
-  commitToldByMs = Number.NEGATIVE_INFINITY;
-  /** Whether the next flush sends an append to every member, even without entries. */
-  roundWanted = true;
-  /** Whether the next flush sends an append to at least a majority, to confirm reads or to renew the lease. */
-  isMajorityWanted = false;
+  /** Who gets an append in the next flush, even without entries. A majority confirms reads and renews the lease. */
+  roundWanted: "none" | "majority" | "all" = "all";
   /** From this time on, a read renews the lease. Infinite: heartbeats do. */
   renewalFromMs = Number.POSITIVE_INFINITY;
   /** When this leader last served a client. */
   usedMs = Number.NEGATIVE_INFINITY;
   /**
-   * Commit index from which on reads may be answered. It is `termStartIndex`, unless only empty entries were uncommitted
+   * Commit index from which on reads may be answered. It is `tenure.startIndex`, unless only empty entries were uncommitted
    * when the term began.
    */
   readableFrom: number;
-  /** The round that this leader runs while its group sleeps. Undefined: it waits for none. */
-  quietRound: QuietRound | undefined;
-  /** Whether heartbeats must show which members are alive, because the members are about to change. */
-  isWatching = false;
+  /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
+  quiescentRound: QuiescentRound | undefined;
 
-  constructor(replica: LeadingReplica) {
-    this.termStartIndex = replica.log.lastIndex + 1;
-    this.readableFrom = this.termStartIndex;
+  /** `sameLogs`: members whose logs ended like this one when they voted. They need no probe. */
+  constructor(replica: LeadingReplica, tenure: Tenure, sameLogs: Iterable<string>) {
+    this.tenure = tenure;
+    this.readableFrom = tenure.startIndex;
     this.quorumFloorMs = replica.nowMs;
-    const isUsed = (replica.membership.everywhere?.length ?? 0) > 0;
-    this.readLeases = new ReadLeases(isUsed && !replica.isElectedAtRest, replica.nowMs);
     this.syncMembers(replica);
-    // The logs of these members ended like this one when they voted. So they need no probe, and the first batch can
-    // leave at once.
-    for (const id of replica.sameLogs) this.progress.get(id)?.follows();
+    for (const id of sameLogs) this.progress.get(id)?.follows();
+  }
+
+  status(replica: LeadingReplica, nowMs: number): LeaderStatus {
+    const members = [...this.progress.values()].map(({ id, state, match, next, ackedSentAtMs }) => {
+      return { id, state, match, next, ackedSentAtMs, isLive: nowMs - ackedSentAtMs < replica.config.electionMaxMs };
+    });
+    return {
+      leaseHeld: this.leaseHeld(replica, nowMs),
+      leaseRemainingMs: this.leaseRemainingMs(replica, nowMs),
+      isReadable: replica.commitIndex >= this.readableFrom,
+      quorumAckMs: quorumValue(replica.membership.voters, (id) =>
+        id === replica.id ? this.selfGrantMs : (this.progress.get(id)?.ackedSentAtMs ?? Number.NEGATIVE_INFINITY),
+      ),
+      roundTripMs: this.roundTripMs(replica),
+      uncommittedBytes: this.uncommittedBytes,
+      pendingReads: this.pendingReads.length,
+      members,
+    };
+  }
+
+  canPropose({ config }: LeadingReplica): boolean {
+    return this.transfer === undefined && this.uncommittedBytes <= config.uncommittedBytesMax;
+  }
+
+  wantMajority(): void {
+    if (this.roundWanted === "none") this.roundWanted = "majority";
   }
 
   /** Tracks exactly the members of the current membership. */
@@ -113,13 +134,6 @@ export class LeaderState {
         this.progress.set(id, new Progress(id, replica.log.lastIndex + 1));
     }
     for (const id of this.progress.keys()) if (!isMember(replica.membership, id)) this.progress.delete(id);
-  }
-
-  /** Send time of the newest append that a majority, including this replica, has acknowledged. */
-  quorumAckMs(replica: LeadingReplica): number {
-    return quorumValue(replica.membership.voters, (id) =>
-      id === replica.id ? this.selfGrantMs : (this.progress.get(id)?.ackedSentAtMs ?? Number.NEGATIVE_INFINITY),
-    );
   }
 
   /** Network round trip to the nearest majority, in milliseconds. Infinite until it has been measured. */
@@ -151,38 +165,36 @@ export class LeaderState {
     return sentAtMs + grantedMs * (1 - CLOCK_DRIFT_MAX);
   }
 
-  leaseRemainingMs(replica: LeadingReplica): number {
-    if (this.leaseForfeited || replica.asleep) return 0;
+  leaseRemainingMs(replica: LeadingReplica, nowMs = replica.nowMs): number {
+    if (this.leaseForfeited || replica.quiescent) return 0;
     const untilMs = quorumValue(replica.membership.voters, (id) =>
       id === replica.id
         ? this.grantedUntilMs(this.selfGrantMs, replica.config.leaseMs)
         : (this.progress.get(id)?.grantedUntilMs ?? Number.NEGATIVE_INFINITY),
     );
-    return Math.max(0, untilMs - replica.nowMs);
+    return Math.max(0, untilMs - nowMs);
   }
 
-  leaseHeld(replica: LeadingReplica): boolean {
+  leaseHeld(replica: LeadingReplica, nowMs = replica.nowMs): boolean {
     // A leader does not know the commit index until its own first entry is committed (dissertation, section 6.4).
-    return replica.commitIndex >= this.termStartIndex && this.leaseRemainingMs(replica) > 0;
-  }
-
-  /** The field `isDrained` of a message that is sent now. */
-  drainedField(replica: LeadingReplica): { readonly isDrained?: true } {
-    return replica.commitIndex === replica.log.lastIndex && this.leaseHeld(replica) ? { isDrained: true } : {};
+    return replica.commitIndex >= this.tenure.startIndex && this.leaseRemainingMs(replica, nowMs) > 0;
   }
 
   nextDeadlineMs(replica: LeadingReplica): number {
     const { config, lastActivityMs, nowMs } = replica;
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;
-    // A group that is due to sleep but has to wait for a member is looked at again after a heartbeat.
-    let earliest = Math.min(this.transferDeadlineMs, quiesceMs > nowMs ? quiesceMs : nowMs + config.heartbeatMs);
-    const sparesFollowers = Number.isFinite(this.renewalFromMs);
+    // A group that is due to quiesce but has to wait for a member is looked at again after a heartbeat.
+    let earliest = Math.min(
+      this.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY,
+      quiesceMs > nowMs ? quiesceMs : nowMs + config.heartbeatMs,
+    );
+    const skipsFollowers = Number.isFinite(this.renewalFromMs);
     for (const progress of this.progress.values()) {
       earliest = Math.min(earliest, this.heartbeatDueMs(replica, progress));
       const { unansweredSinceMs = Number.POSITIVE_INFINITY } = progress;
-      if (sparesFollowers) earliest = Math.min(earliest, unansweredSinceMs + ANSWER_DUE_MS);
-      const isUntold = !progress.isSpared && progress.commitSent < replica.commitIndex;
-      if (isUntold && this.commitToldByMs > nowMs) earliest = Math.min(earliest, this.commitToldByMs);
+      if (skipsFollowers) earliest = Math.min(earliest, unansweredSinceMs + ANSWER_DUE_MS);
+      const isUntold = !progress.isSkippable && progress.commitSent < replica.commitIndex;
+      if (isUntold && this.timing.nextProposalMs > nowMs) earliest = Math.min(earliest, this.timing.nextProposalMs);
     }
     return Math.max(Math.min(earliest, this.selfGrantDueMs(replica)), nowMs + 1);
   }
@@ -191,14 +203,14 @@ export class LeaderState {
    * When the member must get an append even if there are no entries for it. Infinite: it needs none. Heartbeats are sent
    * only for a reason: the member has not answered or lacks entries, a client has used the lease since the last append,
    * or the members are about to change. In a far group, a lease that has run out would cost the next reader a long round
-   * trip, so there heartbeats renew it until the group sleeps.
+   * trip, so there heartbeats renew it until the group quiesces.
    */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
-    if (progress.isSpared) {
+    if (progress.isSkippable) {
       // While another follower renews the lease, this one gets no turn. But only its reply can tell of its own readers.
       const overdueMs = progress.triedMs + replica.config.electionMinMs;
       if (Math.min(replica.lastActivityMs, this.selfGrantMs) > overdueMs) return overdueMs;
-      // After a pause of the writes, a spared follower gets what the next write would have brought.
+      // After a pause of the writes, a skipped follower gets what the next write would have brought.
       const isBehind = progress.commitSent < replica.commitIndex || progress.match < replica.log.lastIndex;
       const pausedMs = Math.max(progress.triedMs, this.#proposedMs);
       return isBehind ? pausedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
@@ -207,7 +219,7 @@ export class LeaderState {
       progress.unansweredSinceMs !== undefined ||
       progress.match < replica.log.lastIndex ||
       Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs ||
-      this.isWatching ||
+      this.timing.watchesMembers ||
       this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
     return isNeeded ? progress.triedMs + replica.config.heartbeatMs : Number.POSITIVE_INFINITY;
   }
@@ -248,18 +260,18 @@ export class LeaderState {
     this.selfGrantMs = Number.NEGATIVE_INFINITY;
     for (const progress of this.progress.values()) progress.grantedUntilMs = Number.NEGATIVE_INFINITY;
     this.quorumFloorMs = replica.nowMs;
-    this.quietRound = undefined;
-    this.roundWanted = true;
+    this.quiescentRound = undefined;
+    this.roundWanted = "all";
   }
 }
 
-export interface QuietRound {
+export interface QuiescentRound {
   /** Whether the leader has asked all voters. */
-  hasAskedAll: boolean;
+  readonly hasAskedAll: boolean;
   /** When the leader asks the others, or wakes the group if it has asked all. */
   deadlineMs: number;
   /** The members that were asked. They get all entries that they lack. */
-  asked: readonly string[];
+  readonly asked: readonly Progress[];
   /** Index of the last entry of the log when the round began. */
   readonly lastIndex: number;
 }

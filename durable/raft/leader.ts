@@ -1,28 +1,21 @@
 // Pure. What a leader does: it sends its log to the members, commits what a majority holds, and keeps a lease while a
-// majority answers. It steps down without a majority, transfers leadership on request, and puts an idle group to sleep.
+// majority answers. It steps down without a majority, transfers leadership on request, and quiesces an idle group.
 
 import { quorumValue } from "../../routing/topology/quorum.ts";
 import type { LeaderState, PendingRead } from "./leader-state.ts";
 import type { AppendReplyMessage } from "./message.ts";
 import type { Progress } from "./progress.ts";
-import { followersInTurn, renewalFromMs, spareFollowers } from "./quiescence/thrift.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import { becomeFollower } from "./transitions.ts";
 
 /**
- * How many times longer an idle group stays awake if a member is unreachable. After that, the group sleeps without this
+ * How many times longer an idle group stays awake if a member is unreachable. After that, the group quiesces without this
  * member.
  */
 const QUIESCE_TIMEOUT = 3;
 
-export function leaderStateOf(replica: ReplicaState): LeaderState {
-  if (replica.leaderState === undefined) throw new Error("halo: not the leader");
-  return replica.leaderState;
-}
-
 /** `isElectedSince`: the term began after the read arrived. So the votes have confirmed the leadership for it. */
-export function addRead(replica: ReplicaState, id: number, isElectedSince = false): void {
-  const leader = leaderStateOf(replica);
+export function addRead(replica: ReplicaState, leader: LeaderState, id: number, isElectedSince: boolean): void {
   const isReadable = replica.commitIndex >= leader.readableFrom;
   if (leader.leaseHeld(replica) || (isElectedSince && isReadable)) {
     replica.outbox.answerRead({ id, index: replica.commitIndex });
@@ -34,28 +27,22 @@ export function addRead(replica: ReplicaState, id: number, isElectedSince = fals
   const oldest = leader.pendingReads[0];
   const isUnderWay = oldest !== undefined && oldest.sequence <= leader.sequence;
   leader.pendingReads.push({ id, index, sequence: leader.sequence + 1 });
-  if (!isUnderWay) leader.isMajorityWanted = true;
+  if (!isUnderWay) leader.wantMajority();
 }
 
-export function startTransfer(replica: ReplicaState, to: string): void {
-  const leader = leaderStateOf(replica);
-  leader.transferee = to;
-  leader.transferDeadlineMs = replica.nowMs + replica.config.electionMinMs;
+export function startTransfer(replica: ReplicaState, leader: LeaderState, to: string): void {
+  leader.transfer = { to, deadlineMs: replica.nowMs + replica.config.electionMinMs };
   maybeFinishTransfer(replica, leader);
 }
 
-export function tickLeader(replica: ReplicaState): void {
-  const leader = leaderStateOf(replica);
+export function tickLeader(replica: ReplicaState, leader: LeaderState): void {
   if (leader.hasLostMajority(replica)) {
     // Check-quorum (dissertation, section 6.2): a leader without a majority can commit nothing and would only keep
     // clients waiting.
     becomeFollower(replica, replica.term, undefined);
     return;
   }
-  if (replica.nowMs >= leader.transferDeadlineMs) {
-    leader.transferee = undefined;
-    leader.transferDeadlineMs = Number.POSITIVE_INFINITY;
-  }
+  if (leader.transfer !== undefined && replica.nowMs >= leader.transfer.deadlineMs) leader.transfer = undefined;
   if (maybeQuiesce(replica, leader)) return;
   for (const progress of leader.progress.values()) {
     if (replica.nowMs < leader.heartbeatDueMs(replica, progress)) continue;
@@ -79,10 +66,6 @@ export function handleAppendReply(replica: ReplicaState, message: AppendReplyMes
   progress.isPaused = false;
   progress.hasReaders = message.hasReaders === true;
   progress.noteClock(message.instance, message.clockMs);
-  if (message.check !== undefined) {
-    progress.check = message.check;
-    replica.hasNewChecks = true;
-  }
   progress.roundTripMs.note(replica.nowMs - message.sentAtMs);
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, message.sentAtMs);
   progress.ackedSequence = Math.max(progress.ackedSequence, message.sequence);
@@ -91,7 +74,7 @@ export function handleAppendReply(replica: ReplicaState, message: AppendReplyMes
     progress.grantedUntilMs = Math.max(progress.grantedUntilMs, grantedUntilMs);
   }
   if (message.success) {
-    if (progress.maybeUpdate(message.index)) maybeCommit(replica);
+    if (progress.maybeUpdate(message.index)) maybeCommit(replica, leader);
     // Only a reply that confirms everything before `next` ends the probe. A late reply does not: a snapshot may have
     // brought the member beyond `match`.
     if (progress.state === "probe" && message.index >= progress.next - 1) progress.becomeReplicate();
@@ -105,15 +88,14 @@ export function handleAppendReply(replica: ReplicaState, message: AppendReplyMes
     progress.becomeProbe();
     progress.next = Math.max(progress.match, conflict.index) + 1;
   }
-  resolveReads(replica);
+  resolveReads(replica, leader);
 }
 
 /**
  * Commits what a majority has stored. Counting acknowledgements commits only entries of the current term (Raft, section
  * 5.4.2). Earlier entries are committed with them.
  */
-export function maybeCommit(replica: ReplicaState): void {
-  const leader = leaderStateOf(replica);
+export function maybeCommit(replica: ReplicaState, leader: LeaderState): void {
   const index = quorumValue(replica.membership.voters, (id) =>
     id === replica.id ? replica.log.stableIndex : (leader.progress.get(id)?.match ?? 0),
   );
@@ -123,8 +105,7 @@ export function maybeCommit(replica: ReplicaState): void {
 }
 
 /** Answers the pending reads that a majority has confirmed. */
-export function resolveReads(replica: ReplicaState): void {
-  const leader = leaderStateOf(replica);
+export function resolveReads(replica: ReplicaState, leader: LeaderState): void {
   if (leader.pendingReads.length === 0 || replica.commitIndex < leader.readableFrom) return;
   const confirmed = quorumValue(replica.membership.voters, (id) =>
     id === replica.id ? leader.sequence : (leader.progress.get(id)?.ackedSequence ?? 0),
@@ -134,38 +115,7 @@ export function resolveReads(replica: ReplicaState): void {
   if (answered.length === 0) return;
   for (const { id, index } of answered) replica.outbox.answerRead({ id, index });
   leader.pendingReads = leader.pendingReads.filter((read) => !isConfirmed(read));
-  if (leader.pendingReads.length > 0) leader.isMajorityWanted = true;
-}
-
-/**
- * Sends each member the entries that it lacks, as far as its window allows. Runs once per turn, after all events of the
- * turn.
- */
-export function flushAppends(replica: ReplicaState): void {
-  const leader = leaderStateOf(replica);
-  leader.syncMembers(replica);
-  spareFollowers(replica, leader);
-  const isForAll = leader.roundWanted;
-  const isRound = isForAll || leader.isMajorityWanted;
-  const inTurn = followersInTurn(replica, leader, isRound);
-  leader.roundWanted = false;
-  leader.isMajorityWanted = false;
-  if (isRound && leader.progress.size === 0) {
-    // In a group of one, the storage access alone confirms the round.
-    leader.sequence++;
-    grantSelf(replica, leader);
-  }
-  for (const progress of leader.progress.values()) {
-    if (progress.isSpared && !isForAll && !inTurn.includes(progress)) continue;
-    // Race: a read began its round while this follower was spared, and the follower that was asked is late.
-    const isAsked = isRound || progress.sentSequence < (leader.pendingReads[0]?.sequence ?? 0);
-    let mustSend = isAsked && !progress.isPaused && (progress.state !== "probe" || progress.inFlight === 0);
-    // A member learns the new commit index from the next append. If no append to it is under way, one is sent at once.
-    const isCommitNews = progress.commitSent < replica.commitIndex && replica.nowMs >= leader.commitToldByMs;
-    if (isCommitNews && progress.inFlight === 0 && progress.state === "replicate") mustSend = true;
-    sendMissing(replica, leader, progress, mustSend);
-  }
-  leader.renewalFromMs = renewalFromMs(replica, leader);
+  if (leader.pendingReads.length > 0) leader.wantMajority();
 }
 
 /** Sends the member what it lacks, as far as its window allows. `mustSend`: at least one append, even without entries. */
@@ -195,6 +145,7 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
   progress.commitSent = replica.commitIndex;
   if (progress.state === "replicate") progress.next += entries.length;
   grantSelf(replica, leader);
+  const leaseHeld = leader.leaseHeld(replica);
   replica.outbox.send({
     kind: "append",
     to: progress.id,
@@ -206,12 +157,11 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
     sequence: leader.sequence,
     sentAtMs: replica.nowMs,
     leaseMs: leader.grantMs(replica),
-    leaseHeld: leader.leaseHeld(replica),
+    leaseHeld,
     echoMs: progress.clockMs,
     echoInstance: progress.instance,
-    quiesce: replica.asleep,
-    ...leader.drainedField(replica),
-    ...(progress.repair === undefined ? {} : { repair: progress.repair }),
+    quiesce: replica.quiescent,
+    ...(leaseHeld && replica.commitIndex === log.lastIndex ? { isDrained: true } : {}),
   });
 }
 
@@ -225,7 +175,7 @@ export function grantSelf(replica: ReplicaState, leader: LeaderState): void {
 }
 
 function maybeFinishTransfer(replica: ReplicaState, leader: LeaderState): void {
-  const to = leader.transferee;
+  const to = leader.transfer?.to;
   if (to === undefined || leader.progress.get(to)?.match !== replica.log.lastIndex) return;
   leader.leaseForfeited = true;
   replica.outbox.send({ kind: "timeout_now", to, term: replica.term });
@@ -234,15 +184,15 @@ function maybeFinishTransfer(replica: ReplicaState, leader: LeaderState): void {
 function maybeQuiesce(replica: ReplicaState, leader: LeaderState): boolean {
   const idleMs = replica.nowMs - replica.lastActivityMs;
   const { log, config } = replica;
-  if (idleMs < config.quiesceAfterMs || leader.pendingReads.length > 0 || leader.transferee !== undefined) return false;
-  if (replica.commitIndex < log.lastIndex || !leader.readLeases.areOver(replica.nowMs)) return false;
+  if (idleMs < config.quiesceAfterMs || leader.pendingReads.length > 0 || leader.transfer !== undefined) return false;
+  if (replica.commitIndex < log.lastIndex || replica.nowMs < leader.timing.awakeUntilMs) return false;
   const allThere = [...leader.progress.values()].every(
     (progress) => progress.match === log.lastIndex && progress.state === "replicate",
   );
   if (!allThere && idleMs < config.quiesceAfterMs * QUIESCE_TIMEOUT) return false;
-  // First marks the leader as asleep, which ends its lease. Only then are the members told.
-  replica.asleep = true;
-  replica.quiesced = true;
+  // First marks the leader as quiescent, which ends its lease. Only then are the members told.
+  replica.quiescent = true;
+  replica.leasesReleased = true;
   for (const progress of leader.progress.values()) sendAppend(replica, leader, progress);
   return true;
 }

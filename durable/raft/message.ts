@@ -6,7 +6,7 @@ import type { Membership } from "./membership/membership.ts";
 
 export const MESSAGE_VERSION = 1;
 
-interface MessageHeader {
+export interface MessageHeader {
   readonly v: number;
   readonly from: string;
   readonly to: string;
@@ -47,8 +47,8 @@ export interface VoteMessage extends MessageHeader {
    * has granted that lease.
    */
   readonly transfer: boolean;
-  /** Whether the group sleeps, and goes on sleeping under the new leader (quiet.ts). The voter then starts no timer. */
-  readonly isQuiet?: true | undefined;
+  /** Whether the group is quiescent, and stays so under the new leader (rounds.ts). The voter then starts no timer. */
+  readonly isQuiescent?: true | undefined;
 }
 
 export interface VoteReplyMessage extends MessageHeader {
@@ -64,15 +64,7 @@ export interface VoteReplyMessage extends MessageHeader {
   /** See `ReplicaState.hasEndOfItsTerm`. */
   readonly hasEndOfItsTerm?: true | undefined;
   /** Whether all leases are over that the voter has granted. */
-  readonly isAtRest?: true | undefined;
-}
-
-/** Hash of a replica's state at one log index. The core only carries it to the leader. */
-export interface StateCheck {
-  readonly index: number;
-  readonly hash: number;
-  /** Version of the hash function. Hashes of different versions cannot be compared. */
-  readonly way: number;
+  readonly leasesReleased?: true | undefined;
 }
 
 /** AppendEntries. Without entries, it is the heartbeat. */
@@ -106,15 +98,10 @@ export interface AppendMessage extends MessageHeader {
    */
   readonly echoInstance?: string | undefined;
   /**
-   * Whether the leader sleeps, and so holds no lease. The receiver's lease grant ends and its timers stop. The append may
-   * still ask for a confirmation, or contain entries (quiet.ts).
+   * Whether the leader is quiescent, and so holds no lease. The receiver's lease grant ends and its timers stop. The append may
+   * still ask for a confirmation, or contain entries (rounds.ts).
    */
   readonly quiesce: boolean;
-  /**
-   * Instance of the receiver whose state differs from that of a majority. That instance must delete its state and begin
-   * anew. Absent: no such difference is known.
-   */
-  readonly repair?: string | undefined;
 }
 
 export interface AppendReplyMessage extends MessageHeader {
@@ -133,12 +120,10 @@ export interface AppendReplyMessage extends MessageHeader {
   readonly grantedMs: number;
   /** The receiver's clock when it replied. */
   readonly clockMs: number;
-  /** The instance that has received the append (`Replica.instance`). */
+  /** The instance that has received the append (`ReplicaState.instance`). */
   readonly instance: string;
   /** Present if clients have recently read at the receiver. */
   readonly hasReaders?: true | undefined;
-  /** Whether the receiver sleeps now. */
-  readonly quiesced: boolean;
   /**
    * If refused: the receiver has lost entries that it had acknowledged. The leader must not rely on its earlier
    * replies.
@@ -146,8 +131,6 @@ export interface AppendReplyMessage extends MessageHeader {
   readonly lost?: true | undefined;
   /** If refused: the entry after `index` did not match its checksum. */
   readonly damaged?: true | undefined;
-  /** Hash of the receiver's newest state that can be compared. Absent if the leader already has it. */
-  readonly check?: StateCheck | undefined;
 }
 
 /** Tells the receiver to start an election at once (dissertation, section 3.10). */
@@ -155,97 +138,7 @@ export interface TimeoutNowMessage extends MessageHeader {
   readonly kind: "timeout_now";
 }
 
-/**
- * Sent by an observer: a read replica, which is no member of the group. It says how far the observer is. If
- * it asks for news, a leader answers with `news`.
- */
-export interface FollowMessage extends MessageHeader {
-  readonly kind: "follow";
-  /** Index of the last entry in the observer's log. */
-  readonly index: number;
-  /**
-   * `ask`: the observer needs news, because a read may wait for them. `received`: a reply to `news`. `gap`: the same,
-   * but entries between `index` and that message are missing.
-   */
-  readonly cause: "ask" | "received" | "gap";
-  /** Whether clients lately made strong reads here that a lease would answer (read-leases.ts). */
-  readonly wantsLease?: true | undefined;
-  /** As in `append_reply`. */
-  readonly check?: StateCheck | undefined;
-  /** The leader that did not answer the observer's last question. Absent: it answered, or was not asked. */
-  readonly silentLeader?: string | undefined;
-  /** Whether clients still read at the observer. If not, the leader sends it nothing more. */
-  readonly isRead: boolean;
-  /** The observer's clock when it sent the message, and its instance (`Replica.instance`). */
-  readonly clockMs: number;
-  readonly instance: string;
-}
-
-/** Sent by the leader to an observer. Contains committed entries only. */
-export interface NewsMessage extends MessageHeader {
-  readonly kind: "news";
-  readonly prevIndex: number;
-  readonly prevTerm: number;
-  readonly entries: readonly LogEntry[];
-  /** The leader's commit index. `entries` may end before it. */
-  readonly commit: number;
-  /** Index of the first entry in the leader's log. An observer that needs earlier ones has to take a snapshot. */
-  readonly firstIndex: number;
-  /** The leader's clock when it sent the message. */
-  readonly sentAtMs: number;
-  /**
-   * A time by the observer's own clock: `commit` covers every write that was acknowledged before it. −Infinity: the
-   * leader has not confirmed its leadership since it heard of the observer.
-   */
-  readonly freshAsOfMs: number;
-  /** The instance of the observer whose clock that is. */
-  readonly instance: string;
-  /** Whether the instance gets a lease from `freshAsOfMs` on, once it has everything up to `commit`. */
-  readonly isLeased?: true | undefined;
-  /** All entries up to this index are settled (read-leases.ts). Absent: the observer has no use for it. */
-  readonly settled?: number | undefined;
-  /** As in `append`. */
-  readonly repair?: string | undefined;
-  /** As in `append`. */
-  readonly isDrained?: true | undefined;
-  /** Whether the observer must reply. It need not if this alone answers its question. */
-  readonly wantsReply: boolean;
-}
-
-/** Tells an observer that the sender does not lead, but `leader` does. */
-export interface RedirectMessage extends MessageHeader {
-  readonly kind: "redirect";
-  readonly leader: string;
-}
-
-/** Sent to the standby by a replica that knows these entries to be committed. It need not lead. */
-export interface KeepMessage extends MessageHeader {
-  readonly kind: "keep";
-  readonly prevIndex: number;
-  readonly prevTerm: number;
-  readonly entries: readonly LogEntry[];
-  /** As in `news`. */
-  readonly firstIndex: number;
-}
-
-/** The standby's reply. It leaves once the state after `index` is stored. */
-export interface KeptMessage extends MessageHeader {
-  readonly kind: "kept";
-  readonly index: number;
-}
-
-/** Asks the leader to visit the standby, which needs a snapshot. It has no reply: the sender repeats its own visit. */
-export interface StandbyBehindMessage extends MessageHeader {
-  readonly kind: "standby_behind";
-}
-
 export type Message =
-  | KeepMessage
-  | KeptMessage
-  | StandbyBehindMessage
-  | FollowMessage
-  | NewsMessage
-  | RedirectMessage
   | PreVoteMessage
   | PreVoteReplyMessage
   | VoteMessage

@@ -4,7 +4,7 @@
 //   replicate  appends are sent without waiting for replies, up to the in-flight limit
 //   snapshot   the entries that the member needs are compacted; no entries are sent until the snapshot has arrived
 
-import type { StateCheck } from "./message.ts";
+import { ANSWER_DUE_MS } from "./config.ts";
 import { RecentMinimum } from "./recent-minimum.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
@@ -42,10 +42,6 @@ export class Progress {
    */
   clockMs = Number.NEGATIVE_INFINITY;
   instance: string | undefined;
-  /** The newest state hash that the current instance of the member has reported. */
-  check: StateCheck | undefined;
-  /** The instance that must begin anew, because its state differs from the majority's. */
-  repair: string | undefined;
   /** When the leader last sent the member an append, or could not, because a probe was unanswered. */
   triedMs = Number.NEGATIVE_INFINITY;
   /** Sequence number of the newest append to this member. */
@@ -59,8 +55,8 @@ export class Progress {
   commitSent = 0;
   /** Whether clients read at this member, as its newest reply says. It then gets each entry and commit at once. */
   hasReaders = false;
-  /** Whether this member gets appends only when it is its turn (thrift.ts). */
-  isSpared = false;
+  /** Whether this member gets appends only when it is its turn (rounds.ts). */
+  isSkippable = false;
 
   constructor(id: string, next: number) {
     this.id = id;
@@ -69,6 +65,10 @@ export class Progress {
 
   get inFlight(): number {
     return this.#inFlight.size;
+  }
+
+  isLate(nowMs: number): boolean {
+    return this.unansweredSinceMs !== undefined && nowMs >= this.unansweredSinceMs + ANSWER_DUE_MS;
   }
 
   noteSent(sequence: number, hasEntries: boolean, nowMs: number): void {
@@ -129,18 +129,14 @@ export class Progress {
    */
   noteClock(instance: string, clockMs: number): void {
     this.clockMs = instance === this.instance ? Math.max(this.clockMs, clockMs) : clockMs;
-    if (instance !== this.instance) {
-      this.check = undefined;
-      this.repair = undefined;
-    }
     this.instance = instance;
   }
 
   /** Notes that the member has stored everything up to `index`. Returns whether `index` is higher than before. */
   maybeUpdate(index: number): boolean {
-    const isNews = index > this.match;
-    if (isNews) this.match = index;
+    const isHigher = index > this.match;
+    if (isHigher) this.match = index;
     if (this.next <= index) this.next = index + 1;
-    return isNews;
+    return isHigher;
   }
 }

@@ -1,29 +1,34 @@
-// Runs the replication core: gives it messages, time and proposals, and does what it returns from `ready()`. A turn is
+// Runs the Raft core and log shipping: gives them messages and time, and does what `ready()` returns. A turn is
 // synchronous: nothing is awaited between `ready()` and the writes. The other parts of a replica (snapshots, batches,
 // reads) are called through hooks. Platform-free: storage, transport and timers are ports.
 
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { invariant } from "../raft/invariant.ts";
 import type { LogEntry } from "../raft/log/entry.ts";
-import type { AppendMessage, Message } from "../raft/message.ts";
 import type { Ready } from "../raft/ready.ts";
 import type { Replica } from "../raft/replica.ts";
 import { PeerCalls } from "./peer-calls.ts";
+import type { PeerMessage } from "./peer-message.ts";
 import type { ReplicaStorage, ReplicaTransport } from "./ports.ts";
+import { Replication } from "./replication.ts";
 
 export interface DriverHooks {
   /** Applies one committed entry to the state machine. */
   apply(entry: LogEntry): void;
   /** The linearizable read with this id may be answered once `index` is applied. */
   readConfirmed(id: number, index: number): void;
-  /** The member with this id needs a snapshot. When sending it has ended, call `core.snapshotFinished`. */
+  /** The member with this id needs a snapshot. When sending it has ended, call `replication.snapshotFinished`. */
   snapshotNeeded(id: string): void;
+  /** Returns the message to send in place of `message`, which may carry more fields. */
+  outgoing(message: PeerMessage): PeerMessage;
+  /** Called within a turn, after a peer's message was handled. */
+  incoming(message: PeerMessage): void;
   /**
    * Runs at the end of every turn, after committed entries were applied. Here the parts of the replica propose entries
    * and answer requests.
    */
   turnEnded(): void;
-  /** Whether clients wait for this replica. If so, their deadlines must be checked even while the core sleeps. */
+  /** Whether clients wait for this replica. If so, their deadlines must be checked even while the core is quiescent. */
   isBusy(): boolean;
   /** When a waiting request needs a turn. Absent: the regular turns are enough. */
   dueMs?(): number;
@@ -62,15 +67,16 @@ type TurnAction = (nowMs: number) => void;
 
 export class Driver {
   readonly core: Replica;
+  readonly replication: Replication;
   readonly #storage: LogStorage;
   readonly #transport: ReplicaTransport;
   readonly #timers: ReplicaTimers;
   readonly #hooks: DriverHooks;
   readonly #calls = new PeerCalls();
   /** The peer whose message is being handled. Messages to it are returned as the reply to its call. */
-  #replyTo: { readonly id: string; readonly replies: Message[] } | undefined;
+  #replyTo: { readonly id: string; readonly replies: PeerMessage[] } | undefined;
   /** By peer: ends the wait for an answer of a later turn. */
-  readonly #lateAnswers = new Map<string, (replies: readonly Message[]) => void>();
+  readonly #lateAnswers = new Map<string, (replies: readonly PeerMessage[]) => void>();
   #isRunning = false;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   #failed = false;
@@ -91,6 +97,12 @@ export class Driver {
     this.#transport = transport;
     this.#timers = timers;
     this.#hooks = hooks;
+    this.replication = new Replication(
+      core,
+      (message) => this.#post(message),
+      (id) => hooks.snapshotNeeded(id),
+      timers.now(),
+    );
   }
 
   /** Number of calls to other replicas that have not settled. */
@@ -107,10 +119,11 @@ export class Driver {
     if (this.#failed) throw new Error("halo: this replica has failed and is about to restart");
     this.#isRunning = true;
     try {
-      action?.(this.#timers.now());
-      this.#pump();
+      const nowMs = this.#timers.now();
+      action?.(nowMs);
+      this.#pump(nowMs);
       this.#hooks.turnEnded();
-      this.#pump();
+      this.#pump(nowMs);
     } catch (error) {
       this.#failed = true;
       this.#hooks.fatal(error);
@@ -135,28 +148,28 @@ export class Driver {
   /** Like `Replica.serveFromLease`, and sends the renewal of the lease if it is due. Must be called between turns. */
   serveFromLease(nowMs: number): boolean {
     const isServed = this.core.serveFromLease(nowMs);
-    if (this.core.leaderState?.isMajorityWanted === true) this.turn();
+    if (isServed && this.core.status.isRoundDue) this.turn();
     return isServed;
   }
 
   /** Handles a peer's message and returns the replies. */
-  receive(message: Message): readonly Message[] {
-    const replies: Message[] = [];
+  receive(message: PeerMessage): readonly PeerMessage[] {
+    const replies: PeerMessage[] = [];
     this.#replyTo = { id: message.from, replies };
     try {
-      this.turn((nowMs) => this.core.step(message, nowMs));
+      this.turn((nowMs) => this.#step(message, nowMs));
     } finally {
       this.#replyTo = undefined;
     }
     return replies;
   }
 
-  /** Resolves with the next news for the peer, which a later turn sends. They travel as the reply to the peer's call. */
-  lateAnswerTo(peer: string): Promise<readonly Message[]> {
+  /** Resolves with the next append for a subscriber, which a later turn sends. It travels as the reply to the peer's call. */
+  lateAnswerTo(peer: string): Promise<readonly PeerMessage[]> {
     this.#lateAnswers.get(peer)?.([]);
     return new Promise((resolve) => {
       const cancel = this.#timers.after(LATE_ANSWER_MS, () => settle([]));
-      const settle = (replies: readonly Message[]): void => {
+      const settle = (replies: readonly PeerMessage[]): void => {
         cancel();
         this.#lateAnswers.delete(peer);
         resolve(replies);
@@ -165,41 +178,57 @@ export class Driver {
     });
   }
 
-  /** Does what the core wants until it wants nothing more. */
-  #pump(): void {
+  #step(message: PeerMessage, nowMs: number): void {
+    this.replication.step(message, nowMs);
+    this.#hooks.incoming(message);
+  }
+
+  /**
+   * Does what the core wants until it wants nothing more. Entries are shipped only then, so that everything is stored,
+   * and the fence is checked, on which the leader's lease relies.
+   */
+  #pump(nowMs: number): void {
+    let isShipped = false;
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const ready = this.core.ready();
-      if (ready === undefined) return;
-      this.#carryOut(ready);
+      if (ready !== undefined) this.#carryOut(ready);
+      else if (isShipped || !this.replication.shipper.flush(nowMs)) return;
+      isShipped = ready === undefined;
     }
     invariant(false, "the core has work left after the last round of the turn");
   }
 
   #carryOut(ready: Ready): void {
-    for (const append of ready.appends) this.#call(append);
+    for (const append of ready.appends) this.#call(this.#hooks.outgoing(append));
     this.#persist(ready);
     for (const message of ready.messages) this.#post(message);
     for (const entry of ready.committed) this.#hooks.apply(entry);
     this.core.advance(ready);
-    for (const read of ready.readStates) this.#hooks.readConfirmed(read.id, read.index);
+    for (const { id, index } of ready.readStates) {
+      if (id < 0) this.replication.shipper.readConfirmed(id);
+      else this.#hooks.readConfirmed(id, index);
+    }
     for (const id of ready.snapshotsNeeded) this.#hooks.snapshotNeeded(id);
   }
 
   #persist(ready: Ready): void {
     if (ready.hardState !== undefined) this.#storage.saveHardState(ready.hardState);
-    if (ready.entries.length > 0) this.#storage.appendLog(ready.entries, this.core.commitIndex);
+    if (ready.entries.length > 0) this.#storage.appendLog(ready.entries, this.core.status.commitIndex);
     if (ready.mustCheckFence) this.#storage.assertNotFenced();
   }
 
-  #post(message: Message): void {
-    // Other messages want replies of their own.
-    const answer = message.kind === "news" ? this.#lateAnswers.get(message.to) : undefined;
-    if (this.#replyTo !== undefined && this.#replyTo.id === message.to) this.#replyTo.replies.push(message);
+  #post(plain: PeerMessage): void {
+    const message = this.#hooks.outgoing(plain);
+    const isShipped = message.kind === "ship_append";
+    const answer = isShipped ? this.#lateAnswers.get(message.to) : undefined;
+    // The standby stores entries before it answers a call, but not when it gets a reply.
+    if (isShipped && message.ack === "durable") this.#call(message);
+    else if (this.#replyTo?.id === message.to) this.#replyTo.replies.push(message);
     else if (answer !== undefined) answer([message]);
     else this.#call(message);
   }
 
-  #call(message: AppendMessage | Message): void {
+  #call(message: PeerMessage): void {
     this.callsSent++;
     const hasEntries = message.kind === "append" && message.entries.length > 0;
     const trace = hasEntries ? this.trace : undefined;
@@ -209,11 +238,11 @@ export class Driver {
       () => (trace === undefined ? this.#transport.send(message) : this.#transport.send(message, trace)),
       (replies) =>
         this.backgroundTurn((nowMs) => {
-          for (const reply of replies) this.core.step(reply, nowMs);
+          for (const reply of replies) this.#step(reply, nowMs);
         }),
       // The call may fail at once, while this turn still runs. Turns do not nest, so the report waits for the end of
       // this turn.
-      () => queueMicrotask(() => this.backgroundTurn((nowMs) => this.core.reportUnreachable(message.to, nowMs))),
+      () => queueMicrotask(() => this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs))),
     );
   }
 
@@ -238,7 +267,7 @@ export class Driver {
   #tick(): void {
     this.#timer = undefined;
     this.backgroundTurn((nowMs) => {
-      for (const id of this.#calls.expire(nowMs)) this.core.reportUnreachable(id, nowMs);
+      for (const id of this.#calls.expire(nowMs)) this.replication.reportUnreachable(id, nowMs);
       this.core.tick(nowMs);
     });
   }

@@ -3,10 +3,11 @@ import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { LogEntry } from "../raft/log/entry.ts";
 import type { HardState, LogReader } from "../raft/log/log-reader.ts";
 import type { Recovery } from "../raft/log/log-row.ts";
-import type { Message, SnapshotMeta } from "../raft/message.ts";
+import type { SnapshotMeta } from "../raft/message.ts";
 import type { CheckpointReader, CheckpointRows, StoreState } from "../store/entry.ts";
 import type { MoveReply, MoveRequest, WriteReply } from "../wire/protocol.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
+import type { PeerMessage } from "./peer-message.ts";
 
 /** Where a snapshot stream is in the checkpoint's rows. Only the storage reads it. */
 export type SnapshotCursor = unknown;
@@ -112,13 +113,13 @@ export interface ReplicaTransport {
   /**
    * Sends a message and returns the replies. `trace`: `traceparent` of the recorded trace that the message belongs to.
    */
-  send(message: Message, trace?: string): Promise<readonly Message[]>;
+  send(message: PeerMessage, trace?: string): Promise<readonly PeerMessage[]>;
   sendSnapshotPart(part: SnapshotPart): Promise<SnapshotPartReply>;
   ping(to: string): Promise<Pong>;
 }
 
 /** Writes that the standby may lack. */
-export interface StandbyDebt {
+export interface StandbyBacklog {
   /** Log index of the first one. The standby says so if it lacks earlier ones, too. */
   readonly from: number;
   /** When the first one was applied, by the replica's own clock. */

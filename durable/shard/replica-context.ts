@@ -12,7 +12,7 @@ import type { ObjectSettings } from "../../settings/read.ts";
 import { CLOCK_DRIFT_MAX, type ReplicaTiming } from "../../settings/timing.ts";
 import type { ReplicationLimits } from "../raft/config.ts";
 import { isMembershipOf } from "../raft/membership/membership-plan.ts";
-import type { Replica } from "../raft/replica.ts";
+import type { ReadonlyReplica, Replica } from "../raft/replica.ts";
 import type { ShardPosition } from "../store/command.ts";
 import type { Entry } from "../store/entry.ts";
 import { EvictionPolicy } from "../store/eviction/policy.ts";
@@ -40,7 +40,7 @@ import {
   type ReplicaStorage,
   type ReplicaTransport,
   type ShardPort,
-  type StandbyDebt,
+  type StandbyBacklog,
 } from "./ports.ts";
 import { HeldReplies } from "./read-replicas/held-replies.ts";
 import { FillLeases } from "./reads/fill-leases.ts";
@@ -106,10 +106,12 @@ export interface ShardReplicaPorts {
    */
   readonly tellTopology?: ((member: string) => void) | undefined;
   /**
-   * Has `ShardReplica.visitStandby` called after `afterMs`, by a later instance if need be. A reminder that is pending
+   * Has `ShardReplica.syncStandby` called after `afterMs`, by a later instance if need be. An alarm that is pending
    * already stays as it is. Absent: the shard has no standby.
    */
-  readonly remindOfStandby?: ((debt: StandbyDebt, afterMs: number) => void) | undefined;
+  readonly scheduleStandbySync?: ((backlog: StandbyBacklog, afterMs: number) => void) | undefined;
+  /** Lets the simulator's checkers see the core and the store. Absent in production. */
+  readonly inspector?: { started(core: ReadonlyReplica): void; batchApplied(store: Store): void } | undefined;
   /** Receives the spans of recorded traces. Absent: this replica records none. */
   readonly onSpan?: ((span: Span) => void) | undefined;
   /**
@@ -234,19 +236,20 @@ export class ReplicaContext {
   }
 
   get waitingWork(): WaitingWork {
-    const { core, driver, leadership, store } = this;
+    const { core, driver, leadership, ports, store } = this;
+    const leader = core.leaderStatus(ports.timers.now());
     return {
       "requests that wait for a leader": leadership.waiting,
       "calls to other replicas": driver.openCalls,
-      "bytes of uncommitted entries": core.leaderState?.uncommittedBytes ?? 0,
+      "bytes of uncommitted entries": leader?.uncommittedBytes ?? 0,
       "replies that wait for read replicas": this.held.waiting,
-      "reads that wait for a majority": core.leaderState?.pendingReads.length ?? 0,
+      "reads that wait for a majority": leader?.pendingReads ?? 0,
       "bytes of unwritten rows, without the rows": store.dirtyKeys === 0 ? store.dirtyBytes : 0,
     };
   }
 
   get role(): ReplicaRole {
-    const { role, isVoter } = this.core;
+    const { role, isVoter } = this.core.status;
     if (role === "leader") return "leader";
     if (role === "follower") return isVoter ? "follower" : "learner";
     return "candidate";
@@ -258,7 +261,7 @@ export class ReplicaContext {
    */
   provenance(epoch: number): Provenance {
     const { shard, replica } = this.options;
-    const from = { shard, replica, role: this.role, term: this.core.term, index: this.core.appliedIndex };
+    const from = { shard, replica, role: this.role, term: this.core.status.term, index: this.core.status.appliedIndex };
     const { slots } = this.store.shardMetadata;
     return slots.past.length === 0 || epoch >= this.#allRecordedIn(slots) ? from : { ...from, past: slots.past };
   }
@@ -285,7 +288,7 @@ export class ReplicaContext {
    * entry expires early.
    */
   clockAt(nowMs: number): number {
-    const { leaderClock, role } = this.core;
+    const { leaderClock, role } = this.core.status;
     if (role === "leader") return Math.max(nowMs, this.store.clockMs);
     if (leaderClock === undefined) return this.store.clockMs;
     const sinceMs = Math.floor((nowMs - leaderClock.receivedMs) * (1 - CLOCK_DRIFT_MAX));
@@ -308,7 +311,7 @@ export class ReplicaContext {
 
   /** The latest time that the leader's clock may show. Infinite: not known. */
   #latestClockAt(nowMs: number): number {
-    const { leaderClock } = this.core;
+    const { leaderClock } = this.core.status;
     if (leaderClock?.asOfMs === undefined) return Number.POSITIVE_INFINITY;
     return Math.ceil(leaderClock.sentAtMs + (nowMs - leaderClock.asOfMs) * (1 + CLOCK_DRIFT_MAX));
   }
@@ -353,7 +356,7 @@ export class ReplicaContext {
     // The topology records a move some time after the logs have made it.
     if (moved !== undefined && moved.epoch > movedAt) return ownership.wrongOwner(moved);
     if (!isListed && !slots.isArriving(slot)) return ownership.wrongOwner();
-    if (core.role !== "leader") return this.notLeader();
+    if (core.status.role !== "leader") return this.notLeader();
     this.#wakeSourceOf(slot);
     return this.unavailable("the slot is on its way to this shard");
   }
@@ -380,18 +383,18 @@ export class ReplicaContext {
     const { core, options, ports } = this;
     const { members, since } = ports.ownership.listed(options.shard);
     if (this.isReadReplica) return members.length === 0 ? ports.ownership.wrongOwner() : undefined;
-    const leads = core.role === "leader";
+    const leads = core.status.role === "leader";
     // A leader that the topology no longer lists serves until it has transferred its leadership: no other replica can.
-    if (!leads && !members.includes(core.id)) return ports.ownership.wrongOwner();
+    if (!leads && !members.includes(core.status.id)) return ports.ownership.wrongOwner();
     if (epoch < since) {
       // While members change, edges with an older topology still find replicas that they know. They get the new
       // topology when the change is over, or if the leader was added after their epoch.
-      const isOver = core.isMembershipCommitted && isMembershipOf(members, core.membership);
-      const isLeaderNew = core.leader !== undefined && placedIn(core.leader) > epoch;
+      const isOver = core.status.isMembershipCommitted && isMembershipOf(members, core.status.membership);
+      const isLeaderNew = core.status.leader !== undefined && placedIn(core.status.leader) > epoch;
       if (isOver || (isLeaderNew && !leads)) return ports.ownership.wrongOwner();
     }
     // A learner may still lack most of the data, and so may a replica whose storage has lost some.
-    return core.isVoter && core.log.lost === undefined ? undefined : this.notLeader();
+    return core.status.isVoter && core.status.lost === undefined ? undefined : this.notLeader();
   }
 
   /**
@@ -401,7 +404,7 @@ export class ReplicaContext {
   async awaitLeadership(deadlineMs: number): Promise<Refusal | undefined> {
     const { core } = this;
     if (this.isReadReplica) return this.notLeader();
-    if (core.likelyLeader === undefined || core.suspectsLeader) {
+    if (core.status.likelyLeader === undefined || core.status.suspectsLeader) {
       const waitMs = Math.min(deadlineMs, this.ports.timers.now() + LEADER_WAIT_MS);
       const known = this.leadership.await(waitMs);
       this.driver.turn((nowMs) => {
@@ -410,28 +413,33 @@ export class ReplicaContext {
       });
       if (!(await known)) return this.unavailable("no leader was elected in time");
     }
-    return core.role === "leader" ? undefined : this.notLeader();
+    return core.status.role === "leader" ? undefined : this.notLeader();
   }
 
   /** Called between turns when the leader refuses a request for want of room. Gives housekeeping a turn to make some. */
   askForCapacity(): void {
     this.isCapacityAwaited = true;
-    if (!this.core.asleep) return;
+    if (!this.core.status.quiescent) return;
     this.driver.turn((nowMs) => {
-      this.core.lastActivityMs = nowMs;
+      this.core.noteActivity("work", nowMs);
     });
   }
 
   /** The refusal of a write that was certainly not applied. */
   notApplied(reason: string): Refusal {
-    return this.core.role === "leader" ? this.unavailable(reason) : this.notLeader();
+    return this.core.status.role === "leader" ? this.unavailable(reason) : this.notLeader();
   }
 
   notLeader(): Refusal {
-    return { status: "not_leader", leader: replicaOf(this.core.likelyLeader), term: this.core.term };
+    return { status: "not_leader", leader: replicaOf(this.core.status.likelyLeader), term: this.core.status.term };
   }
 
   unavailable(reason: string): Refusal {
-    return { status: "unavailable", reason, term: this.core.term, leader: replicaOf(this.core.likelyLeader) };
+    return {
+      status: "unavailable",
+      reason,
+      term: this.core.status.term,
+      leader: replicaOf(this.core.status.likelyLeader),
+    };
   }
 }

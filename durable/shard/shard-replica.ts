@@ -5,7 +5,6 @@ import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { ROUND_TRIP_MARGIN, widestRoundTripMs } from "../../routing/regions/region-distance.ts";
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
-import type { Message } from "../raft/message.ts";
 import { Replica } from "../raft/replica.ts";
 import type { KeyMutation } from "../store/command.ts";
 import { targetsOf } from "../store/commands/transaction.ts";
@@ -42,8 +41,9 @@ import { Housekeeper } from "./maintenance/housekeeper.ts";
 import { StateChecks } from "./maintenance/state-checks.ts";
 import { MoveTarget } from "./migration/move-target.ts";
 import { SlotMover } from "./migration/slot-mover.ts";
-import type { Pong, SnapshotPart, SnapshotPartReply, StandbyDebt } from "./ports.ts";
-import { StandbyKeeper } from "./read-replicas/standby-keeper.ts";
+import type { PeerMessage } from "./peer-message.ts";
+import type { Pong, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "./ports.ts";
+import { StandbySync } from "./read-replicas/standby-sync.ts";
 import { FillPath } from "./reads/fill-path.ts";
 import { ReadPath } from "./reads/read-path.ts";
 import { fitting } from "./reads/read-together.ts";
@@ -91,7 +91,7 @@ export class ShardReplica {
   readonly #target: MoveTarget;
   readonly #watch: RequestWatch;
   readonly #waker: GroupWaker;
-  readonly #standby: StandbyKeeper;
+  readonly #standby: StandbySync;
   readonly #transactions: Transactions;
   #lastExpiryMs = Number.NEGATIVE_INFINITY;
 
@@ -99,13 +99,13 @@ export class ShardReplica {
     const activity = new ActivityMeter(given.timers);
     const ports = { ...given, timers: activity.timers, transport: activity.transport(given.transport) };
     const { storage, transport, timers } = ports;
-    const isObserver = isReadReplica(options.replica);
+    const isReader = isReadReplica(options.replica);
     const regions = ports.ownership.placed(options.shard).map(({ region }) => region);
     const roundTripMsMax = ROUND_TRIP_MARGIN * widestRoundTripMs([...regions, options.region]);
     const config: ReplicationConfig = {
       ...DEFAULT_LIMITS,
       ...options.limits,
-      ...(isObserver ? NO_LOG_LIMITS : {}),
+      ...(isReader ? NO_LOG_LIMITS : {}),
       ...options.timing,
       campaignMs: Math.max(options.timing.campaignMs, roundTripMsMax),
       roundTripMsMax,
@@ -113,15 +113,22 @@ export class ShardReplica {
       random: options.random,
     };
     const core = new Replica(config, storage, storage.checkpointIndex, timers.now());
-    const driver = new Driver(core, isObserver ? NO_LOG : storage, transport, timers, {
+    const driver = new Driver(core, isReader ? NO_LOG : storage, transport, timers, {
       apply: (entry) => {
         this.#writes.apply(entry);
+        if (entry.kind === "batch") ports.inspector?.batchApplied(this.#context.store);
         this.#states.applied(entry.index);
         this.#standby.applied(entry);
         this.#checkpoints.applied(entry.index);
       },
       readConfirmed: (id, index) => this.#reads.confirm(id, index),
       snapshotNeeded: (id) => this.#checkpoints.sendSnapshot(id),
+      outgoing: (message) => this.#states.outgoing(message),
+      incoming: (message) => {
+        this.#states.incoming(message);
+        // A member says that this replica is not in the group.
+        if (message.kind === "pre_vote_reply" && message.stranger) ports.topologySuspected?.();
+      },
       turnEnded: () => this.#turnEnded(),
       isBusy: () => {
         const { held, leadership } = this.#context;
@@ -146,7 +153,7 @@ export class ShardReplica {
     this.#purges = new PurgePath(this.#context, this.#writes);
     this.#scans = new ScanPath(this.#context, this.#reads);
     this.#states = new StateChecks(this.#context);
-    this.#standby = new StandbyKeeper(this.#context);
+    this.#standby = new StandbySync(this.#context);
     this.#checkpoints = new Checkpoints(this.#context, this.#standby, (index) => {
       this.#states.replaced();
       this.#writes.replacedBySnapshot(index);
@@ -160,7 +167,8 @@ export class ShardReplica {
     this.#target = new MoveTarget(this.#context, this.#writes);
     this.#waker = new GroupWaker(this.#context, this.#members, this.#mover);
     this.#transactions = new Transactions(this.#context, this.#reads, this.#writes, this.#waker);
-    // Applies entries that the storage knows to be committed, and starts the timers unless the group sleeps.
+    ports.inspector?.started(core);
+    // Applies entries that the storage knows to be committed, and starts the timers unless the group is quiescent.
     driver.turn((nowMs) => core.tick(nowMs));
   }
 
@@ -317,7 +325,7 @@ export class ShardReplica {
    */
   transferLeadership(to: number): boolean {
     const { core, driver } = this.#context;
-    const target = core.membership.voters.findLast((id) => replicaOf(id) === to);
+    const target = core.status.membership.voters.findLast((id) => replicaOf(id) === to);
     let started = false;
     if (target !== undefined) {
       driver.turn((nowMs) => {
@@ -339,20 +347,20 @@ export class ShardReplica {
     if (forMs === 0) this.#waker.topologyChanged();
   }
 
-  /** Sends the standby what it may lack. Called by the reminder that `remindOfStandby` has set. */
-  visitStandby(debt: StandbyDebt): Promise<void> {
-    return this.#standby.visit(debt);
+  /** Sends the standby what it may lack. Called by the alarm that `scheduleStandbySync` has set. */
+  syncStandby(backlog: StandbyBacklog): Promise<void> {
+    return this.#standby.sync(backlog);
   }
 
   /**
-   * Called at a start with another HALO_STANDBY: the standby may lack everything. Returns whether a visit follows. None
+   * Called at a start with another HALO_STANDBY: the standby may lack everything. Returns whether a sync follows. None
    * does if the shard has no standby, or this replica has no data.
    */
   standbyChanged(): boolean {
     const { core, store } = this.#context;
-    if (this.#standby.status === undefined || core.log.lastIndex === 0) return false;
+    if (this.#standby.status === undefined || core.status.lastIndex === 0) return false;
     // The store's clock is the time of the last write, or 0 if none is applied.
-    this.#standby.visitSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
+    this.#standby.syncSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
     return true;
   }
 
@@ -363,17 +371,17 @@ export class ShardReplica {
 
   // --- the peers' calls ---
 
-  receive(message: Message, trace?: string): readonly Message[] | Promise<readonly Message[]> {
+  receive(message: PeerMessage, trace?: string): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
     const { core, driver } = this.#context;
     const replies = driver.receive(message);
-    if (message.kind === "follow") {
-      this.#waker.followed(message);
+    if (message.kind === "ship_subscribe") {
+      this.#waker.subscribed(message);
       // A leader without a lease first has to ask a follower.
-      const isAnsweredSoon = message.cause === "ask" && core.role === "leader" && replies.length === 0;
+      const isAnsweredSoon = core.status.role === "leader" && replies.length === 0;
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
     }
-    if (message.kind === "keep") this.#checkpoints.keep(message.entries);
-    if (message.kind === "standby_behind") this.#standby.visitSoon(this.#nowMs);
+    if (message.kind === "ship_append" && message.ack === "durable") this.#checkpoints.storeShipped(message.entries);
+    if (message.kind === "standby_behind") this.#standby.syncSoon(this.#nowMs);
     const known = this.#watch.traceOf(trace);
     if (known !== undefined) {
       this.#watch.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);
@@ -398,8 +406,8 @@ export class ShardReplica {
   /** Throws if a newer instance of this object has replaced the current one. */
   ping(): Pong {
     this.#context.ports.storage.assertNotFenced();
-    const { term, leader, log } = this.#context.core;
-    return { term, leader, lastIndex: log.lastIndex, ...(log.lost === undefined ? {} : { hasLostEntries: true }) };
+    const { term, leader, lastIndex, lost } = this.#context.core.status;
+    return { term, leader, lastIndex, ...(lost === undefined ? {} : { hasLostEntries: true }) };
   }
 
   // --- the end of a turn ---
@@ -407,14 +415,15 @@ export class ShardReplica {
   #turnEnded(): void {
     const { core, counters, leadership, ports, telemetry } = this.#context;
     const nowMs = ports.timers.now();
-    if (core.leaderState !== undefined && telemetry.maybeRenewed(core.leaderState.quorumAckMs(core))) {
+    const leader = core.leaderStatus(nowMs);
+    if (leader !== undefined && telemetry.maybeRenewed(leader.quorumAckMs)) {
       counters.lease_renewals++;
     }
     if (leadership.changed()) {
       this.#housekeeper.leadershipChanged();
       this.#mover.leadershipChanged();
       this.#target.leadershipChanged();
-      if (core.role === "leader") {
+      if (core.status.role === "leader") {
         counters.elections++;
         this.#writes.leadershipWon();
         // The new leader has to bring the members to what the topology lists, so it needs the newest topology.
@@ -444,10 +453,6 @@ export class ShardReplica {
     this.#checkpoints.turnEnded();
     this.#states.turnEnded(nowMs);
     this.#standby.turnEnded();
-    if (core.isDisowned) {
-      core.isDisowned = false;
-      ports.topologySuspected?.();
-    }
   }
 
   /**

@@ -11,6 +11,7 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
   const { storage } = ports;
   const { slots } = store.shardMetadata;
   const nowMs = ports.timers.now();
+  const leader = core.leaderStatus(nowMs);
   const { name, shard, replica, generation, region } = options;
   return {
     name,
@@ -19,15 +20,15 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     generation,
     region,
     role,
-    term: core.term,
-    leader: replicaOf(core.leader),
-    firstIndex: core.log.firstIndex,
-    lastIndex: core.log.lastIndex,
-    commitIndex: core.commitIndex,
-    appliedIndex: core.appliedIndex,
+    term: core.status.term,
+    leader: replicaOf(core.status.leader),
+    firstIndex: core.status.firstIndex,
+    lastIndex: core.status.lastIndex,
+    commitIndex: core.status.commitIndex,
+    appliedIndex: core.status.appliedIndex,
     checkpointIndex: storage.checkpointIndex,
-    leaseRemainingMs: core.leaderState?.leaseRemainingMs(core) ?? 0,
-    quiesced: core.asleep,
+    leaseRemainingMs: leader?.leaseRemainingMs ?? 0,
+    quiesced: core.status.quiescent,
     epoch: ports.ownership.epoch,
     ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
     keys: store.usage.keys,
@@ -37,13 +38,13 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     dirtyKeys: store.dirtyKeys,
     rowsOwed: checkpoints.rowsOwed,
     isCheckpointing: checkpoints.isUnderWay,
-    voters: core.membership.voters,
-    learners: core.membership.learners,
+    voters: core.status.membership.voters,
+    learners: core.status.membership.learners,
     isSettled: members.isSettled,
-    members: [...(core.leaderState?.progress.values() ?? [])].map(({ id, match, state }) => ({ id, match, state })),
+    members: (leader?.members ?? []).map(({ id, match, state }) => ({ id, match, state })),
     counters: {
       ...counters,
-      entries_damaged: core.damagedEntries,
+      entries_damaged: core.status.damagedEntries + driver.replication.receiver.status.damagedEntries,
       rows_written: storage.rowsWritten,
       rpcs_sent: driver.callsSent,
       ...(storage.rowsRead === undefined ? {} : { rows_read: storage.rowsRead }),

@@ -413,10 +413,10 @@ export class Edge {
       else if (isReader) coverage.count(hasWaited ? "read of a read replica that waited" : "read of a read replica");
       if (reply.status !== "ok") return reply;
       if (isZombie) coverage.count("zombie answered a read from memory");
-      if (reply.level === "strong" && core.asleep) coverage.count("strong read of a sleeping group");
+      if (reply.level === "strong" && core.status.quiescent) coverage.count("strong read of a sleeping group");
       if (isReader && reply.level === "strong") coverage.count("strong read of a read replica");
       if (reply.level === "strong") coverage.count(hasWaited ? "read after a round with a majority" : "lease read");
-      else if (core.role !== "leader") coverage.count(`${reply.level} read of a follower`);
+      else if (core.status.role !== "leader") coverage.count(`${reply.level} read of a follower`);
       if (level === "session" && reply.level === "session" && hasWaited) coverage.count("session read that waited");
       return reply;
     };

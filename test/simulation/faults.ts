@@ -106,7 +106,7 @@ export class Storm {
 
   /** Leaders are worth more attention than chance would give them. */
   #victim(): ReplicaHost {
-    const leaders = this.#world.hosts.filter(({ current }) => current?.core.role === "leader");
+    const leaders = this.#world.hosts.filter(({ current }) => current?.core.status.role === "leader");
     if (leaders.length > 0 && this.#random.chance(0.5)) return this.#random.pick(leaders);
     return this.#random.pick(this.#world.hosts);
   }
@@ -176,7 +176,7 @@ export class Storm {
   #estrange(lastsMs: number): void {
     const { hosts, directory } = this.#world;
     const listed = directory.shards.flatMap(({ shard }) => this.#world.listedHostsOf(shard));
-    const followers = hosts.filter((host) => host.current?.core.role === "follower" && listed.includes(host));
+    const followers = hosts.filter((host) => host.current?.core.status.role === "follower" && listed.includes(host));
     if (followers.length === 0) return;
     const host = this.#random.pick(followers);
     const peers = this.#world.hostsOf(host.options.shard).filter((peer) => peer !== host);
@@ -231,7 +231,7 @@ export class Storm {
     const deaf = this.#random.pick(this.#world.hostsOf(options.shard));
     if (this.#random.chance(0.3)) network.clog(target.name, deaf.name, loop.nowMs + 2 * lastsMs);
     this.#world.note(current.label, "is asked to hand over to", to);
-    if (current.core.role === "leader") this.#world.coverage.count("transfer asked for");
+    if (current.core.status.role === "leader") this.#world.coverage.count("transfer asked for");
     current.enter(() => {
       try {
         current.replica.transferLeadership(to);

@@ -5,10 +5,10 @@ import { ObjectTimers } from "../../common/time/object-timers.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
-import type { Message } from "../../durable/raft/message.ts";
-import type { Replica } from "../../durable/raft/replica.ts";
+import type { ReadonlyReplica } from "../../durable/raft/replica.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
 import { Ownership } from "../../durable/shard/ownership.ts";
+import type { PeerMessage } from "../../durable/shard/peer-message.ts";
 import type { MovePort, MovesReply, ReplicaTransport, ShardPort } from "../../durable/shard/ports.ts";
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
@@ -20,7 +20,6 @@ import { HeldClock } from "../support/held-clock.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
 import type { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { Resting } from "./checkers/at-rest.ts";
-import { withCore } from "./core-probe.ts";
 import type { DiskWrite } from "./disk.ts";
 import type { MessageKind } from "./network.ts";
 import type { ReplicaHost } from "./replica-host.ts";
@@ -55,7 +54,7 @@ export class Instance implements Caller {
   /** What it routes by; an instance that was superseded knows only what it learned itself. */
   readonly ownership: Ownership;
   readonly watch: TopologyWatch;
-  readonly core: Replica;
+  readonly core: ReadonlyReplica;
   /** The store that the newest batch was applied to; a snapshot replaces it. */
   store: Store | undefined;
   isAlive = true;
@@ -131,45 +130,52 @@ export class Instance implements Caller {
     });
     const { timing, checkpoints, queue, hotKeyPerSecond, requestsPerSecondMax, readReplicas, standby } = world.config;
     const random = world.random.fork(`${host.name}#${incarnation}`);
-    const made = withCore(() => {
-      return new ShardReplica(
-        {
-          ...host.options,
-          timing,
-          checkpoints,
-          limits: world.limits,
-          queue,
-          copy: world.config.copy,
-          settings: {
-            HALO_HOT_KEY_PER_SECOND: hotKeyPerSecond,
-            HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,
-            HALO_READ_REPLICAS: readReplicas,
-            HALO_STANDBY: standby?.region,
-            HALO_STANDBY_SECONDS: standby?.seconds,
+    let core: ReadonlyReplica | undefined;
+    this.replica = new ShardReplica(
+      {
+        ...host.options,
+        timing,
+        checkpoints,
+        limits: world.limits,
+        queue,
+        copy: world.config.copy,
+        settings: {
+          HALO_HOT_KEY_PER_SECOND: hotKeyPerSecond,
+          HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,
+          HALO_READ_REPLICAS: readReplicas,
+          HALO_STANDBY: standby?.region,
+          HALO_STANDBY_SECONDS: standby?.seconds,
+        },
+        storage: world.storage,
+        checkEntries: 8,
+        random: () => random.next(),
+      },
+      {
+        storage: host.sqlite === undefined ? this.storage : this.#mirrored(host.sqlite),
+        transport: this.#transport(),
+        timers,
+        ownership: this.ownership,
+        restart: (error) => this.#fail(error),
+        topologySuspected: () => this.watch.doubt(),
+        wakeUp: (shard) => this.#wakeUp(shard),
+        tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
+        moves: this.#movePort(),
+        shards: this.#shardPort(),
+        scheduleStandbySync: standby === undefined ? undefined : (...reminder) => host.remind(...reminder),
+        inspector: {
+          started: (started) => {
+            core = started;
           },
-          storage: world.storage,
-          checkEntries: 8,
-          random: () => random.next(),
+          batchApplied: (store) => {
+            this.store = store;
+          },
         },
-        {
-          storage: host.sqlite === undefined ? this.storage : this.#mirrored(host.sqlite),
-          transport: this.#transport(),
-          timers,
-          ownership: this.ownership,
-          restart: (error) => this.#fail(error),
-          topologySuspected: () => this.watch.doubt(),
-          wakeUp: (shard) => this.#wakeUp(shard),
-          tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
-          moves: this.#movePort(),
-          shards: this.#shardPort(),
-          remindOfStandby: standby === undefined ? undefined : (...reminder) => host.remind(...reminder),
-          diverged: ({ member, index }) =>
-            world.checks.report("state machine equality", `${this.label} finds that ${member} differs at ${index}`),
-        },
-      );
-    });
-    this.replica = made.value;
-    this.core = made.core;
+        diverged: ({ member, index }) =>
+          world.checks.report("state machine equality", `${this.label} finds that ${member} differs at ${index}`),
+      },
+    );
+    if (core === undefined) throw new Error("the replica has not shown its core");
+    this.core = core;
   }
 
   /** Of its machine. A zombie runs on another one than its successor, or there could not be two. */
@@ -258,7 +264,11 @@ export class Instance implements Caller {
     );
   }
 
-  receive(message: Message, epoch: number, from: ReplicaHost): readonly Message[] | Promise<readonly Message[]> {
+  receive(
+    message: PeerMessage,
+    epoch: number,
+    from: ReplicaHost,
+  ): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
     this.watch.heardFromPeer(epoch, () => this.#tellTopology(from));
     return this.replica.receive(message);
   }
@@ -541,7 +551,7 @@ function isFollowUp(error: unknown): boolean {
   return error instanceof Error && error.message === "halo: this replica has failed and is about to restart";
 }
 
-function messageKind(message: Message): MessageKind {
+function messageKind(message: PeerMessage): MessageKind {
   switch (message.kind) {
     case "append":
       return message.quiesce ? "good_night" : "append";
@@ -555,7 +565,7 @@ function messageKind(message: Message): MessageKind {
   }
 }
 
-function messageLabel(message: Message): string {
+function messageLabel(message: PeerMessage): string {
   if (message.kind !== "append") return `${message.kind} t${message.term}`;
   return `append t${message.term} ${message.prevIndex}+${message.entries.length} c${message.commit}`;
 }

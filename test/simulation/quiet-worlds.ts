@@ -21,7 +21,7 @@ export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     stormMs: 25_000,
     timing: { ...DEFAULT_TIMING, quiesceAfterMs: 700 },
     hibernatesAfterMs: random.logarithmic(100, 3_000),
-    limits: { ...world.limits, quietRequestsMax: random.pick([5, 1_000, 1_000]) },
+    limits: { ...world.limits, quiescentRequestsMax: random.pick([5, 1_000, 1_000]) },
     clockDrift: world.clockDrift,
     network: {
       ...small.network,

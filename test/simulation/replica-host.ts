@@ -3,7 +3,7 @@
 
 import { type RoutedReplica, refusingReplica } from "../../durable/object/refusing-replica.ts";
 import { Ownership } from "../../durable/shard/ownership.ts";
-import type { StandbyDebt } from "../../durable/shard/ports.ts";
+import type { StandbyBacklog } from "../../durable/shard/ports.ts";
 import { memberId } from "../../durable/shard/replica-context.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { isRetired } from "../../routing/topology/retired-shards.ts";
@@ -86,7 +86,7 @@ export class ReplicaHost {
   }
 
   /** Reminds its replica of the standby: an alarm, which outlives the instance that has set it. */
-  remind(debt: StandbyDebt, afterMs: number): void {
+  remind(debt: StandbyBacklog, afterMs: number): void {
     if (this.#isReminded) return;
     this.#isReminded = true;
     this.alarms += 1;
@@ -97,7 +97,7 @@ export class ReplicaHost {
       this.#isReminded = false;
       const instance = this.current ?? this.#start();
       this.world.coverage.count("standby visited");
-      instance?.enter(() => void instance.replica.visitStandby(debt).catch(() => undefined));
+      instance?.enter(() => void instance.replica.syncStandby(debt).catch(() => undefined));
     };
     this.world.loop.after(afterMs, ring);
   }
@@ -185,7 +185,7 @@ export class ReplicaHost {
       world.note(
         instance.label,
         "starts",
-        `t${instance.core.term} at ${instance.core.appliedIndex}/${instance.core.log.lastIndex}`,
+        `t${instance.core.status.term} at ${instance.core.status.appliedIndex}/${instance.core.status.lastIndex}`,
       );
       instance.enter(() => {});
     }

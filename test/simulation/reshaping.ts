@@ -159,7 +159,9 @@ export function membershipsInForce(world: World, shard: number): readonly Member
       ...disk.rows
         .filter((row) => row.entry.kind === "config" && row.entry.index > (entry?.index ?? 0))
         .map((row) => decodeMembership(row.entry.data)),
-      ...instances.filter(({ core }) => core.membershipIndex > (entry?.index ?? 0)).map(({ core }) => core.membership),
+      ...instances
+        .filter(({ core }) => core.status.membershipIndex > (entry?.index ?? 0))
+        .map(({ core }) => core.status.membership),
     ]);
   return [committed, ...later].flatMap((membership) => [membership, ...nextOf(world, shard, membership)]);
 }

@@ -237,7 +237,7 @@ class SimulationRun {
       const wouldBeAway = new Set([...away, host]);
       // Whoever wants one replica only has asked to do without any that may fail, on the way there as well: of two voters
       // both are needed. Others must find a majority of those that clients ask, too.
-      if (listed.length === 1 && host.instances.some(({ core }) => core.isVoter)) continue;
+      if (listed.length === 1 && host.instances.some(({ core }) => core.status.isVoter)) continue;
       const listedLeft = listed.filter((other) => !wouldBeAway.has(other)).length;
       if (listedLeft < quorumSize(listed.length)) continue;
       if (canSpare(this.#world, shard, wouldBeAway, 1)) away.add(host);
@@ -350,8 +350,8 @@ class SimulationRun {
     const listed = this.#world.listedHostsOf(shard);
     const members = listed.map(({ member }) => member);
     return listed.every(({ current }) => {
-      if (current === undefined || !isMembershipOf(members, current.core.membership)) return false;
-      return current.core.appliedIndex === lastIndex && current.core.log.lastIndex === lastIndex;
+      if (current === undefined || !isMembershipOf(members, current.core.status.membership)) return false;
+      return current.core.status.appliedIndex === lastIndex && current.core.status.lastIndex === lastIndex;
     });
   }
 

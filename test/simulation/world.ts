@@ -1,9 +1,9 @@
 // Everything of one simulation that its parts share: time, randomness, network, machines, checkers and trace.
 
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
-import type { Message } from "../../durable/raft/message.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
 import { placedIn } from "../../durable/shard/ownership.ts";
+import type { PeerMessage } from "../../durable/shard/peer-message.ts";
 import type { MovesReply } from "../../durable/shard/ports.ts";
 import { memberId, replicaOf } from "../../durable/shard/replica-context.ts";
 import type { StorageOptions } from "../../durable/shard/writes/admission.ts";
@@ -21,7 +21,6 @@ import { CallCounts } from "../../worker/telemetry/edge-metrics.ts";
 import { BitRot } from "./bit-rot.ts";
 import { Checks } from "./checkers/checks.ts";
 import { SimClock } from "./clock.ts";
-import { listenToStores } from "./core-probe.ts";
 import { Coverage } from "./coverage.ts";
 import { EventLoop } from "./event-loop.ts";
 import { delayBetweenMs } from "./far-worlds.ts";
@@ -158,9 +157,6 @@ export class World {
     this.#clockRandom = this.random.fork("clocks");
     this.directory = this.topology;
     this.#placeReplicas();
-    listenToStores((store) => {
-      if (this.#entered !== undefined) this.#entered.store = store;
-    });
     this.loop.onSettled = () => this.#settled();
   }
 
@@ -275,7 +271,7 @@ export class World {
 
   /** Of the replicas that start now. */
   get limits(): Partial<ReplicationLimits> {
-    return this.#isQuiet ? this.config.limits : { ...this.config.limits, quietRequestsMax: 0 };
+    return this.#isQuiet ? this.config.limits : { ...this.config.limits, quiescentRequestsMax: 0 };
   }
 
   /**
@@ -285,7 +281,7 @@ export class World {
   endQuiet(): void {
     this.#isQuiet = false;
     for (const { current } of this.hosts) {
-      if (current !== undefined) Object.assign(current.core.config, { quietRequestsMax: 0 });
+      if (current !== undefined) Object.assign(current.core.status.config, { quiescentRequestsMax: 0 });
     }
   }
 
@@ -384,7 +380,7 @@ export class World {
    * no majority of four, but of three.
    */
   onFirstAppend(instance: Instance): void {
-    const { voters } = instance.core.membership;
+    const { voters } = instance.core.status.membership;
     const isEven = voters.length % 2 === 0 && voters.length > 2;
     if (!this.isStormy || !isEven || !this.faultRandom.chance(this.config.changerCutProbability)) return;
     this.coverage.count("new leader left with half of the voters");
@@ -496,14 +492,13 @@ export class World {
   }
 
   /** A replica that runs newer code sends fields that older code does not know. */
-  decorated<M extends Message>(message: M, by: Instance): M {
+  decorated<M extends PeerMessage>(message: M, by: Instance): M {
     if (!this.config.newerReplicas.includes(by.host.options.replica)) return message;
     this.coverage.count("message of a newer protocol");
     return { ...message, v: message.v + 1, fieldOfTheFuture: { nested: true } };
   }
 
   dispose(): void {
-    listenToStores(undefined);
     for (const { sqlite } of this.hosts) sqlite?.close();
   }
 }

@@ -9,17 +9,17 @@ export interface HardState {
   readonly vote?: string | undefined;
   /**
    * Whether all leases that this replica has granted, to itself included, are over. Either it never granted one, or the
-   * leader gave up its lease before the group went to sleep. With this flag, a restarted replica may vote at once.
+   * leader gave up its lease before the group quiesced. With this flag, a restarted replica may vote at once.
    */
   readonly quiesced: boolean;
   /**
-   * Commit index when the group went to sleep. Log rows record only what was committed before they were written. So
+   * Commit index when the group quiesced. Log rows record only what was committed before they were written. So
    * without this field, a replica that restarts could not tell whether its newest entries are committed. Absent: the
    * group is awake.
    */
   readonly commit?: number | undefined;
   /**
-   * Whether this replica has granted leases longer than `leaseMs` (up to `electionMinMs`) since the group last slept.
+   * Whether this replica has granted leases longer than `leaseMs` (up to `electionMinMs`) since the group last quiesced.
    * Absent: no.
    */
   readonly grantsLongLeases?: true | undefined;

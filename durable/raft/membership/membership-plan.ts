@@ -10,6 +10,7 @@
 // is dead. A leader that is not listed transfers leadership first, so that it never removes itself.
 
 import { quorumSize } from "../../../routing/topology/quorum.ts";
+import type { MemberStatus } from "../status.ts";
 import type { MemberChange, Membership } from "./membership.ts";
 
 /** What the leader knows of a member. The leader itself always counts as live, caught up and confirmed. */
@@ -20,6 +21,17 @@ export interface MemberHealth {
   readonly isCaughtUp: boolean;
   /** Whether the member has answered a message that was sent after the last change of the members and of the list. */
   readonly isConfirmed: boolean;
+}
+
+/** Maximum number of entries that a learner may lack to count as caught up: two windows of appends. */
+const CATCH_UP_ENTRIES_MAX = 16;
+
+/** `lastIndex`: end of the leader's log. Only an answer to a message from after `sinceMs` confirms the member. */
+export function memberHealth(member: MemberStatus | undefined, lastIndex: number, sinceMs: number): MemberHealth {
+  if (member === undefined) return { isLive: false, isCaughtUp: false, isConfirmed: false };
+  const { ackedSentAtMs, isLive, match, state } = member;
+  const isCaughtUp = state === "replicate" && match > 0 && match + CATCH_UP_ENTRIES_MAX >= lastIndex;
+  return { isLive, isCaughtUp, isConfirmed: ackedSentAtMs > sinceMs };
 }
 
 export type MembershipStep =

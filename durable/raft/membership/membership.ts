@@ -8,7 +8,8 @@ export interface Membership {
   readonly voters: readonly string[];
   readonly learners: readonly string[];
   /**
-   * Namespaces whose strong reads the read replicas answer, while they hold a lease (read-leases.ts). Absent: none. The
+   * Namespaces whose strong reads the read replicas answer, while they hold a lease (the core only stores
+   * the list). Absent: none. The
    * list changes only while no lease is out.
    */
   readonly everywhere?: readonly string[] | undefined;

@@ -1,8 +1,8 @@
 // Wakes a sleeping group, or starts an election, when the group needs a leader. A request, an edge's report or a new
 // topology shows that. Platform-free.
 
-import type { FollowMessage } from "../../raft/message.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
+import type { Subscribe } from "../log-shipping/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
 import { memberId, type ReplicaContext, replicaOf } from "../replica-context.ts";
 import { LeaderProbe } from "./leader-probe.ts";
@@ -44,8 +44,8 @@ export class GroupWaker {
 
   /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */
   wakeOwnGroup(): void {
-    const { asleep, id, likelyLeader = id } = this.#context.core;
-    if (asleep && likelyLeader === id) this.#wake();
+    const { quiescent, id, likelyLeader = id } = this.#context.core.status;
+    if (quiescent && likelyLeader === id) this.#wake();
   }
 
   #wake(): void {
@@ -53,8 +53,9 @@ export class GroupWaker {
     driver.turn((nowMs) => {
       // A follower that hears nothing cannot know whether its leader has died, so it suspects the leader. A leader that
       // was only silent answers the request for a vote.
-      if (core.role === "follower" && core.leader !== undefined) {
-        if (core.asleep || nowMs - core.heardMs >= core.config.electionMinMs) core.suspect(core.leader, nowMs, false);
+      if (core.status.role === "follower" && core.status.leader !== undefined) {
+        if (core.status.quiescent || nowMs - core.status.heardMs >= core.status.config.electionMinMs)
+          core.suspect(core.status.leader, nowMs, false);
       } else core.wake(nowMs);
       core.tick(nowMs);
     });
@@ -70,27 +71,30 @@ export class GroupWaker {
     const { core, isReadReplica, options, ports } = this.#context;
     // A leader changes members and moves slots only while it is awake. Lone requests do not wake it.
     const isIdle = this.#members.isSettled && this.#members.hasList && this.#mover.isSettled;
-    if (core.role === "leader" && core.asleep && !isIdle) this.#wake();
+    if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.#wake();
     // A read replica learns of newer topologies from its leader.
-    if (core.role === "leader" || isReadReplica) return;
+    if (core.status.role === "leader" || isReadReplica) return;
     const nowMs = ports.timers.now();
-    const silentMs = core.leader === undefined || core.asleep ? Number.POSITIVE_INFINITY : nowMs - core.heardMs;
-    if (silentMs < core.config.electionMaxMs) return;
+    const silentMs =
+      core.status.leader === undefined || core.status.quiescent
+        ? Number.POSITIVE_INFINITY
+        : nowMs - core.status.heardMs;
+    if (silentMs < core.status.config.electionMaxMs) return;
     if (silentMs >= LEADER_SILENT_MS) ports.topologySuspected?.();
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
     // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
     // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
-    const isBehind = core.isVoter && this.#context.ownerRefusal(slot)?.status === "not_leader";
+    const isBehind = core.status.isVoter && this.#context.ownerRefusal(slot)?.status === "not_leader";
     if (isBehind) {
       this.#lastWokenMs = nowMs;
       this.#wake();
     }
     if (this.#members.isSettled) return;
     this.#lastWokenMs = nowMs;
-    if (core.isVoter) this.topologyChanged();
+    if (core.status.isVoter) this.topologyChanged();
     else {
       for (const placed of ports.ownership.placed(options.shard)) {
-        if (memberId(placed) !== core.id) ports.tellTopology?.(memberId(placed));
+        if (memberId(placed) !== core.status.id) ports.tellTopology?.(memberId(placed));
       }
     }
   }
@@ -103,8 +107,13 @@ export class GroupWaker {
   askForLeader(): void {
     const { core, ports } = this.#context;
     const nowMs = ports.timers.now();
-    const { leader } = core;
-    if (leader === undefined || leader === core.id || nowMs - core.heardMs < core.config.electionMinMs) return;
+    const { leader } = core.status;
+    if (
+      leader === undefined ||
+      leader === core.status.id ||
+      nowMs - core.status.heardMs < core.status.config.electionMinMs
+    )
+      return;
     if (nowMs - this.#lastAskedMs < WAKE_INTERVAL_MS) return;
     this.#lastAskedMs = nowMs;
     this.#probe.misses(leader, "refused").then((isMissing) => isMissing && this.#suspectLeader(leader));
@@ -116,19 +125,19 @@ export class GroupWaker {
    */
   async suspect(request: SuspectRequest): Promise<void> {
     const { core } = this.#context;
-    const { likelyLeader: leader } = core;
+    const { likelyLeader: leader } = core.status;
     if (leader !== undefined && replicaOf(leader) !== request.leader) return;
     // A group that has slept for long has no leader, so there is nothing to check. The next request that needs a leader
     // starts an election.
-    if (leader === undefined && core.asleep) return;
-    const suspected = leader ?? core.membership.voters.find((id) => replicaOf(id) === request.leader);
-    if (suspected === undefined || suspected === core.id) return;
+    if (leader === undefined && core.status.quiescent) return;
+    const suspected = leader ?? core.status.membership.voters.find((id) => replicaOf(id) === request.leader);
+    if (suspected === undefined || suspected === core.status.id) return;
     await this.#check(suspected, request.evidence);
   }
 
-  /** Called when a read replica asks for news. Checks the leader if it did not answer the read replica. */
-  followed({ silentLeader }: FollowMessage): void {
-    if (silentLeader === undefined || silentLeader !== this.#context.core.likelyLeader) return;
+  /** Called when a read replica subscribes. Checks the leader if it did not answer the read replica. */
+  subscribed({ silentLeader }: Subscribe): void {
+    if (silentLeader === undefined || silentLeader !== this.#context.core.status.likelyLeader) return;
     // The read replica has waited for little more than a round trip, so the leader gets the full time for its answer. A
     // failure of this replica ends its instance, and is reported there.
     this.#check(silentLeader, "refused").catch(() => undefined);

@@ -38,9 +38,9 @@ export class LeaderProbe {
   /** Whether this replica, too, gets no answer from the leader. */
   async misses(leader: string, evidence: SuspectRequest["evidence"]): Promise<boolean> {
     const { core, options, ports } = this.#context;
-    const heardMs = core.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
+    const heardMs = core.status.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
     // The edge has waited for longer than this without an answer, so the leader lives and is only busy.
-    const isHeard = core.leader === leader && ports.timers.now() - heardMs < 2 * options.timing.heartbeatMs;
+    const isHeard = core.status.leader === leader && ports.timers.now() - heardMs < 2 * options.timing.heartbeatMs;
     if (evidence === "silent" && isHeard) return false;
     if (this.#asked?.leader !== leader) {
       const answers = new AnswerTimer(SECOND_ANSWER_MS_MIN, this.#distanceMs(leader));
@@ -66,7 +66,7 @@ export class LeaderProbe {
     // A leader that found its storage damaged answers, but will not lead again.
     const isMissing = pong === undefined || pong.hasLostEntries === true;
     // Any message since the ping shows that there is a leader, even if a new one sent it.
-    return isMissing && core.heardMs <= startedMs;
+    return isMissing && core.status.heardMs <= startedMs;
   }
 
   #distanceMs(leader: string): number {

@@ -25,7 +25,7 @@ export class Leadership {
 
   /** Whether this replica has begun or ceased to lead since the last call. A new term counts as a new leadership. */
   changed(): boolean {
-    const { role, term } = this.#core;
+    const { role, term } = this.#core.status;
     const leads = role === "leader";
     if (leads === (this.#led !== undefined) && (!leads || this.#led?.term === term)) return false;
     this.#led = leads ? { term } : undefined;
@@ -39,7 +39,8 @@ export class Leadership {
   }
 
   settle(): void {
-    if (this.#awaiting.length === 0 || this.#core.leader === undefined || this.#core.suspectsLeader) return;
+    if (this.#awaiting.length === 0 || this.#core.status.leader === undefined || this.#core.status.suspectsLeader)
+      return;
     this.#finish(this.#awaiting, true);
     this.#awaiting = [];
   }

@@ -3,9 +3,13 @@
 // state. Platform-free.
 
 import { NO_NAMESPACES, namespacesReadEverywhere } from "../../../settings/namespace-settings.ts";
-import type { LeaderState } from "../../raft/leader-state.ts";
 import type { Membership } from "../../raft/membership/membership.ts";
-import { isMembershipOf, type MemberHealth, nextMembershipStep } from "../../raft/membership/membership-plan.ts";
+import {
+  isMembershipOf,
+  type MemberHealth,
+  memberHealth,
+  nextMembershipStep,
+} from "../../raft/membership/membership-plan.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { LimitPath } from "../writes/limit-path.ts";
 import { CatchUp } from "./catch-up.ts";
@@ -50,12 +54,12 @@ export class MembershipKeeper {
   get isSettled(): boolean {
     const { core, options, ports } = this.#context;
     const { members } = ports.ownership.listed(options.shard);
-    return core.isMembershipCommitted && isMembershipOf(members, core.membership);
+    return core.status.isMembershipCommitted && isMembershipOf(members, core.status.membership);
   }
 
   /** Whether the log names the namespaces that this deployment wants to be read everywhere. */
   get hasList(): boolean {
-    const { everywhere = [] } = this.#context.core.membership;
+    const { everywhere = [] } = this.#context.core.status.membership;
     return (
       everywhere.length === this.#everywhere.length && everywhere.every((name, at) => name === this.#everywhere[at])
     );
@@ -67,8 +71,9 @@ export class MembershipKeeper {
    */
   transferLeadership(to: string, nowMs: number): boolean {
     const { core } = this.#context;
-    if (core.role !== "leader" || to === core.id || !core.membership.voters.includes(to)) return false;
-    this.#transfer = { to, term: core.term };
+    if (core.status.role !== "leader" || to === core.status.id || !core.status.membership.voters.includes(to))
+      return false;
+    this.#transfer = { to, term: core.status.term };
     this.#maybeTransfer(nowMs);
     return true;
   }
@@ -77,7 +82,7 @@ export class MembershipKeeper {
     const { core } = this.#context;
     const transfer = this.#transfer;
     if (transfer === undefined) return;
-    const isCurrent = core.role === "leader" && core.term === transfer.term;
+    const isCurrent = core.status.role === "leader" && core.status.term === transfer.term;
     if (isCurrent && !this.#limits.closeAll(nowMs)) return;
     this.#transfer = undefined;
     if (isCurrent) core.transferLeadership(transfer.to, nowMs);
@@ -87,26 +92,28 @@ export class MembershipKeeper {
   maybeStep(nowMs: number): void {
     const { core, options, ports } = this.#context;
     this.#maybeTransfer(nowMs);
-    if (core.leaderState === undefined || core.asleep) return;
+    if (core.status.tenure === undefined || core.status.quiescent) return;
     const { epoch } = ports.ownership;
-    const isSettled = this.#settled?.epoch === epoch && this.#settled.index === core.membershipIndex;
-    core.leaderState.isWatching = !isSettled;
+    const isSettled = this.#settled?.epoch === epoch && this.#settled.index === core.status.membershipIndex;
+    core.adjustTiming({ watchesMembers: !isSettled });
     if (isSettled) return;
     if (nowMs - this.#lastLookMs < LOOK_INTERVAL_MS) return;
     this.#lastLookMs = nowMs;
     const { members, since } = ports.ownership.listed(options.shard);
     if (members.length === 0) return;
     const sinceMs = this.#wantedSinceMs(since, nowMs);
-    const step = nextMembershipStep(core.id, members, core.membership, (id) => this.#healthOf(id, sinceMs, nowMs));
+    const step = nextMembershipStep(core.status.id, members, core.status.membership, (id) =>
+      this.#healthOf(id, sinceMs, nowMs),
+    );
     if (step === undefined) {
-      const hasList = this.#keepList(core.leaderState, nowMs);
-      if (core.isMembershipCommitted && hasList) this.#settled = { epoch, index: core.membershipIndex };
+      const hasList = this.#keepList(nowMs);
+      if (core.status.isMembershipCommitted && hasList) this.#settled = { epoch, index: core.status.membershipIndex };
       return;
     }
     // Race: a leader that the topology no longer lists must stay awake until it has transferred its leadership. Clients
     // call only listed replicas, and those go to sleep with their leader, so nothing would wake it. It does not stay
     // awake for ever: a transfer is planned only while a successor answers.
-    if (step.kind === "transfer") core.lastActivityMs = nowMs;
+    if (step.kind === "transfer") core.noteActivity("work", nowMs);
     else this.#stayAwake(members, nowMs);
     if (step.kind === "change") core.changeMembership(step.change, nowMs);
     if (step.kind === "transfer" && nowMs - this.#lastTransferMs >= TRANSFER_INTERVAL_MS) {
@@ -119,11 +126,12 @@ export class MembershipKeeper {
    * Whether the log names the namespaces that this deployment wants to be read everywhere. If not, changes the list once
    * no lease is out: a read replica goes by the list that it had when it got its lease.
    */
-  #keepList({ readLeases }: LeaderState, nowMs: number): boolean {
-    const { core } = this.#context;
+  #keepList(nowMs: number): boolean {
+    const { core, driver } = this.#context;
+    const { leases } = driver.replication.shipper;
     const isSame = this.hasList;
-    readLeases.isPaused = !isSame;
-    if (!isSame && readLeases.areOver(nowMs)) {
+    if (leases !== undefined) leases.isPaused = !isSame;
+    if (!isSame && leases?.areOver(nowMs) === true) {
       core.changeMembership({ kind: "read_everywhere", namespaces: this.#everywhere }, nowMs);
     }
     return isSame;
@@ -131,15 +139,16 @@ export class MembershipKeeper {
 
   #healthOf(id: string, sinceMs: number, nowMs: number): MemberHealth {
     const { core } = this.#context;
-    const health = core.healthOf(id, sinceMs);
-    const progress = core.leaderState?.progress.get(id);
+    if (id === core.status.id) return { isLive: true, isCaughtUp: true, isConfirmed: true };
+    const progress = core.leaderStatus(nowMs)?.members.find((member) => member.id === id);
+    const health = memberHealth(progress, core.status.lastIndex, sinceMs);
     if (progress?.state !== "replicate") return health;
-    const keepsUp = this.#catchUp.keepsUp(id, progress.match, core.log.lastIndex, nowMs);
+    const keepsUp = this.#catchUp.keepsUp(id, progress.match, core.status.lastIndex, nowMs);
     return { ...health, isCaughtUp: health.isCaughtUp || keepsUp };
   }
 
   #wantedSinceMs(listedSince: number, nowMs: number): number {
-    const { membership } = this.#context.core;
+    const { membership } = this.#context.core.status;
     // Compares the membership itself, because its index and the epoch may change while the membership stays: the index
     // when the log is compacted, the epoch when slots move. Each such change would restart `sinceMs`, perhaps before
     // any member has answered.
@@ -155,7 +164,7 @@ export class MembershipKeeper {
    */
   #stayAwake(listed: readonly string[], nowMs: number): void {
     const { core } = this.#context;
-    const isJoining = (id: string) => !core.membership.voters.includes(id) && core.healthOf(id, nowMs).isLive;
-    if (listed.some(isJoining)) core.lastActivityMs = nowMs;
+    const live = core.leaderStatus(nowMs)?.members.filter(({ id, isLive }) => isLive && listed.includes(id)) ?? [];
+    if (live.some(({ id }) => !core.status.membership.voters.includes(id))) core.noteActivity("work", nowMs);
   }
 }

@@ -4,9 +4,10 @@
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
+import { wantsSnapshot } from "../../raft/replica.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
-import type { StandbyKeeper } from "../read-replicas/standby-keeper.ts";
+import type { StandbySync } from "../read-replicas/standby-sync.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { WaitingWork } from "../waiting-work.ts";
 import {
@@ -39,7 +40,7 @@ export class Checkpoints {
   readonly #context: ReplicaContext;
   readonly #limits: ReturnType<typeof withinBudget>;
   readonly #receiver: SnapshotReceiver;
-  readonly #standby: StandbyKeeper;
+  readonly #standby: StandbySync;
   /** Called when a snapshot up to `index` has replaced log and store. */
   readonly #onInstalled: (index: number) => void;
   #isDue = false;
@@ -55,7 +56,7 @@ export class Checkpoints {
   #logBytesKept = 0;
   #streams = 0;
 
-  constructor(context: ReplicaContext, standby: StandbyKeeper, onInstalled: (index: number) => void) {
+  constructor(context: ReplicaContext, standby: StandbySync, onInstalled: (index: number) => void) {
     this.#context = context;
     this.#standby = standby;
     const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = context.options;
@@ -117,13 +118,13 @@ export class Checkpoints {
    */
   #dropAppliedLog(): void {
     const { core } = this.#context;
-    const upTo = this.#writer?.index ?? core.appliedIndex;
-    if (upTo > core.log.snapshot.index) core.compactTo(upTo);
+    const upTo = this.#writer?.index ?? core.status.appliedIndex;
+    if (upTo >= core.status.firstIndex) core.compactTo(upTo);
   }
 
   #maybeSchedule(): void {
     if (this.#isDue) return;
-    const { core, options, ports, store } = this.#context;
+    const { core, driver, options, ports, store } = this.#context;
     const { storage, timers } = ports;
     const limits = this.#limits;
     const { dirtyKeys, dirtyBytes } = store;
@@ -131,12 +132,12 @@ export class Checkpoints {
     const timeout = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
     // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
     // replica would need a snapshot of everything.
-    const isLeftBehind = core.leaderFirstIndex > storage.lastIndex + 1;
+    const isLeftBehind = driver.replication.receiver.status.senderFirstIndex > storage.lastIndex + 1;
     const isDue =
       dirtyKeys >= limits.dirtyKeys * timeout ||
       // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
-      ((newLogBytes >= limits.logBytes || isLeftBehind) && core.appliedIndex > storage.checkpointIndex);
+      ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
     if (!this.#isDueAtRest() && !isDue) return;
     const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
     if (this.#streams > 0 && dirtyBytes < snapshotHoldBytes && newLogBytes < snapshotHoldLogBytes) return;
@@ -153,9 +154,9 @@ export class Checkpoints {
   #isDueAtRest(): boolean {
     const { core, isReadReplica, ports, store } = this.#context;
     const wasAsleep = this.#wasAsleep;
-    this.#wasAsleep = core.asleep;
-    if (!core.asleep || isReadReplica) return false;
-    const entries = core.appliedIndex - ports.storage.checkpointIndex;
+    this.#wasAsleep = core.status.quiescent;
+    if (!core.status.quiescent || isReadReplica) return false;
+    const entries = core.status.appliedIndex - ports.storage.checkpointIndex;
     if (wasAsleep) return entries >= this.#entriesAtRest;
     const changes = Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
     return changes >= this.#entriesAtRest || entries >= DROWSY_SHARE * this.#entriesAtRest;
@@ -171,7 +172,7 @@ export class Checkpoints {
     this.#context.driver.backgroundTurn(() => this.#write(this.#begin()));
   }
 
-  #begin(index = this.#context.core.appliedIndex): CheckpointWriter {
+  #begin(index = this.#context.core.status.appliedIndex): CheckpointWriter {
     const { ports, store } = this.#context;
     this.#writer = new CheckpointWriter(ports.storage, store.checkpointDelta(), index, this.#limits);
     return this.#writer;
@@ -179,16 +180,16 @@ export class Checkpoints {
 
   /**
    * Stores everything that is applied. The standby calls this before it replies, because its reply says what would
-   * survive. `told`: the entries of this visit. If they continue the stored log, they cost one row instead of a checkpoint.
+   * survive. `shipped`: the entries of this sync. If they continue the stored log, they cost one row instead of a checkpoint.
    */
-  keep(told: readonly LogEntry[]): void {
+  storeShipped(shipped: readonly LogEntry[]): void {
     const { core, driver, ports } = this.#context;
     const { checkpointIndex, lastIndex } = ports.storage;
-    const { appliedIndex } = core;
-    const news = told.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
-    const isWhole = news.length === appliedIndex - lastIndex;
+    const { appliedIndex } = core.status;
+    const added = shipped.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
+    const isWhole = added.length === appliedIndex - lastIndex;
     if (!isWhole || appliedIndex - checkpointIndex >= this.#entriesAtRest) this.storeAll();
-    else if (news.length > 0) driver.turn(() => ports.storage.appendLog(news, appliedIndex));
+    else if (added.length > 0) driver.turn(() => ports.storage.appendLog(added, appliedIndex));
   }
 
   /** Takes a checkpoint of everything that is applied, in one turn. */
@@ -196,7 +197,7 @@ export class Checkpoints {
     const { core, driver, ports } = this.#context;
     driver.turn(() => {
       if (this.#writer !== undefined) this.#write(this.#writer, true);
-      if (core.appliedIndex > ports.storage.checkpointIndex) this.#write(this.#begin(), true);
+      if (core.status.appliedIndex > ports.storage.checkpointIndex) this.#write(this.#begin(), true);
     });
   }
 
@@ -247,28 +248,24 @@ export class Checkpoints {
   }
 
   #compactLog(): void {
-    const { core, ports } = this.#context;
+    const { core, driver, ports } = this.#context;
     const { storage } = ports;
     this.#isCompactionDue = false;
     if (this.#context.isReadReplica) {
-      const index = storage.checkpointIndex;
-      const term = core.log.term(index);
-      invariant(term !== undefined, "a read replica knows the term of its checkpoint");
-      storage.compactLog({ index, term, membership: core.membershipAt(index) });
+      const meta = core.metaAt(storage.checkpointIndex);
+      invariant(meta !== undefined, "a read replica knows the term of its checkpoint");
+      storage.compactLog(meta);
       return;
     }
     const { entriesKept, logBytes, keptBytesMax } = this.#limits;
     let compactTo = this.#keepingAtMost(logBytes, storage.checkpointIndex - entriesKept);
     // A member that has just got a snapshot needs the entries after it, and a busy shard takes several checkpoints
-    // between two visits of its standby. Without these entries they would need snapshots again and again. But a replica
+    // between two syncs of its standby. Without these entries they would need snapshots again and again. But a replica
     // that stays far behind must not make the log grow without limit.
-    for (const neededFrom of [core.lowestIndexNeeded, this.#standby.neededFrom]) {
+    for (const neededFrom of [driver.replication.lowestIndexNeeded(ports.timers.now()), this.#standby.neededFrom]) {
       if (neededFrom <= compactTo && storage.logBytesAfter(neededFrom - 1) <= keptBytesMax) compactTo = neededFrom - 1;
     }
-    if (compactTo >= core.log.firstIndex) {
-      core.compactTo(compactTo);
-      storage.compactLog(core.log.snapshot);
-    }
+    if (compactTo >= core.status.firstIndex) storage.compactLog(core.compactTo(compactTo));
     this.#logBytesKept = storage.logBytes;
   }
 
@@ -289,20 +286,19 @@ export class Checkpoints {
   sendSnapshot(to: string): void {
     const { core, counters, driver, ports } = this.#context;
     const { storage, transport, timers } = ports;
-    const { term } = core;
+    const { term } = core.status;
     const index = storage.checkpointIndex;
-    const indexTerm = core.log.term(index);
-    if (indexTerm === undefined) throw new Error("halo: the log does not know the term of the checkpoint");
-    const meta = { index, term: indexTerm, membership: core.membershipAt(index) };
+    const meta = core.metaAt(index);
+    invariant(meta !== undefined, "the log knows the term of the checkpoint");
     this.#streams++;
     counters.snapshots_sent++;
     const mayGoOn = () => {
-      const isValid = core.term === term && core.role === "leader" && storage.checkpointIndex === index;
+      const isValid = core.status.term === term && core.status.role === "leader" && storage.checkpointIndex === index;
       // `streamSnapshot` calls `mayGoOn` before each part, so this counts the parts.
       if (isValid) counters.snapshot_parts_sent++;
       return isValid;
     };
-    const stream = streamSnapshot({ from: core.id, to, term, meta, storage, transport, timers, mayGoOn });
+    const stream = streamSnapshot({ from: core.status.id, to, term, meta, storage, transport, timers, mayGoOn });
     stream
       .then((held) => {
         this.#streams--;
@@ -310,7 +306,7 @@ export class Checkpoints {
           // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
           // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
           // and the streams would break each other off for ever.
-          if (core.term === term) core.snapshotFinished(to, held, nowMs);
+          if (core.status.term === term) driver.replication.snapshotFinished(to, held, nowMs);
         });
       })
       .catch(ports.restart);
@@ -318,8 +314,8 @@ export class Checkpoints {
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
     const { core, counters, driver } = this.#context;
-    if (part.term < core.term) return { status: "refused", term: core.term };
-    if (!core.wantsSnapshot(part.meta)) return { status: "done" };
+    if (part.term < core.status.term) return { status: "refused", term: core.status.term };
+    if (!wantsSnapshot(core, part.meta)) return { status: "done" };
     let progress = "out_of_order" as ReturnType<SnapshotReceiver["accept"]>;
     // Runs in a turn, so that a failing storage ends this instance.
     driver.turn((nowMs) => {
@@ -330,7 +326,7 @@ export class Checkpoints {
       counters.parts_damaged++;
       return { status: "damaged" };
     }
-    return progress === "out_of_order" ? { status: "refused", term: core.term } : { status: "ok" };
+    return progress === "out_of_order" ? { status: "refused", term: core.status.term } : { status: "ok" };
   }
 
   #install({ meta, from, term }: SnapshotPart, nowMs: number): void {

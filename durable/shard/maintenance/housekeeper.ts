@@ -149,12 +149,17 @@ export class Housekeeper {
   #maybeSlice(nowMs: number): void {
     const { core } = this.#context;
     // A sleeping leader does this work in the turn of a client's request.
-    if (core.asleep && core.lastActivityMs < nowMs) return;
+    if (core.status.quiescent && core.status.lastActivityMs < nowMs) return;
     // Waits until the last removal is applied, so that the next slice does not find the same rows again.
-    if (core.role !== "leader" || core.appliedIndex < this.#removals.proposedIndex || !core.canPropose) return;
+    if (
+      core.status.role !== "leader" ||
+      core.status.appliedIndex < this.#removals.proposedIndex ||
+      !core.status.canPropose
+    )
+      return;
     const forgetting = this.#context.admission.outcomeExcesses();
     if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
-    if (!core.canPropose) return;
+    if (!core.status.canPropose) return;
     const isPressed = this.#isPressed(nowMs);
     if (this.#maybeRemoveEvictedParts(nowMs)) return;
     const wantsCapacity = isPressed || this.#isCapacityInOrphans(nowMs);
@@ -324,7 +329,7 @@ export class Housekeeper {
    */
   #clockMs(nowMs: number): number {
     const { core, store } = this.#context;
-    return core.appliedIndex === core.log.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
+    return core.status.appliedIndex === core.status.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
   }
 
   #isDead(row: EntryHead, clockMs: number, pass: Pass): boolean {

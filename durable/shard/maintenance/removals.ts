@@ -25,7 +25,7 @@ export class Removals {
 
   /** Holds back the removal of expired rows, if the group sleeps and they are few. */
   maybeHold(expired: readonly EntryHead[]): boolean {
-    if (!this.#context.core.asleep || this.#held.size + expired.length > HELD_ROWS_MAX) return false;
+    if (!this.#context.core.status.quiescent || this.#held.size + expired.length > HELD_ROWS_MAX) return false;
     for (const row of expired) this.#held.set(row.key, nameOf(row));
     return true;
   }
@@ -33,8 +33,8 @@ export class Removals {
   /** Proposes the held removals if another entry is about to be stored, or the group is awake. */
   turnEnded(nowMs: number): void {
     const { core } = this.#context;
-    if (this.#held.size === 0 || !core.canPropose) return;
-    if (!core.asleep || core.log.stableIndex < core.log.lastIndex) this.propose([], nowMs);
+    if (this.#held.size === 0 || !core.status.canPropose) return;
+    if (!core.status.quiescent || core.status.stableIndex < core.status.lastIndex) this.propose([], nowMs);
   }
 
   /** The held removals come first, so the log has all decisions in their order. */

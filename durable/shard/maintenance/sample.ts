@@ -16,16 +16,16 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 /** Whether a sample could find dead rows, and costs little in this turn. */
 export function isSampleDue({ core, store }: ReplicaContext): boolean {
-  if (!core.asleep || store.usage.expiring + store.shardMetadata.purges === 0) return false;
+  if (!core.status.quiescent || store.usage.expiring + store.shardMetadata.purges === 0) return false;
   // The removals of a write's turn share its row and its call.
-  return core.log.stableIndex < core.log.lastIndex || core.term % SAMPLE_EVERY_TERMS === 0;
+  return core.status.stableIndex < core.status.lastIndex || core.status.term % SAMPLE_EVERY_TERMS === 0;
 }
 
 /** The rows of this term's sample that are purged, or have expired by `clockMs`. */
 export function deadOfSample({ core, ports, store }: ReplicaContext, clockMs: number): readonly EntryHead[] {
   const { shardMetadata } = store;
   // The terms of later eras are too large to leave a precise fraction.
-  const slot = Math.floor((((core.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
+  const slot = Math.floor((((core.status.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
   const later = ports.storage.headsAfter({ slot, key: "" }, SAMPLE_ROWS);
   const left = SAMPLE_ROWS - later.length;
   const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);

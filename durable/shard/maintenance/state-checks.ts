@@ -4,10 +4,9 @@
 // state is right, so there is only an alarm. The checks cost no calls and keep no group awake. Platform-free.
 
 import { quorumSize } from "../../../routing/topology/quorum.ts";
-import type { StateCheck } from "../../raft/message.ts";
-import type { Progress } from "../../raft/progress.ts";
 import type { StateSummary } from "../../wire/protocol.ts";
 import { DamagedStorageError } from "../damage.ts";
+import type { PeerMessage, StateCheck } from "../peer-message.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
@@ -29,7 +28,14 @@ const HASH_WAY = 1;
 export const REPAIR_INTERVAL_MS = 10 * 60_000;
 
 /** A member or a read replica, as its leader knows it. */
-type Follower = Pick<Progress, "id" | "instance" | "check" | "repair">;
+interface Follower {
+  readonly id: string;
+  readonly instance: string;
+  /** The newest state hash that this instance has reported. */
+  readonly check: StateCheck;
+  /** Whether this instance must rebuild its state. */
+  mustRepair: boolean;
+}
 
 export class StateChecks {
   readonly #context: ReplicaContext;
@@ -40,6 +46,12 @@ export class StateChecks {
   readonly #repairedMs = new Map<string, number>();
   /** By member: log index of the state hash that last raised an alarm. The same hash raises no second alarm. */
   readonly #accusedAt = new Map<string, number>();
+  /** As leader: the replicas that have reported a hash, by id. */
+  readonly #followers = new Map<string, Follower>();
+  #hasNewChecks = false;
+  /** The hash that was last reported, and the term in which it was. */
+  #reported: { readonly summary: StateSummary; readonly term: number } | undefined;
+  #mustRepair = false;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -53,26 +65,49 @@ export class StateChecks {
     if (summary === undefined) return;
     this.#own.push(summary);
     if (this.#own.length > CHECKS_KEPT) this.#own.shift();
-    this.#context.core.stateCheck = checkOf(summary);
+  }
+
+  /** Adds this replica's newest hash to a message for the leader, or the order to repair to a message of the leader. */
+  outgoing(message: PeerMessage): PeerMessage {
+    if (message.kind === "append" || message.kind === "ship_append") {
+      const follower = this.#followers.get(message.to);
+      return follower?.mustRepair === true ? { ...message, repair: follower.instance } : message;
+    }
+    const summary = this.#own.at(-1);
+    if (summary === undefined || !isReport(message)) return message;
+    if (this.#reported?.summary === summary && this.#reported.term === message.term) return message;
+    this.#reported = { summary, term: message.term };
+    return { ...message, check: checkOf(summary) };
+  }
+
+  incoming(message: PeerMessage): void {
+    const { instance, role, term } = this.#context.core.status;
+    if (message.repair === instance && message.term === term) this.#mustRepair = true;
+    if (role !== "leader" || !isReport(message)) return;
+    const { check, from: id } = message;
+    if (this.#followers.get(id)?.instance !== message.instance) this.#followers.delete(id);
+    if (check === undefined) return;
+    const mustRepair = this.#followers.get(id)?.mustRepair ?? false;
+    this.#followers.set(id, { id, instance: message.instance, check, mustRepair });
+    this.#hasNewChecks = true;
   }
 
   /** Hashes for tools that compare replicas, newest first. */
   all(): readonly StateSummary[] {
-    const now = this.#summaryAt(this.#context.core.appliedIndex);
+    const now = this.#summaryAt(this.#context.core.status.appliedIndex);
     const earlier = this.#own.filter(({ index }) => index !== now?.index).toReversed();
     return now === undefined ? earlier : [now, ...earlier];
   }
 
   #summaryAt(index: number): StateSummary | undefined {
     const { core, store } = this.#context;
-    if (core.log.lost !== undefined) return undefined;
+    if (core.status.lost !== undefined) return undefined;
     return { index, hash: store.stateHash(), way: HASH_WAY, ranges: store.state.ranges };
   }
 
   /** Called when a snapshot has replaced the state. Earlier hashes no longer describe it, so they are forgotten. */
   replaced(): void {
     this.#own.length = 0;
-    this.#context.core.stateCheck = undefined;
   }
 
   /**
@@ -80,26 +115,30 @@ export class StateChecks {
    * said so.
    */
   turnEnded(nowMs: number): void {
-    const { core } = this.#context;
-    if (core.mustBeginAnew) this.#beginAnew("the leader has found that a majority holds another state");
-    if (!core.hasNewChecks) return;
-    core.hasNewChecks = false;
-    if (core.leaderState === undefined) return;
-    this.#judge([...core.leaderState.progress.values(), ...core.observers.values()], nowMs);
+    const { core, driver } = this.#context;
+    if (this.#mustRepair) this.#beginAnew("the leader has found that a majority holds another state");
+    if (driver.replication.receiver.status.hasDiverged) this.#beginAnew("the group's log has another history");
+    if (core.status.role !== "leader") this.#followers.clear();
+    if (!this.#hasNewChecks) return;
+    this.#hasNewChecks = false;
+    const { learners, voters } = core.status.membership;
+    const isServed = ({ id }: Follower) =>
+      voters.includes(id) || learners.includes(id) || driver.replication.shipper.isSubscribed(id);
+    this.#judge([...this.#followers.values()].filter(isServed), nowMs);
   }
 
   #judge(members: readonly Follower[], nowMs: number): void {
     const { core } = this.#context;
-    const { voters } = core.membership;
+    const { voters } = core.status.membership;
     const needed = quorumSize(voters.length);
     const compared = members.flatMap((member) => {
-      const own = this.#own.find(({ index, way }) => index === member.check?.index && way === member.check.way);
-      return own === undefined || member.check === undefined ? [] : [{ member, check: member.check, own }];
+      const own = this.#own.find(({ index, way }) => index === member.check.index && way === member.check.way);
+      return own === undefined ? [] : [{ member, check: member.check, own }];
     });
     this.#context.counters.states_compared += compared.length;
     const differing = compared.filter(({ check, own }) => check.hash !== own.hash);
     const agreeing = compared.filter(({ check, own, member }) => check.hash === own.hash && voters.includes(member.id));
-    const isMajority = agreeing.length + (voters.includes(core.id) ? 1 : 0) >= needed;
+    const isMajority = agreeing.length + (voters.includes(core.status.id) ? 1 : 0) >= needed;
     for (const { member, check } of differing) this.#accuse(member, check, isMajority, nowMs);
     for (const { check: first } of differing) {
       const same = differing.filter(({ check }) => check.index === first.index && check.hash === first.hash);
@@ -120,7 +159,7 @@ export class StateChecks {
     }
     if (!mayRepair) return;
     this.#repairedMs.set(id, nowMs);
-    follower.repair = follower.instance;
+    follower.mustRepair = true;
     counters.repairs++;
   }
 
@@ -128,6 +167,12 @@ export class StateChecks {
     this.#context.ports.storage.condemn();
     throw new DamagedStorageError(why);
   }
+}
+
+/** Whether a follower or read replica sends this message to its leader. */
+function isReport(message: PeerMessage): message is PeerMessage & { readonly instance: string } {
+  if (message.kind === "ship_ack") return message.ack !== "durable";
+  return message.kind === "append_reply" || message.kind === "ship_subscribe";
 }
 
 function checkOf({ index, hash, way }: StateSummary): StateCheck {

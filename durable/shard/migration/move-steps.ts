@@ -124,7 +124,7 @@ export class Steps {
   }
 
   #isStill(): boolean {
-    return this.#isCurrent() && this.#context.core.role === "leader";
+    return this.#isCurrent() && this.#context.core.status.role === "leader";
   }
 
   /**
@@ -133,8 +133,8 @@ export class Steps {
    */
   #gotOn(): void {
     const { core, driver, ports } = this.#context;
-    if (core.asleep) driver.turn((nowMs) => core.wake(nowMs));
-    else core.lastActivityMs = ports.timers.now();
+    if (core.status.quiescent) driver.turn((nowMs) => core.wake(nowMs));
+    else core.noteActivity("work", ports.timers.now());
   }
 }
 

@@ -75,9 +75,9 @@ export class MoveTarget {
     if (!steps.every((step) => mutationsOf(step).every(isTargets))) {
       return { status: "invalid", reason: "mutation: expected rows, or a step of a move's target" };
     }
-    if (!core.isVoter) return context.notLeader();
+    if (!core.status.isVoter) return context.notLeader();
     const deadlineMs = ports.timers.now() + request.deadlineMs;
-    const elsewhere = core.role === "leader" ? undefined : await context.awaitLeadership(deadlineMs);
+    const elsewhere = core.status.role === "leader" ? undefined : await context.awaitLeadership(deadlineMs);
     if (elsewhere !== undefined) return elsewhere;
     // All steps are queued in this turn, so that they share a log entry.
     const replies = steps.map((step) => this.#noCapacity(step) ?? this.#submit(step, deadlineMs));
@@ -101,7 +101,7 @@ export class MoveTarget {
       if (isOwned && outcome.kind === "move" && outcome.isDone) context.counters.slots_taken++;
       return { status: "ok", outcome };
     }
-    if (result?.status === "unknown") return { status: "unknown", reason: result.reason, term: core.term };
+    if (result?.status === "unknown") return { status: "unknown", reason: result.reason, term: core.status.term };
     return context.notApplied("the step was not taken");
   }
 

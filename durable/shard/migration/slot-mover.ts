@@ -151,7 +151,7 @@ export class SlotMover {
   /** Called at the end of a turn. Reports finished moves, and starts tasks. */
   turnEnded(nowMs: number): void {
     const { core, ports } = this.#context;
-    if (ports.moves === undefined || core.role !== "leader" || core.asleep) return;
+    if (ports.moves === undefined || core.status.role !== "leader" || core.status.quiescent) return;
     if (nowMs - this.#lastLookMs < LOOK_INTERVAL_MS) return;
     this.#lastLookMs = nowMs;
     this.#maybeReport(ports.moves, nowMs);
@@ -246,7 +246,7 @@ export class SlotMover {
     const cancel = ports.timers.after(ms, () => {
       this.#timer = undefined;
       this.#lastLookMs = Number.NEGATIVE_INFINITY;
-      if (core.role === "leader" && !core.asleep) driver.backgroundTurn();
+      if (core.status.role === "leader" && !core.status.quiescent) driver.backgroundTurn();
     });
     this.#timer = { atMs, cancel };
   }
@@ -349,7 +349,7 @@ export class SlotMover {
     const before = slots.past.filter(({ shard }) => shard !== move.to);
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
     await this.#context.held.settled([slot]);
-    const past = [...before, { shard: options.shard, index: core.appliedIndex }];
+    const past = [...before, { shard: options.shard, index: core.status.appliedIndex }];
     const records = [...store.shardMetadata.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
     // Until the target owns the slot, no shard serves it.
@@ -370,7 +370,7 @@ export class SlotMover {
     if (this.#isReporting || this.#reports.size === 0) return;
     if (nowMs - this.#lastReportMs < REPORT_INTERVAL_MS) {
       // Keeps the group awake until the report is sent.
-      this.#context.core.lastActivityMs = nowMs;
+      this.#context.core.noteActivity("work", nowMs);
       this.#lookIn(REPORT_INTERVAL_MS / 2);
       return;
     }

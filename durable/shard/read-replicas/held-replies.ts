@@ -1,5 +1,5 @@
-// Holds replies back that show a change before every read replica with a lease has it (durable/raft/
-// read-leases.ts). Otherwise a client could see the new value here, and then the old one in another region.
+// Holds replies back that show a change before every read replica with a lease has it
+// (log-shipping/read-leases.ts). Otherwise a client could see the new value here, and then the old one in another region.
 // Platform-free.
 //
 // Race: between two replies of the same turn, a lease may end or a holder may answer. Both only settle entries, so a
@@ -12,6 +12,7 @@ import type { LogEntry } from "../../raft/log/entry.ts";
 import type { Replica } from "../../raft/replica.ts";
 import type { KeyMutation, Mutation } from "../../store/command.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
+import type { Driver } from "../driver.ts";
 
 /** When to look whether held replies may leave, if nothing else causes a turn. */
 const LOOK_AFTER_MS = 50;
@@ -36,8 +37,8 @@ interface HeldReply {
 }
 
 interface HeldRepliesContext {
-  readonly core: Pick<Replica, "appliedIndex" | "membership" | "leaderState" | "settledIndex">;
-  readonly driver: { backgroundTurn(): void };
+  readonly core: Pick<Replica, "status">;
+  readonly driver: Pick<Driver, "backgroundTurn" | "replication">;
   readonly ports: { readonly timers: ReplicaTimers };
 }
 
@@ -71,25 +72,26 @@ export class HeldReplies {
   }
 
   get #everywhere(): readonly string[] {
-    return this.#context.core.membership.everywhere ?? NONE;
+    return this.#context.core.status.membership.everywhere ?? NONE;
   }
 
   /** Called when the state was restored or replaced by a snapshot. Its newest entries may not be settled. */
   replaced(): void {
     const { core, ports } = this.#context;
-    this.#note({ index: core.appliedIndex, untilMs: ports.timers.now() + SETTLED_AFTER_MS, concerned: "all" });
+    this.#note({ index: core.status.appliedIndex, untilMs: ports.timers.now() + SETTLED_AFTER_MS, concerned: "all" });
   }
 
   /** Called in the turn in which the entry was applied. */
   applied({ index }: LogEntry, mutations: readonly Mutation[]): void {
-    const { core, ports } = this.#context;
+    const { driver, ports } = this.#context;
     if (this.#everywhere.length === 0) return;
     const concerned = mutations.map((mutation) => this.#changedBy(mutation));
     if (concerned.every(({ length }) => length === 0)) return;
     const slots = concerned.flatMap((one) => (one === "all" ? [] : one));
     const untilMs = ports.timers.now() + SETTLED_AFTER_MS;
     this.#note({ index, untilMs, concerned: concerned.includes("all") ? "all" : slots });
-    if (core.leaderState !== undefined) core.leaderState.readLeases.awaitedIndex = index;
+    const { leases } = driver.replication.shipper;
+    if (leases !== undefined) leases.awaitedIndex = index;
   }
 
   /** Returns the reply once everything that it shows is settled. `shownBy` says what a reply shows. */
@@ -138,8 +140,8 @@ export class HeldReplies {
   }
 
   #settledIndex(nowMs: number): number {
-    const { leaderState, settledIndex } = this.#context.core;
-    return leaderState?.readLeases.settledIndex(nowMs) ?? settledIndex;
+    const { receiver, shipper } = this.#context.driver.replication;
+    return shipper.leases?.settledIndex(nowMs) ?? receiver.status.settledIndex;
   }
 
   #changedBy(mutation: Mutation): Concerned {

@@ -35,11 +35,12 @@ export class RegionReads {
 
   /** Counts reads of a region. Returns whether its edges should ask the region's read replica from now on. */
   note(region: Region, reads: number, nowMs: number): boolean {
-    const { core, options, ports, store } = this.#context;
+    const { driver, options, ports, store } = this.#context;
     const allowed = options.settings?.HALO_READ_REPLICAS ?? [];
     if (allowed !== "auto") return allowed.includes(region);
     // An edge that has just started does not know that its region has one. The leader does.
-    if (core.observers.has(memberId(readReplicaPlacedIn(region, ports.ownership.epoch)))) return true;
+    if (driver.replication.shipper.isSubscribed(memberId(readReplicaPlacedIn(region, ports.ownership.epoch))))
+      return true;
     let count = this.#counts.get(region);
     if (count === undefined || nowMs >= count.untilMs) {
       count = { reads: 0, untilMs: nowMs + EARNING_MS };

@@ -1,4 +1,4 @@
-// How a shard begins in a new era (routing/topology/incarnation.ts): its first replica takes over the copy that another region has of the
+// How a shard begins in a new incarnation (routing/topology/incarnation.ts): its first replica takes over the copy that another region has of the
 // lost home. That replica is then the only voter, and adds the others as its log says. If they voted from the start, two
 // empty ones could elect a leader without the data. Platform-free.
 
@@ -56,7 +56,7 @@ export interface Successor {
   /** Its id in its group. */
   readonly member: string;
   readonly shard: number;
-  /** A topology of the new era from its Directory. No slot of this shard can move before the shard has started. */
+  /** A topology of the new incarnation from its Directory. No slot of this shard can move before the shard has started. */
   readonly topology: Topology;
 }
 
@@ -69,7 +69,7 @@ export async function takeOver(
   const incarnation = incarnationNumberOf(topology.epoch);
   let part = await readPart(undefined);
   storage.beginImport();
-  // A snapshot begins with its marks. They are collected, because they are rewritten as a whole.
+  // A snapshot begins with its shard metadata. It is collected, because it is rewritten as a whole.
   let shardMetadata: MetadataRecord[] | undefined = [];
   for (;;) {
     const chunk = decodeSnapshotChunk(part.bytes);
@@ -104,7 +104,7 @@ function inNewIncarnation(state: SnapshotChunk["state"], incarnation: number): S
   return { ...state, revision, forgottenPurge: revision };
 }
 
-/** Imports the marks in the order of the tree, in chunks of the usual size. A larger mark has a chunk of its own. */
+/** Imports the shard metadata in the order of the tree, in chunks of the usual size. A larger record has a chunk of its own. */
 function importMetadata(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly MetadataRecord[]): void {
   let shardMetadata: MetadataRecord[] = [];
   let bytes = 0;

@@ -2,7 +2,7 @@
 // replica could miss the newest write for ever, and its clock could fall behind. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
-import { askingOrder } from "../../raft/quiescence/quiet.ts";
+import { voterOrder } from "../../raft/rounds.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** How long after the last contact a replica answers `eventual` reads without asking another replica. */
@@ -28,14 +28,15 @@ export class Contact {
 
   /** Whether this replica knows what has expired by now. */
   knowsTime(nowMs: number): boolean {
-    const { leaderClock, role } = this.#context.core;
+    const { leaderClock, role } = this.#context.core.status;
     return role === "leader" || (leaderClock !== undefined && nowMs - leaderClock.receivedMs < TIME_KNOWN_MS);
   }
 
   /** Whether this replica may have missed writes for longer than an `eventual` read allows. */
   isLost(nowMs: number): boolean {
     const { core } = this.#context;
-    const heardMs = core.leaderState?.quorumAckMs(core) ?? core.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
+    const heardMs =
+      core.leaderStatus(nowMs)?.quorumAckMs ?? core.status.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
     return nowMs - Math.max(heardMs, this.#checkedMs) >= EVENTUAL_AGE_MS_MAX;
   }
 
@@ -53,11 +54,12 @@ export class Contact {
   async #ask(): Promise<boolean> {
     const { core, ports } = this.#context;
     const startedMs = ports.timers.now();
-    const peer = core.likelyLeader ?? askingOrder(core)[0];
+    const { id, lastIndex, likelyLeader, membership } = core.status;
+    const peer = likelyLeader ?? voterOrder(id, membership.voters, lastIndex)[0];
     if (peer === undefined) return false;
     const pong = await inTime(ports.transport.ping(peer), ANSWER_MS_MAX, ports.timers);
     if (pong === undefined) return false;
-    if (pong.term > core.term || pong.lastIndex > core.appliedIndex) return true;
+    if (pong.term > core.status.term || pong.lastIndex > core.status.appliedIndex) return true;
     this.#checkedMs = startedMs;
     return false;
   }

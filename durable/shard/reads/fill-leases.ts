@@ -29,7 +29,7 @@ export interface FillLease {
 }
 
 interface LeaderState {
-  readonly core: { readonly term: number };
+  readonly core: { readonly status: { readonly term: number } };
   readonly store: Store;
 }
 
@@ -62,7 +62,7 @@ export class FillLeases {
     if (!this.#hasCapacity(wish, clockMs)) return undefined;
     this.#serial += 1;
     const { core, store } = this.#leader;
-    const lease = { ...wish, token: fillToken({ revision: store.revision, term: core.term }, this.#serial) };
+    const lease = { ...wish, token: fillToken({ revision: store.revision, term: core.status.term }, this.#serial) };
     this.#fillLeases.set(lease.key, lease);
     this.#shares.take(lease.owner, charsOf(lease));
     return lease;
@@ -79,7 +79,7 @@ export class FillLeases {
     const { core, store } = this.#leader;
     const lease = this.find(key, clockMs);
     if (lease?.token === token) return { mutation: { ...mutation, replacedTags: lease.tags } };
-    const isForeign = lease === undefined && !isOfTerm(token, core.term);
+    const isForeign = lease === undefined && !isOfTerm(token, core.status.term);
     // Race: the value may have been stored already, and only the reply was lost. Then the log has the first outcome.
     const isRepeated = store.answerBefore(mutation) !== undefined;
     if (isForeign || isRepeated) return { mutation: { ...mutation, replacedTags: undefined } };
@@ -123,7 +123,7 @@ export class FillLeases {
 
   /** Race: another leader may have granted rights since this replica led before. So the earlier ones do not count. */
   #forgetOtherTerms(): void {
-    const { term } = this.#leader.core;
+    const { term } = this.#leader.core.status;
     if (term === this.#term) return;
     this.#term = term;
     this.#fillLeases = new Map();

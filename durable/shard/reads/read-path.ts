@@ -4,7 +4,6 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { partKey } from "../../../common/keys/keyspace.ts";
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
-import { isQuietGroup } from "../../raft/config.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
@@ -21,8 +20,8 @@ import type {
   Refusal,
 } from "../../wire/protocol.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import { ObservedReads } from "../read-replicas/observed-reads.ts";
 import { RegionReads } from "../read-replicas/region-reads.ts";
+import { ReplicaReads } from "../read-replicas/replica-reads.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { type Claim, LOCKED_REASON, readClaim } from "../transactions/lock-queue.ts";
 import { type Answer, isOfNoTerm, type RoutedFreshness } from "./answer.ts";
@@ -48,17 +47,17 @@ export class ReadPath {
   readonly #regions: RegionReads;
   readonly #contact: Contact;
   /** Present if this is a read replica. */
-  readonly #observed: ObservedReads | undefined;
+  readonly #replicaReads: ReplicaReads | undefined;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.#regions = new RegionReads(context);
     this.#contact = new Contact(context);
-    this.#observed = context.isReadReplica ? new ObservedReads(context) : undefined;
+    this.#replicaReads = context.isReadReplica ? new ReplicaReads(context) : undefined;
   }
 
   get waiting(): number {
-    return this.#queue.size + (this.#observed?.waiting ?? 0);
+    return this.#queue.size + (this.#replicaReads?.waiting ?? 0);
   }
 
   /** Answers a read. The method is not async, so that a read without a wait needs no promise. */
@@ -105,7 +104,7 @@ export class ReadPath {
         : answer(level, nowMs);
     const whenFree: Answer<T | Refusal> = (level, nowMs) => {
       if (locks.isIdle || locks.isFree(claim)) return whenDecided(level, nowMs);
-      if (core.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
+      if (core.status.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
           resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
@@ -127,21 +126,21 @@ export class ReadPath {
    */
   async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#context;
-    const { leaderState } = core;
+    const { tenure } = core.status;
     // The caller may be inside a turn, and turns do not nest.
     await Promise.resolve();
-    if (leaderState === undefined) return this.#fromLeader({ level: "strong" }, answer);
+    if (tenure === undefined) return this.#fromLeader({ level: "strong" }, answer);
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     let applied: Promise<boolean> | undefined;
     driver.turn((turnMs) => {
       // A leader that was elected while its group slept has no entry of its term yet.
-      if (core.leaderState === leaderState && core.log.lastIndex < leaderState.termStartIndex) {
+      if (core.status.tenure === tenure && core.status.lastIndex < tenure.startIndex) {
         core.propose("batch", encodeBatch({ stampMs: turnMs, mutations: [] }), turnMs, { isClients: false });
       }
-      const index = Math.max(core.log.lastIndex, leaderState.termStartIndex);
+      const index = Math.max(core.status.lastIndex, tenure.startIndex);
       applied = this.#queue.waitFor(index, ports.timers.now() + READ_INDEX_WAIT_MS);
     });
-    const isDecided = (await applied) === true && core.leaderState === leaderState;
+    const isDecided = (await applied) === true && core.status.tenure === tenure;
     return isDecided ? answer(level, nowMs) : this.#context.notApplied("no majority has stored the last write in time");
   }
 
@@ -177,39 +176,39 @@ export class ReadPath {
     const { core, counters, driver, ports } = this.#context;
     const nowMs = ports.timers.now();
     counters.reads++;
-    if (this.#observed !== undefined) {
-      if (request.level !== "strong") return this.#observed.serve(request, answer);
+    if (this.#replicaReads !== undefined) {
+      if (request.level !== "strong") return this.#replicaReads.serve(request, answer);
       if (isEverywhere === undefined) return this.#context.notLeader();
-      // A new read replica learns only with its first news which namespaces it may serve.
-      return this.#observed.serve<T | Refusal>(request, (level, atMs) => {
+      // A new read replica learns only with its first append which namespaces it may serve.
+      return this.#replicaReads.serve<T | Refusal>(request, (level, atMs) => {
         return isEverywhere() ? answer(level, atMs) : this.#context.notLeader();
       });
     }
     if (driver.serveFromLease(nowMs)) {
-      if (isBeyond(request, core)) return futureBookmark(request, core);
+      if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
       return answer("strong", nowMs);
     }
-    if (request.level !== "strong") core.readMs = nowMs;
+    if (request.level !== "strong") core.noteActivity("follower_read", nowMs);
     switch (request.level) {
       case "eventual":
         return this.#contact.isLost(nowMs) ? this.#afterContact(request, answer) : answer("eventual", nowMs);
       case "bounded":
-        if (nowMs - core.freshAsOfMs <= (request.boundMs ?? 0)) return answer("bounded", nowMs);
+        if (nowMs - core.status.freshAsOfMs <= (request.boundMs ?? 0)) return answer("bounded", nowMs);
         return this.#fromLeader(request, answer);
       case "session": {
         const { after: seen, isAcknowledged } = request;
         const after = seen?.index ?? 0;
-        const isNews = isAcknowledged === true && core.appliedIndex < after;
-        if (isNews && seen !== undefined) driver.turn(() => core.learnCommitted(seen));
+        const isUnapplied = isAcknowledged === true && core.status.appliedIndex < after;
+        if (isUnapplied && seen !== undefined) driver.turn(() => core.learnCommitted(seen));
         // The client has seen a newer topology than this replica could get. In that topology, another shard may own the
         // slot, although the log applied here does not show it yet. The leader knows.
         if ((request.epoch ?? 0) > ports.ownership.epoch) return this.#fromLeader(request, answer);
-        if (isOfNoTerm(seen, core)) return this.#fromLeader(request, answer);
+        if (isOfNoTerm(seen, core.status)) return this.#fromLeader(request, answer);
         // Race: the session may have seen a value expire elsewhere. A follower that has restarted while its group sleeps
         // does not know the time, and would show the value again.
         if (!this.#contact.knowsTime(nowMs) && !isTimeless()) return this.#fromLeader(request, answer);
-        if (core.appliedIndex >= after) return answer("session", nowMs);
-        return core.role === "leader"
+        if (core.status.appliedIndex >= after) return answer("session", nowMs);
+        return core.status.role === "leader"
           ? this.#fromLeader(request, answer)
           : this.#afterIndex(request, after, nowMs, answer);
       }
@@ -228,8 +227,8 @@ export class ReadPath {
   }
 
   turnEnded(nowMs: number): void {
-    this.#queue.settleApplied(this.#context.core.appliedIndex);
-    this.#observed?.turnEnded(nowMs);
+    this.#queue.settleApplied(this.#context.core.status.appliedIndex);
+    this.#replicaReads?.turnEnded(nowMs);
   }
 
   expire(nowMs: number): void {
@@ -239,40 +238,39 @@ export class ReadPath {
   /** Answers an `eventual` read of a replica that has not heard of its leader for long. */
   async #afterContact<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
     const { core, ports } = this.#context;
-    if (core.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(request, answer);
+    if (core.status.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(request, answer);
     return answer("eventual", ports.timers.now());
   }
 
   async #fromLeader<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#context;
-    const { term } = core;
-    if (core.role !== "leader") {
+    const { term } = core.status;
+    if (core.status.role !== "leader") {
       const elsewhere = await this.#context.awaitLeadership(ports.timers.now() + LEADER_WAIT_MS);
       if (elsewhere !== undefined) return elsewhere;
     }
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     // Race: the leadership may end again before this line runs.
-    if (core.role !== "leader") return this.#context.notLeader();
+    if (core.status.role !== "leader") return this.#context.notLeader();
     const { id, applied } = this.#queue.waitForReadIndex(ports.timers.now() + READ_INDEX_WAIT_MS);
     driver.turn((nowMs) => core.readIndex(id, nowMs, term));
     if (!(await applied)) {
-      if (core.role !== "leader") return this.#context.notLeader();
+      if (core.status.role !== "leader") return this.#context.notLeader();
       return this.#context.unavailable("no majority confirmed the leadership in time");
     }
-    if (isBeyond(request, core)) return futureBookmark(request, core);
+    if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
     return answer("strong", ports.timers.now());
   }
 
   async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#context;
-    // A leader that spares this follower sends the entry only with the next one.
-    const isSpared = core.asleep || (isQuietGroup(core) && !core.hasToldOfReaders);
-    if (isSpared || this.#queue.isFull || index - core.appliedIndex > SESSION_ENTRIES_MAX)
-      return core.likelyLeader === undefined ? this.#fromLeader(request, answer) : this.#context.notLeader();
+    // A leader that skips this follower sends the entry only with the next one.
+    if (core.status.mayBeSkipped || this.#queue.isFull || index - core.status.appliedIndex > SESSION_ENTRIES_MAX)
+      return core.status.likelyLeader === undefined ? this.#fromLeader(request, answer) : this.#context.notLeader();
     const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
     driver.turn();
     if (await waited) return answer("session", ports.timers.now());
-    return this.#context.unavailable(`this replica has applied ${core.appliedIndex}, not yet ${index}`);
+    return this.#context.unavailable(`this replica has applied ${core.status.appliedIndex}, not yet ${index}`);
   }
 
   #answer(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply {
@@ -309,7 +307,7 @@ export class ReadPath {
   }
 
   #hint({ entry, level, clockMs }: ReadOk, nowMs: number): HotHint {
-    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#context.core.freshAsOfMs);
+    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#context.core.status.freshAsOfMs);
     const changesAtMs = Math.min(entry?.expiresMs ?? NEVER, entry?.extras?.staleMs ?? NEVER);
     return {
       staleMs: Number.isFinite(staleMs) ? staleMs : undefined,
@@ -318,7 +316,7 @@ export class ReadPath {
   }
 }
 
-type LogState = Pick<ReplicaContext["core"], "appliedIndex" | "term">;
+type LogState = Pick<ReplicaContext["core"]["status"], "appliedIndex" | "term">;
 
 function isBeyond({ level, after }: Freshness, log: LogState): boolean {
   return level === "session" && ((after?.index ?? 0) > log.appliedIndex || isOfNoTerm(after, log));

@@ -115,14 +115,14 @@ export class Coordinator {
       // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
       const known = this.#writes.firstAnswer(request) ?? this.#context.ownerRefusal(whole.slot);
       if (known !== undefined) return known;
-      if (core.role !== "leader") return this.#context.notLeader();
+      if (core.status.role !== "leader") return this.#context.notLeader();
       const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
       invariant(first?.shard === options.shard, "the shard of the first key coordinates");
       const refusal = shardsRefusal(whole, others);
       if (refusal !== undefined) return refusal;
       // A slot that is on its way here counts as this shard's, but cannot be used yet.
       if (targetsOf(first.transaction).every(({ slot }) => this.#context.ownerRefusal(slot) === undefined)) {
-        const id = `${options.shard}.${core.term}.${++this.#attempts}`;
+        const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
         const attempt = { id, slot: whole.slot, since: this.#context.store.revision };
         const plan = { attempt, whole, own: first, others, deadlineMs, urgency: request.urgency, voteBytesMax };
         // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.

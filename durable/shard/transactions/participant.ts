@@ -59,7 +59,7 @@ export class Participant {
     const { core, store } = this.#context;
     const mayHaveIntent =
       preparing !== undefined ||
-      core.appliedIndex < core.log.lastIndex ||
+      core.status.appliedIndex < core.status.lastIndex ||
       store.shardMetadata.transactions.intents.has(step.id);
     if (step.commit === undefined && !mayHaveIntent) return this.#answer({ kind: "finished", keys: [] });
     return this.#resolver.finish(step, deadlineMs);

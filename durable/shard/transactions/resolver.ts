@@ -46,9 +46,9 @@ export class Resolver {
     const { core, locks, store } = this.#context;
     const { transactions } = store.shardMetadata;
     locks.isStuck = false;
-    if (transactions.isEmpty || core.role !== "leader") return;
+    if (transactions.isEmpty || core.status.role !== "leader") return;
     for (const record of transactions.records.values()) this.#start(record, nowMs);
-    const timeoutMs = Math.max(INTENT_TIMEOUT_MS, TIMEOUT_ROUND_TRIPS * core.config.roundTripMsMax);
+    const timeoutMs = Math.max(INTENT_TIMEOUT_MS, TIMEOUT_ROUND_TRIPS * core.status.config.roundTripMsMax);
     const isUnwanted = locks.unwanted();
     for (const intent of transactions.intents.values()) {
       // The clock of the leader that made the intent may be ahead of this one.

@@ -68,7 +68,7 @@ export class ShardCalls {
   async ask(shard: number, asked: Asked, untilMs: number): Promise<StepAnswer | undefined> {
     const { core, ports } = this.#context;
     const { ownership, timers } = ports;
-    const timeoutMs = ANSWER_MS_MIN + 2 * core.config.roundTripMsMax;
+    const timeoutMs = ANSWER_MS_MIN + 2 * core.status.config.roundTripMsMax;
     // A replica is in `idle` or in `open`. The first idle one is asked next.
     const idle = [...ownership.placed(shard)];
     const open = new Map<ReplicaView, Promise<Heard>>();

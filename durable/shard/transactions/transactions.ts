@@ -57,7 +57,7 @@ export class Transactions {
 
   turnEnded(nowMs: number): void {
     const { core, locks } = this.#context;
-    locks.turnEnded(nowMs, core.role === "leader");
+    locks.turnEnded(nowMs, core.status.role === "leader");
     this.#resolver.turnEnded(nowMs);
   }
 }

@@ -194,7 +194,7 @@ export class BatchPath {
     if (
       results.length > 0 &&
       results.every(({ status }) => status === "not_applied") &&
-      this.#context.core.role !== "leader"
+      this.#context.core.status.role !== "leader"
     ) {
       return this.#context.notLeader();
     }

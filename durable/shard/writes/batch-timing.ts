@@ -42,14 +42,14 @@ export class BatchTiming {
   noteCommit({ mutations }: Batch, proposedMs: number): void {
     const { core, ports, telemetry } = this.#context;
     const nowMs = ports.timers.now();
-    const roundTripMs = core.leaderState?.roundTripMs(core) ?? Number.POSITIVE_INFINITY;
+    const roundTripMs = core.leaderStatus(ports.timers.now())?.roundTripMs ?? Number.POSITIVE_INFINITY;
     const writes = mutations.filter((one) => !isLazy(one)).length;
     const tookMs = nowMs - proposedMs;
     this.#pace.noteCommit({ writes, waiting: this.#queue.waiting, tookMs, roundTripMs }, nowMs);
     telemetry.commitMs.note(tookMs);
     telemetry.batchSize.note(mutations.length);
     const { nextExpectedMs } = this.#pace;
-    if (nextExpectedMs !== undefined) core.expectProposal(nextExpectedMs);
+    if (nextExpectedMs !== undefined) core.adjustTiming({ nextProposalMs: nextExpectedMs });
   }
 
   mayPropose(nowMs: number): boolean {

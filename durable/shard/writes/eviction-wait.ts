@@ -43,7 +43,7 @@ export class EvictionWait {
         // Housekeeping runs at the end of turns, and has no timer of its own.
         driver.backgroundTurn();
         await pause(CHECK_INTERVAL_MS, ports.timers);
-        if (core.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;
+        if (core.status.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;
       }
       return false;
     } finally {

@@ -75,9 +75,9 @@ export class ExpiryGuard {
     if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry
     // that it lacks may still be committed by a later leader (Raft paper, figure 8).
-    if (core.appliedIndex < (core.leaderState?.termStartIndex ?? Number.POSITIVE_INFINITY)) {
-      const { drained } = core;
-      const isApplied = drained !== undefined && drained.index <= core.appliedIndex;
+    if (core.status.appliedIndex < (core.status.tenure?.startIndex ?? Number.POSITIVE_INFINITY)) {
+      const { drained } = core.status;
+      const isApplied = drained !== undefined && drained.index <= core.status.appliedIndex;
       return isApplied ? Math.max(drained.atMs, store.clockMs) : store.clockMs;
     }
     for (const proposed of this.#proposed) {

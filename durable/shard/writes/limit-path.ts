@@ -80,7 +80,7 @@ export class LimitPath {
 
   /** Whether this leader has allowances to settle. It needs turns then, so its object does not hibernate. */
   get isBusy(): boolean {
-    return this.#allowances.size > 0 && this.#context.core.role === "leader";
+    return this.#allowances.size > 0 && this.#context.core.status.role === "leader";
   }
 
   /** Answers a request from memory, or through the log. */
@@ -203,11 +203,11 @@ export class LimitPath {
     if (mutation.ahead === undefined || result.status !== "applied") return;
     const hasTaken = result.outcome.kind === "limited" && result.outcome.isAllowed;
     // Race: in a later term, the row may be that of another leader's entry, which was applied in the same turn.
-    if (!hasTaken || result.term !== core.term || row === undefined || !hasAllowance(row)) return;
+    if (!hasTaken || result.term !== core.status.term || row === undefined || !hasAllowance(row)) return;
     const openedMs = ports.timers.now();
     this.#allowances.set(key, { mutation, version: row.version, openedMs, spent: [] });
     // The turn sets the driver's timer, if the group sleeps.
-    if (core.asleep) driver.backgroundTurn();
+    if (core.status.quiescent) driver.backgroundTurn();
   }
 
   #demandOf(key: string): Demand {

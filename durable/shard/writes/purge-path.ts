@@ -57,7 +57,7 @@ export class PurgePath {
     }
     const outcomes: Outcome[] = [];
     for (const result of await Promise.all(this.#writes.submit(mutations, deadlineMs))) {
-      if (result.status === "unknown") return { status: "unknown", reason: result.reason, term: core.term };
+      if (result.status === "unknown") return { status: "unknown", reason: result.reason, term: core.status.term };
       if (result.status === "not_applied") return this.#context.notApplied(result.reason);
       if (result.status === "moved") throw new Error("halo: a purge has no slot that could move");
       outcomes.push(result.outcome);

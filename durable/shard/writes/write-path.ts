@@ -189,7 +189,7 @@ export class WritePath {
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before
     // the first of them is in the queue.
-    return this.#context.core.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
+    return this.#context.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
   }
 
   async #park(bytes: number, deadlineMs: number): Promise<Refusal | undefined> {
@@ -212,7 +212,12 @@ export class WritePath {
         return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
-        return { status: "unknown", reason: result.reason, term: core.term, leader: replicaOf(core.leader) };
+        return {
+          status: "unknown",
+          reason: result.reason,
+          term: core.status.term,
+          leader: replicaOf(core.status.leader),
+        };
       case "not_applied":
         return this.#context.notApplied(result.reason);
       case "moved":
@@ -257,7 +262,7 @@ export class WritePath {
   }
 
   leadershipWon(): void {
-    this.#queue.settleCutOff(this.#context.core.log.lastIndex);
+    this.#queue.settleCutOff(this.#context.core.status.lastIndex);
   }
 
   leadershipLost(): void {
@@ -302,11 +307,11 @@ export class WritePath {
   mayChange(slot: number): boolean {
     const { core, locks } = this.#context;
     if (!locks.isIdle || locks.waiting > 0) return true;
-    for (let index = core.appliedIndex + 1; index <= core.log.lastIndex; index++) {
+    for (let index = core.status.appliedIndex + 1; index <= core.status.lastIndex; index++) {
       const own = this.#proposed.get(index);
       // Another leader proposed this entry, or it is not a batch. Its mutations are not known here, so it may change
       // the slot.
-      if (own?.term !== core.term) return true;
+      if (own?.term !== core.status.term) return true;
       if (own.batch.mutations.some((mutation) => concerns(mutation, slot))) return true;
     }
     return this.#queue.hasWaiting((mutation) => concerns(mutation, slot));
@@ -315,7 +320,7 @@ export class WritePath {
   /** Called at the end of a turn. Proposes the queued writes that may leave. */
   proposeBatches(nowMs: number): void {
     const { core, counters, driver, store } = this.#context;
-    while (this.#queue.waiting > 0 && core.canPropose) {
+    while (this.#queue.waiting > 0 && core.status.canPropose) {
       if (!this.#timing.mayPropose(nowMs)) return;
       const writes = this.#queue.takeBatch();
       const batch: Batch = {
@@ -344,7 +349,7 @@ export class WritePath {
     { step }: SubmitOptions = {},
   ): readonly Promise<WriteResult>[] {
     const { core, driver, ports } = this.#context;
-    if (core.role !== "leader") {
+    if (core.status.role !== "leader") {
       const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
       return mutations.map(() => Promise.resolve(lost));
     }

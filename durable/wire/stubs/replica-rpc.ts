@@ -2,7 +2,7 @@
 // the object's name, because an object of a local cluster cannot read its own.
 
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
-import type { Message } from "../../raft/message.ts";
+import type { PeerMessage } from "../../shard/peer-message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../../shard/ports.ts";
 import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
@@ -48,7 +48,7 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   /** Pauses background work for `forMs`, also across restarts. 0 ends the pause. */
   pauseBackground(name: string, forMs: number): Promise<void>;
   /** Delivers a message of another replica and returns the replies. `epoch`: epoch of the sender's topology. */
-  receive(name: string, message: Message, epoch: number, trace?: string): Promise<readonly Message[]>;
+  receive(name: string, message: PeerMessage, epoch: number, trace?: string): Promise<readonly PeerMessage[]>;
   receiveSnapshotPart(name: string, part: SnapshotPart): Promise<SnapshotPartReply>;
   /**
    * Whether this replica reaches `member`, another member of its group. A caller that does not reach `member` asks this

@@ -2,7 +2,7 @@
 // that says "durable here" has it on its disk and is not superseded; and at the end every acknowledged write is in the log.
 
 import type { Membership } from "../../../durable/raft/membership/membership.ts";
-import type { Message } from "../../../durable/raft/message.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
@@ -31,12 +31,14 @@ export class AcknowledgedWritesChecker {
       holders.filter(({ member }) => voters.includes(member)).length >= quorumSize(voters.length);
     // Committed by a majority of the membership that was in force then, or of a later one: an entry is committed with those
     // behind it, and changes of the members may be among them.
-    const { log } = by.core;
-    for (let at = index; at <= log.lastIndex; at++) if (isMajority(by.core.membershipAt(at))) return;
+    for (let at = index; at <= by.core.status.lastIndex; at++) {
+      const meta = by.core.metaAt(Math.max(at, by.core.status.firstIndex - 1));
+      if (meta !== undefined && isMajority(meta.membership)) return;
+    }
     this.#report(`${by.label} acknowledged ${index} of term ${term}, durable only on ${names(holders)}`);
   }
 
-  messageLeft(by: Instance, message: Message): void {
+  messageLeft(by: Instance, message: PeerMessage): void {
     if (message.kind !== "append_reply" || !message.success) return;
     if (by.isZombie) this.#report(`the superseded ${by.label} acknowledged an append up to ${message.index}`);
     const { lastIndex } = by.host.disk;

@@ -86,17 +86,16 @@ const MEMBERS = { voters: ["0", "1", "2"], learners: [] };
 function instance({ name = "a", term = 1, isZombie = false, disk: content = disk(), ...sketch }: Sketch): Instance {
   const { leaseUntilMs, commitIndex = 0 } = sketch;
   const core = {
-    term,
-    nowMs: 0,
-    commitIndex,
-    appliedIndex: content.lastIndex,
-    leaderState: {},
-    membership: MEMBERS,
-    membershipAt: () => MEMBERS,
-    log: { lastIndex: content.lastIndex },
-    get leaseHeld(): boolean {
-      return leaseUntilMs !== undefined && core.nowMs < leaseUntilMs;
+    status: {
+      term,
+      commitIndex,
+      appliedIndex: content.lastIndex,
+      firstIndex: 1,
+      lastIndex: content.lastIndex,
+      membership: MEMBERS,
     },
+    metaAt: () => ({ membership: MEMBERS }),
+    leaderStatus: (nowMs: number) => ({ leaseHeld: leaseUntilMs !== undefined && nowMs < leaseUntilMs }),
   };
   return {
     label: name,
@@ -149,8 +148,8 @@ describe("one leader per term", () => {
   const leaders = (first: Instance, second: Instance) =>
     reportsOf((report) => {
       const checker = new ElectionSafetyChecker(report);
-      checker.leads(first, first.core.term);
-      checker.leads(second, second.core.term);
+      checker.leads(first, first.core.status.term);
+      checker.leads(second, second.core.status.term);
     });
   const votes = (by: Sketch, ...messages: readonly Message[]) =>
     reportsOf((report) => {

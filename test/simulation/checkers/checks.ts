@@ -3,8 +3,8 @@
 import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
 import type { LogEntry } from "../../../durable/raft/log/entry.ts";
 import { decodeMembership, isMember } from "../../../durable/raft/membership/membership.ts";
-import type { Message } from "../../../durable/raft/message.ts";
 import { placedIn } from "../../../durable/shard/ownership.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { GetOperation, KeyMutation } from "../../../durable/store/command.ts";
 import type { SlotTable } from "../../../durable/store/slots/slots.ts";
 import type { Provenance, ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../../durable/wire/protocol.ts";
@@ -114,7 +114,7 @@ export class Checks {
     this.#onceCertain(instance, this.#logs.appended(instance, entries));
   }
 
-  messageLeft(by: Instance, message: Message): void {
+  messageLeft(by: Instance, message: PeerMessage): void {
     const { appendBytesMax = DEFAULT_LIMITS.appendBytesMax } = this.#world.config.limits;
     checkMessageSize(message, appendBytesMax, this.reportOf("sizes"));
     this.#elections.messageLeft(by, message);
@@ -128,14 +128,15 @@ export class Checks {
       this.#world.coverage.count("vote refused for a lease");
     }
     if (message.kind === "append") this.#appendLeaves(by);
-    if (message.kind === "news") this.#newsLeave(by, message.entries);
+    if (message.kind === "ship_append" && message.watermark !== undefined) this.#shipped(by, message.entries);
   }
 
-  /** Race: a superseded leader learns of a commit, sends the news, and finds its storage gone as it applies the entry. */
-  #newsLeave({ core, host }: Instance, entries: readonly LogEntry[]): void {
+  /** Race: a superseded leader learns of a commit, ships the entry, and finds its storage gone as it applies the entry. */
+  #shipped({ core, host }: Instance, entries: readonly LogEntry[]): void {
     const truth = this.truthOf(host.options.shard);
     for (const entry of entries) {
-      if (entry.index === truth.lastIndex + 1 && entry.index <= core.commitIndex) truth.append(entry, core.term);
+      if (entry.index === truth.lastIndex + 1 && entry.index <= core.status.commitIndex)
+        truth.append(entry, core.status.term);
     }
   }
 
@@ -143,10 +144,10 @@ export class Checks {
   #appendLeaves(by: Instance): void {
     const { core, host } = by;
     this.#expiry.leads(host.options.shard, host);
-    if (core.role !== "leader") return;
-    if (core.term !== by.toldTerm) this.#world.onFirstAppend(by);
-    by.toldTerm = core.term;
-    const { length } = core.membership.voters;
+    if (core.status.role !== "leader") return;
+    if (core.status.term !== by.toldTerm) this.#world.onFirstAppend(by);
+    by.toldTerm = core.status.term;
+    const { length } = core.status.membership.voters;
     if (length < by.seenVoters) this.#world.onVoterRemoved(by);
     by.seenVoters = length;
   }
@@ -158,34 +159,45 @@ export class Checks {
     const truth = this.truthOf(shard);
     const hasGrown = this.#noteApplied(instance, truth);
     if (hasGrown) this.#checkSlots();
-    const hasChanged = core.role !== instance.seenRole || core.term !== instance.seenTerm;
-    if (core.term < instance.seenTerm) {
-      this.report("one leader per term", `${instance.label} went back from term ${instance.seenTerm} to ${core.term}`);
+    const hasChanged = core.status.role !== instance.seenRole || core.status.term !== instance.seenTerm;
+    if (core.status.term < instance.seenTerm) {
+      this.report(
+        "one leader per term",
+        `${instance.label} went back from term ${instance.seenTerm} to ${core.status.term}`,
+      );
     }
     const wasLeader = instance.seenRole === "leader";
-    if (wasLeader && core.role !== "leader" && core.term === instance.seenTerm) {
+    if (wasLeader && core.status.role !== "leader" && core.status.term === instance.seenTerm) {
       this.#world.coverage.count("leadership given up without a newer term");
     }
-    instance.seenRole = core.role;
-    instance.seenTerm = core.term;
+    instance.seenRole = core.status.role;
+    instance.seenTerm = core.status.term;
     this.#noteSleep(instance);
-    instance.seenVoters = core.membership.voters.length;
-    if (hasChanged) this.#world.note(instance.label, core.role, core.term, core.commitIndex, core.log.lastIndex);
-    if (hasChanged && core.role === "leader") {
-      this.#world.coverage.count(core.isTransferElection ? "election won by transfer" : "election won");
-      this.#onceCertain(instance, () => this.#elections.leads(instance, core.term));
-      this.distance.leads(instance, core.isTransferElection);
+    instance.seenVoters = core.status.membership.voters.length;
+    if (hasChanged)
+      this.#world.note(
+        instance.label,
+        core.status.role,
+        core.status.term,
+        core.status.commitIndex,
+        core.status.lastIndex,
+      );
+    if (hasChanged && core.status.role === "leader") {
+      const isTransfer = core.status.tenure?.isTransfer === true;
+      this.#world.coverage.count(isTransfer ? "election won by transfer" : "election won");
+      this.#onceCertain(instance, () => this.#elections.leads(instance, core.status.term));
+      this.distance.leads(instance, isTransfer);
       this.#completeness.leads(instance, truth);
       // Also one that knows none of its peers, to whom no append ever leaves: it reads by its own clock.
       this.#expiry.leads(shard, instance.host);
-      if (core.asleep) this.#world.coverage.count("leader elected in its sleep");
+      if (core.status.quiescent) this.#world.coverage.count("leader elected in its sleep");
       this.#world.onLeader(instance);
     }
-    if (hasGrown || core.role === "leader") {
+    if (hasGrown || core.status.role === "leader") {
       const leaders: Instance[] = [];
       for (const { zombies, current } of this.#world.hostsOf(shard)) {
-        for (const zombie of zombies) if (zombie.core.role === "leader") leaders.push(zombie);
-        if (current?.core.role === "leader") leaders.push(current);
+        for (const zombie of zombies) if (zombie.core.status.role === "leader") leaders.push(zombie);
+        if (current?.core.status.role === "leader") leaders.push(current);
       }
       if (hasGrown) this.#completeness.committed(leaders, truth);
       // Nobody else has a lease.
@@ -194,7 +206,7 @@ export class Checks {
   }
 
   #noteSleep(instance: Instance): void {
-    const { asleep, role } = instance.core;
+    const { quiescent: asleep, role } = instance.core.status;
     const wasAsleep = instance.seenAsleep;
     if (asleep === wasAsleep) return;
     instance.seenAsleep = asleep;
@@ -232,7 +244,7 @@ export class Checks {
    * heard of it, and its next instance may do the same again in the same term. With other voters, messages have left before.
    */
   #onceCertain(instance: Instance, prove: () => void): void {
-    const { voters } = instance.core.membership;
+    const { voters } = instance.core.status.membership;
     const isAlone = voters.length === 1 && voters[0] === instance.host.member;
     if (isAlone) instance.unproven.push({ unit: instance.writtenUnits, prove });
     else prove();
@@ -290,7 +302,7 @@ export class Checks {
   }
 
   #noteApplied(instance: Instance, truth: GroundTruth): boolean {
-    if (instance.core.appliedIndex === instance.seenApplied) return false;
+    if (instance.core.status.appliedIndex === instance.seenApplied) return false;
     this.#states.applied(instance, truth);
     return true;
   }
@@ -317,7 +329,7 @@ export class Checks {
     this.#noteApplied(by, truth);
     if (!this.#world.config.reshards) this.#ownership.answered(request.slot, shard, topology);
     // A read may have waited for this very election.
-    if (by.core.role === "leader") this.#expiry.leads(shard, by.host);
+    if (by.core.status.role === "leader") this.#expiry.leads(shard, by.host);
     this.#expiry.clockShown(shard, reply.clockMs, loop.nowMs, by.label);
     if (!("mutation" in request)) return;
     // A right to load a value is in no log, so a leader may release it before it has applied any entry.

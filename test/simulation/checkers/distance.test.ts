@@ -9,7 +9,7 @@ import { DistanceChecker } from "./distance.ts";
 const LATER_MS = 10_000;
 
 function instance(label: string, isAlive: boolean): Instance {
-  return { label, isAlive, host: { options: { shard: 0 } }, core: { term: 2 } } as unknown as Instance;
+  return { label, isAlive, host: { options: { shard: 0 } }, core: { status: { term: 2 } } } as unknown as Instance;
 }
 
 /** What is reported in a world of this kind. `run` may set the time. */

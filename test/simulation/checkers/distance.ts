@@ -63,7 +63,7 @@ export class DistanceChecker {
     const before = this.#led.get(shard);
     this.#led.set(shard, { leader: instance, sinceMs: this.#world.loop.nowMs, isWanted: true });
     if (!this.#isOn || before === undefined || isAsked) return;
-    const what = `${instance.label} was elected for term ${instance.core.term}`;
+    const what = `${instance.label} was elected for term ${instance.core.status.term}`;
     if (before.leader.isAlive) this.#report(`${what} although ${before.leader.label} lives and answers`);
     else if (!before.isWanted) this.#report(`${what} in a sleeping group of which no client needs a leader`);
   }

@@ -1,7 +1,7 @@
 // Raft's election safety: at most one leader in a term, and what it rests on: a replica grants one vote in a term, restarts
 // included, and only the live instance of a replica grants any.
 
-import type { Message } from "../../../durable/raft/message.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { Instance } from "../instance.ts";
 import type { Report } from "./report.ts";
 
@@ -25,7 +25,7 @@ export class ElectionSafetyChecker {
   }
 
   /** A message has left its machine: from here on it counts. */
-  messageLeft(by: Instance, message: Message): void {
+  messageLeft(by: Instance, message: PeerMessage): void {
     if (message.kind === "vote") this.#voted(by, message.term, message.from);
     if (message.kind === "vote_reply" && message.granted) {
       if (by.isZombie) this.#report(`the superseded ${by.label} voted for ${message.to} in term ${message.term}`);

@@ -8,7 +8,6 @@ import type { CheckpointReader } from "../../../durable/store/entry.ts";
 import type { SlotTable } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { applyUnseen } from "../core-probe.ts";
 import { textOf } from "../values.ts";
 import { LogModel } from "./log-model.ts";
 import type { Report } from "./report.ts";
@@ -125,7 +124,7 @@ export class GroundTruth {
     if (entry.kind === "batch") {
       const { mutations, stampMs } = decodeBatch(entry.data);
       latestStampMs = Math.max(latestStampMs, stampMs);
-      const outcomes = applyUnseen(this.#store, { mutations, stampMs });
+      const outcomes = this.#store.apply({ mutations, stampMs });
       this.model.append(entry.index, { mutations, stampMs }, outcomes);
       for (const mutation of mutations) if (mutation.kind === "move") this.#noteSpan(entry.index, mutation.slot);
       for (const [position, mutation] of mutations.entries()) this.#note(entry.index, mutation, outcomes[position]);

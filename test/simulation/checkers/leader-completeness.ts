@@ -18,7 +18,7 @@ export class LeaderCompletenessChecker {
 
   /** By log matching, holding the last one means holding those before it. */
   leads(instance: Instance, truth: GroundTruth): void {
-    const { term } = instance.core;
+    const { term } = instance.core.status;
     const committed = truth.entries.findLast(({ committedByTerm }) => committedByTerm <= term);
     if (committed === undefined) return;
     const { entry } = committed;

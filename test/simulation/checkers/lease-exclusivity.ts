@@ -21,23 +21,19 @@ export class LeaseExclusivityChecker {
       if (!holdsLease(instance, nowMs)) continue;
       const { core, label } = instance;
       if (other !== undefined) {
-        this.#report(`${other.label} (term ${other.core.term}) and ${label} (term ${core.term}) hold a lease`);
+        this.#report(
+          `${other.label} (term ${other.core.status.term}) and ${label} (term ${core.status.term}) hold a lease`,
+        );
       }
       other = instance;
-      if (newest === undefined || newest.term <= core.term || newest.index <= core.commitIndex) continue;
+      if (newest === undefined || newest.term <= core.status.term || newest.index <= core.status.commitIndex) continue;
       this.#report(
-        `${label} holds a lease of term ${core.term} at ${core.commitIndex} while ${newest.index} of term ${newest.term} is committed`,
+        `${label} holds a lease of term ${core.status.term} at ${core.status.commitIndex} while ${newest.index} of term ${newest.term} is committed`,
       );
     }
   }
 }
 
-/** Asks the core what it would say at this moment, without leaving a trace in it. */
 function holdsLease({ core, host }: Instance, nowMs: number): boolean {
-  if (core.leaderState === undefined) return false;
-  const { nowMs: knownMs } = core;
-  core.nowMs = Math.max(knownMs, host.clock.at(nowMs));
-  const isHeld = core.leaseHeld;
-  core.nowMs = knownMs;
-  return isHeld;
+  return core.leaderStatus(host.clock.at(nowMs))?.leaseHeld === true;
 }

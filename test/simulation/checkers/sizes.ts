@@ -2,7 +2,7 @@
 // replica that has to store it fails at each start.
 
 import { entryBytes, type LogEntry } from "../../../durable/raft/log/entry.ts";
-import type { Message } from "../../../durable/raft/message.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { QueueLimits } from "../../../durable/shard/writes/write-queue.ts";
 import { decodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
@@ -29,7 +29,7 @@ export function checkEntrySize(entry: LogEntry, limits: QueueLimits, report: Rep
   if (bytes > batchBytesMax) report(`entry ${entry.index} has ${bytes} bytes, expected at most ${batchBytesMax}`);
 }
 
-export function checkMessageSize(message: Message, appendBytesMax: number, report: Report): void {
+export function checkMessageSize(message: PeerMessage, appendBytesMax: number, report: Report): void {
   if (message.kind !== "append" || message.entries.length <= 1) return;
   const bytes = message.entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
   if (bytes > appendBytesMax) report(`an append has ${bytes} bytes of entries, expected at most ${appendBytesMax}`);

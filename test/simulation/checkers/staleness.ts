@@ -1,7 +1,7 @@
 // A bounded read is never staler than asked: it sees every write that was acknowledged longer ago than the bound. Every
 // read of a read replica has a bound.
 
-import { OBSERVED_AGE_MS_MAX } from "../../../durable/shard/read-replicas/observed-reads.ts";
+import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/read-replicas/replica-reads.ts";
 import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
 import type { ReadOperation } from "../history.ts";
@@ -20,7 +20,7 @@ export class StalenessChecker {
 
   read({ key, level, boundMs: askedMs, invokedMs, seen, clockMs, from }: ReadOperation, truth: GroundTruth): void {
     // No answer of a read replica is older than that, whatever the level.
-    const ofReaderMs = isReadReplica(from?.replica ?? 0) ? OBSERVED_AGE_MS_MAX : undefined;
+    const ofReaderMs = isReadReplica(from?.replica ?? 0) ? READ_REPLICA_AGE_MS_MAX : undefined;
     const boundMs = level === "bounded" ? askedMs : ofReaderMs;
     if (boundMs === undefined) return;
     // The replica measures the bound by its own clock.

@@ -17,10 +17,10 @@ export class StateMachineChecker {
     this.#report = report;
   }
 
-  /** The instance has applied up to `core.appliedIndex` since it was looked at last. */
+  /** The instance has applied up to `core.status.appliedIndex` since it was looked at last. */
   applied(instance: Instance, truth: GroundTruth): void {
     const { core, storage } = instance;
-    const appliedIndex = core.appliedIndex;
+    const appliedIndex = core.status.appliedIndex;
     if (appliedIndex < instance.seenApplied) this.#report(`${instance.label} went back to ${appliedIndex}`);
     for (let index = instance.seenApplied + 1; index <= appliedIndex; index++) {
       // One event may have several turns, so an entry can be applied and compacted before this check runs.
@@ -54,7 +54,7 @@ export class StateMachineChecker {
       }
       if (known !== undefined) continue;
       if (entry === undefined) this.#report(`${instance.label} took over a state at ${index} that nobody has applied`);
-      else truth.append(entry, core.term);
+      else truth.append(entry, core.status.term);
     }
   }
 
@@ -62,7 +62,7 @@ export class StateMachineChecker {
     const { store, core } = instance;
     // After a snapshot the newest store is known again once it has applied a batch.
     if (store === undefined || instance.storage.isGone) return;
-    const known = truth.at(core.appliedIndex);
+    const known = truth.at(core.status.appliedIndex);
     try {
       if (known === undefined || known.stateHash === truth.hashOf(store)) return;
     } catch (error) {
@@ -70,6 +70,6 @@ export class StateMachineChecker {
       if (error instanceof DamagedStorageError) return;
       throw error;
     }
-    this.#report(`${instance.label} has another state than others at ${core.appliedIndex}`);
+    this.#report(`${instance.label} has another state than others at ${core.status.appliedIndex}`);
   }
 }

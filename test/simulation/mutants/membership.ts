@@ -14,7 +14,7 @@ export const MEMBERSHIP: readonly Mutant[] = [
     name: "two-changes-at-once",
     mistake: "a membership change starts before the previous one is committed",
     file: "durable/raft/replica.ts",
-    find: 'if (!this.isMembershipCommitted) return { ok: false, reason: "the previous change is not committed yet" };',
+    find: 'if (!replica.isMembershipCommitted) return { ok: false, reason: "the previous change is not committed yet" };',
     replace: "",
     workload: "members",
   },

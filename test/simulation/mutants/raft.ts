@@ -58,8 +58,8 @@ export const RAFT: readonly Mutant[] = [
     name: "counts-what-was-sent",
     mistake: "the response to one append acknowledges every entry sent so far",
     file: "durable/raft/leader.ts",
-    find: "if (progress.maybeUpdate(message.index)) maybeCommit(replica);",
-    replace: "if (progress.maybeUpdate(Math.max(message.index, progress.next - 1))) maybeCommit(replica);",
+    find: "if (progress.maybeUpdate(message.index)) maybeCommit(replica, leader);",
+    replace: "if (progress.maybeUpdate(Math.max(message.index, progress.next - 1))) maybeCommit(replica, leader);",
   },
   {
     name: "delayed-append-truncates",
@@ -86,9 +86,9 @@ export const RAFT: readonly Mutant[] = [
     name: "acknowledges-before-persisting",
     mistake: "a follower acknowledges entries before it persists them",
     file: "durable/shard/driver.ts",
-    find: "if (ready.entries.length > 0) this.#storage.appendLog(ready.entries, this.core.commitIndex);",
+    find: "if (ready.entries.length > 0) this.#storage.appendLog(ready.entries, this.core.status.commitIndex);",
     replace:
-      "if (ready.entries.length > 0) queueMicrotask(() => this.#storage.appendLog(ready.entries, this.core.commitIndex));",
+      "if (ready.entries.length > 0) queueMicrotask(() => this.#storage.appendLog(ready.entries, this.core.status.commitIndex));",
   },
   {
     name: "zombie-acknowledges",
@@ -109,8 +109,8 @@ export const RAFT: readonly Mutant[] = [
     name: "snapshot-of-two-states",
     mistake: "a snapshot stream continues after a checkpoint has changed the tables",
     file: "durable/shard/maintenance/checkpoints.ts",
-    find: 'core.term === term && core.role === "leader" && storage.checkpointIndex === index;',
-    replace: 'core.term === term && core.role === "leader";',
+    find: 'core.status.term === term && core.status.role === "leader" && storage.checkpointIndex === index;',
+    replace: 'core.status.term === term && core.status.role === "leader";',
     workload: "snapshots",
   },
   {
@@ -118,7 +118,7 @@ export const RAFT: readonly Mutant[] = [
     mistake: "a restarted leader campaigns in the term that it led before",
     file: "durable/raft/transitions.ts",
     find: "replica.raiseTerm(replica.term + 1);",
-    replace: "if (!replica.isQuietElection) replica.raiseTerm(replica.term + 1);",
+    replace: 'if (kind !== "quiescent") replica.raiseTerm(replica.term + 1);',
     workload: "quiet",
   },
   {
@@ -127,7 +127,7 @@ export const RAFT: readonly Mutant[] = [
     file: "durable/raft/leader.ts",
     find: "const index = quorumValue(replica.membership.voters, (id) =>\n    id === replica.id ? replica.log.stableIndex",
     replace:
-      "const index = quorumValue(replica.membership.voters, (id) =>\n    id === replica.id || replica.asleep ? replica.log.stableIndex",
+      "const index = quorumValue(replica.membership.voters, (id) =>\n    id === replica.id || replica.quiescent ? replica.log.stableIndex",
     workload: "quiet",
   },
 ];

@@ -6,7 +6,7 @@ export const READ_REPLICAS: readonly Mutant[] = [
   {
     name: "read-replica-ignores-bookmark",
     mistake: "a read replica serves a session read without waiting for its bookmark",
-    file: "durable/shard/read-replicas/observed-reads.ts",
+    file: "durable/shard/read-replicas/replica-reads.ts",
     find: 'const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;',
     replace: "const index = 0;",
     workload: "readers",
@@ -14,17 +14,17 @@ export const READ_REPLICAS: readonly Mutant[] = [
   {
     name: "ships-uncommitted-entries",
     mistake: "a read replica receives uncommitted entries as committed",
-    file: "durable/raft/read-replicas/observers.ts",
-    find: "const { log, commitIndex, config } = replica;",
-    replace: "const { log, config } = replica;\n  const commitIndex = log.lastIndex;",
+    file: "durable/shard/log-shipping/shipper.ts",
+    find: "this.#core.entries(from, commitIndex, ",
+    replace: "this.#core.entries(from, this.#core.status.lastIndex, ",
     workload: "readers",
   },
   {
     name: "fresh-with-entries-missing",
     mistake: "a read replica counts as fresh after receiving only some of the committed entries",
-    file: "durable/raft/read-replicas/observing.ts",
-    find: "message.instance === replica.instance && replica.commitIndex >= message.commit",
-    replace: "message.instance === replica.instance",
+    file: "durable/shard/log-shipping/receiver.ts",
+    find: "const isComplete = lastIndex >= commit;",
+    replace: "const isComplete = true;",
     workload: "readers",
   },
   {
@@ -38,7 +38,7 @@ export const READ_REPLICAS: readonly Mutant[] = [
   {
     name: "new-leader-ignores-read-leases",
     mistake: "a new leader exposes writes before its predecessor's read leases have expired",
-    file: "durable/raft/read-replicas/read-leases.ts",
+    file: "durable/shard/log-shipping/read-leases.ts",
     find: "mayBeOut ? nowMs + SETTLED_AFTER_MS : Number.NEGATIVE_INFINITY",
     replace: "Number.NEGATIVE_INFINITY",
     workload: "readers",

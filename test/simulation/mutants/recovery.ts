@@ -63,8 +63,8 @@ export const RECOVERY: readonly Mutant[] = [
     name: "standby-acknowledges-from-memory",
     mistake: "the standby acknowledges entries that it has not persisted",
     file: "durable/shard/shard-replica.ts",
-    find: 'if (message.kind === "keep") this.#checkpoints.keep(message.entries);',
-    replace: "",
+    find: "this.#checkpoints.storeShipped(message.entries);",
+    replace: "{}",
     workload: "lost_home",
   },
   {
@@ -78,9 +78,10 @@ export const RECOVERY: readonly Mutant[] = [
   {
     name: "standby-claims-what-it-lacks",
     mistake: "a standby with a gap in its log acknowledges the entries after the gap",
-    file: "durable/raft/read-replicas/standby.ts",
-    find: 'kind: "kept", to: message.from, term: replica.term, index: log.lastIndex',
-    replace: 'kind: "kept", to: message.from, term: replica.term, index: message.prevIndex + message.entries.length',
+    file: "durable/shard/log-shipping/receiver.ts",
+    find: "ack, isRead, ...this.#report(nowMs)",
+    replace:
+      "ack, isRead, ...this.#report(nowMs), ...(ack === 'durable' ? { index: message.prevIndex + message.entries.length } : {})",
     workload: "lost_home",
   },
 ];

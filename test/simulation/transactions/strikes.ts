@@ -43,7 +43,7 @@ export class Strikes {
     let calmUntilMs = 0;
     rpc.onStep = (caller, to, label) => {
       // Strikes cause retries. If these drew further strikes, hardly a transaction would reach its later steps.
-      if (loop.nowMs < calmUntilMs || to.current?.core.role !== "leader") return;
+      if (loop.nowMs < calmUntilMs || to.current?.core.status.role !== "leader") return;
       const from = label.startsWith("transaction ")
         ? this.#edges.find(({ name }) => name === caller.name)
         : hosts.find(({ name, options }) => name === caller.name && options.shard !== to.options.shard);

@@ -3,9 +3,9 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
-import type { Message } from "../../../durable/raft/message.ts";
 import { Replica } from "../../../durable/raft/replica.ts";
 import { Driver, type DriverHooks } from "../../../durable/shard/driver.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import { DEFAULT_TIMING } from "../../../settings/timing.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 import { MemoryDisk } from "../../support/memory-disk.ts";
@@ -14,18 +14,20 @@ interface Rig {
   readonly clock: ManualClock;
   readonly disk: MemoryDisk;
   readonly driver: Driver;
-  readonly sent: Message[];
+  readonly sent: PeerMessage[];
   readonly failures: unknown[];
   hooks: Partial<DriverHooks>;
 }
 
-function rig(answer: (message: Message) => Promise<readonly Message[]> = () => new Promise(() => undefined)): Rig {
+function rig(
+  answer: (message: PeerMessage) => Promise<readonly PeerMessage[]> = () => new Promise(() => undefined),
+): Rig {
   const clock = new ManualClock();
   const disk = new MemoryDisk({ voters: ["a", "b", "c"], learners: [] });
   const storage = disk.open();
   const config = { ...DEFAULT_TIMING, ...DEFAULT_LIMITS, roundTripMsMax: 0, id: "a", random: () => 0.5 };
   const core = new Replica(config, storage, 0, clock.nowMs);
-  const sent: Message[] = [];
+  const sent: PeerMessage[] = [];
   const failures: unknown[] = [];
   const made: { hooks: Partial<DriverHooks> } = { hooks: {} };
   const driver = new Driver(
@@ -44,6 +46,8 @@ function rig(answer: (message: Message) => Promise<readonly Message[]> = () => n
       apply: (entry) => made.hooks.apply?.(entry),
       readConfirmed: (id, index) => made.hooks.readConfirmed?.(id, index),
       snapshotNeeded: (id) => made.hooks.snapshotNeeded?.(id),
+      outgoing: (message) => message,
+      incoming: () => {},
       turnEnded: () => made.hooks.turnEnded?.(),
       isBusy: () => made.hooks.isBusy?.() ?? false,
       fatal: (error) => failures.push(error),
@@ -52,7 +56,7 @@ function rig(answer: (message: Message) => Promise<readonly Message[]> = () => n
   return Object.assign(made, { clock, disk, driver, sent, failures });
 }
 
-const HEARTBEAT: Message = {
+const HEARTBEAT: PeerMessage = {
   v: 1,
   kind: "append",
   from: "b",
@@ -137,7 +141,7 @@ describe("the order of writes and messages", () => {
       ]);
     });
     await electionOn(made);
-    expect(made.driver.core.role).toBe("leader");
+    expect(made.driver.core.status.role).toBe("leader");
     expect(atSend).toEqual([
       "pre_vote to b: voted nobody, log 0",
       "pre_vote to c: voted nobody, log 0",
@@ -178,7 +182,7 @@ describe("messages", () => {
       driver.core.tick(nowMs);
     });
     await clock.pass(0);
-    expect(driver.core.role).toBe("candidate");
+    expect(driver.core.status.role).toBe("candidate");
   });
 });
 
@@ -191,7 +195,7 @@ describe("the timer", () => {
     expect(clock.pending).toBe(0);
     for (let at = 0; at < 10; at++) driver.turn((nowMs) => driver.core.suspect(HEARTBEAT.from, nowMs));
     expect(clock.pending).toBe(1);
-    driver.receive({ ...HEARTBEAT, sequence: 99, quiesce: true, echoInstance: driver.core.instance });
+    driver.receive({ ...HEARTBEAT, sequence: 99, quiesce: true, echoInstance: driver.core.status.instance });
     expect(clock.pending).toBe(0);
   });
 

@@ -10,12 +10,12 @@ import { OneShard, prefix, purge, put, releaseFill, SLOT, START_MS, tag } from "
 const UNTIL_MS = START_MS + 100;
 
 let shard: OneShard;
-let core: { term: number };
+let core: { status: { term: number } };
 let rights: FillLeases;
 
 beforeEach(() => {
   shard = new OneShard();
-  core = { term: 1 };
+  core = { status: { term: 1 } };
   rights = new FillLeases({ core, store: shard.store });
 });
 
@@ -74,7 +74,7 @@ describe("a loaded value", () => {
 
   test("under the right of an earlier leader is left to the log, unless another caller has the right by now", () => {
     const token = tokenOf("a", { tags: ["t"] });
-    core.term += 1;
+    core.status.term += 1;
     expect(rights.find("a", START_MS)).toBeUndefined();
     expect(load(token)).toEqual({ mutation: put("a", "new", { fillToken: token, replacedTags: undefined }) });
     tokenOf("a");
@@ -104,7 +104,7 @@ describe("capacity", () => {
 
   test("is left for other callers, even with the longest keys", () => {
     for (const pad of [1, 1_000]) {
-      core.term += 1;
+      core.status.term += 1;
       const ask = (name: string, owner?: string) => grant(name.padStart(pad, "k"), { owner }) !== undefined;
       let held = 0;
       while (ask(`a${held}`, "token:a")) held += 1;

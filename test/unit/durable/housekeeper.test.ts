@@ -99,7 +99,7 @@ describe("expired rows", () => {
     const access = { kind: "touch", slot: slotOf("k"), key: "k", isAccess: true } as const;
     const stampMs = keeping.nowMs + TTL_MS - 1;
     // A client's write is proposed and not applied yet.
-    keeping.core.log.lastIndex += 1;
+    keeping.core.status.lastIndex += 1;
     keeping.nowMs += 2 * TTL_MS;
     keeping.turn();
     expect(keeping.proposed).toEqual([]);
@@ -126,7 +126,7 @@ describe("expired rows", () => {
     expect(reclaimedKeys(keeping)).toEqual(["k"]);
     // Another leader has cut the removal off the log.
     keeping.log.length = 0;
-    keeping.core.log.lastIndex = keeping.core.appliedIndex;
+    keeping.core.status.lastIndex = keeping.core.status.appliedIndex;
     keeping.housekeeper.leadershipChanged();
     keeping.settle();
     expect(keeping.has("k")).toBe(false);
@@ -149,12 +149,20 @@ describe("expired rows", () => {
     const keeping = new Housekeeping();
     keeping.apply(put("k", { ttlMs: 1 }));
     keeping.nowMs += 1;
-    for (const state of [{ role: "follower" }, { asleep: true, lastActivityMs: 0 }, { canPropose: false }] as const) {
-      const before = { ...keeping.core };
-      Object.assign(keeping.core, state);
+    for (const state of [
+      { role: "follower" },
+      { quiescent: true, lastActivityMs: 0 },
+      { canPropose: false },
+    ] as const) {
+      const before = { ...keeping.core.status };
+      Object.assign(keeping.core.status, state);
       keeping.turn();
       expect(keeping.proposed).toEqual([]);
-      Object.assign(keeping.core, { role: before.role, asleep: before.asleep, canPropose: before.canPropose });
+      Object.assign(keeping.core.status, {
+        role: before.role,
+        quiescent: before.quiescent,
+        canPropose: before.canPropose,
+      });
     }
     keeping.turn();
     expect(reclaimedKeys(keeping)).toEqual(["k"]);

@@ -30,12 +30,15 @@ export class Housekeeping {
   /** All mutations that it has proposed. */
   readonly proposed: Mutation[] = [];
   readonly core = {
-    term: 1,
-    role: "leader" as "leader" | "follower",
-    asleep: false,
-    canPropose: true,
-    appliedIndex: 0,
-    log: { lastIndex: 0 },
+    status: {
+      term: 1,
+      role: "leader" as "leader" | "follower",
+      quiescent: false,
+      canPropose: true,
+      appliedIndex: 0,
+      lastIndex: 0,
+      lastActivityMs: Number.POSITIVE_INFINITY,
+    },
     activities: 0,
     wake() {},
     propose: (_kind: "batch", data: Uint8Array, _nowMs: number, { isClients }: { readonly isClients: boolean }) => {
@@ -43,8 +46,8 @@ export class Housekeeping {
       this.log.push(batch);
       this.proposed.push(...batch.mutations);
       if (isClients) this.core.activities += 1;
-      this.core.log.lastIndex += 1;
-      return { index: this.core.log.lastIndex, term: 1 };
+      this.core.status.lastIndex += 1;
+      return { index: this.core.status.lastIndex, term: 1 };
     },
   };
   nowMs = START_MS;
@@ -67,8 +70,8 @@ export class Housekeeping {
 
   /** Applies clients' mutations at once. */
   apply(...mutations: Mutation[]): Outcome[] {
-    this.core.log.lastIndex += 1;
-    this.core.appliedIndex = this.core.log.lastIndex;
+    this.core.status.lastIndex += 1;
+    this.core.status.appliedIndex = this.core.status.lastIndex;
     return this.store.apply({ stampMs: this.nowMs, mutations });
   }
 
@@ -94,7 +97,7 @@ export class Housekeeping {
   /** Applies what was proposed. */
   commit(): void {
     for (const batch of this.log.splice(0)) this.store.apply(batch);
-    this.core.appliedIndex = this.core.log.lastIndex;
+    this.core.status.appliedIndex = this.core.status.lastIndex;
   }
 
   /** Runs turns and applies their proposals, until several turns propose nothing. Returns the number of turns. */

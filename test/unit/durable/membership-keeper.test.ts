@@ -21,7 +21,12 @@ class KeptGroup {
     this.leader = group.elect("a");
     this.#listed = { members: listed, since: 0 };
     const { ownership } = this;
-    const parts = { core: this.leader.core, options: { shard: 0, timing: T }, ports: { ownership } };
+    const parts = {
+      core: this.leader.core,
+      driver: this.leader,
+      options: { shard: 0, timing: T },
+      ports: { ownership },
+    };
     this.#keeper = new MembershipKeeper(parts as unknown as ReplicaContext, { closeAll: () => true });
     group.pass(T.heartbeatMs * 2);
   }
@@ -38,7 +43,7 @@ class KeptGroup {
     for (const untilMs = group.nowMs + ms; group.nowMs < untilMs; ) {
       group.pass(TURN_MS);
       leader.act((_, nowMs) => this.#keeper.maybeStep(nowMs));
-      const { voters, learners } = leader.core.membership;
+      const { voters, learners } = leader.core.status.membership;
       const now = voters.join("") + (learners.length === 0 ? "" : `+${learners.join("")}`);
       if (path.at(-1) !== now) path.push(now);
       group.deliver();
@@ -65,7 +70,7 @@ describe("the members become those that are listed", () => {
     kept.pass(T.electionMaxMs);
     kept.list("a", "b", "d", "e");
     expect(kept.pass(TURN_MS * 2)).toEqual(["abc+d", "abc+de"]);
-    expect(kept.leader.core.healthOf("d", 0)).toEqual({ isLive: true, isCaughtUp: true, isConfirmed: true });
+    expect(kept.leader.healthOf("d", 0)).toEqual({ isLive: true, isCaughtUp: true, isConfirmed: true });
     kept.group.cut("d");
     expect(kept.pass(T.electionMaxMs * 2)).toEqual(["abc+de", "abce+d"]);
   });
@@ -77,7 +82,7 @@ describe("the members become those that are listed", () => {
     for (let turns = 0; turns < 40; turns++) {
       kept.leader.propose("x");
       kept.group.deliver();
-      core.compactTo(core.appliedIndex);
+      core.compactTo(core.status.appliedIndex);
       kept.ownership.epoch++;
       path.push(...kept.pass(TURN_MS));
     }
@@ -91,6 +96,6 @@ describe("the members become those that are listed", () => {
     core.transferLeadership = () => true;
     kept.list("b", "c");
     kept.pass(T.quiesceAfterMs * 2);
-    expect(core).toMatchObject({ role: "leader", asleep: false });
+    expect(core.status).toMatchObject({ role: "leader", quiescent: false });
   });
 });

@@ -2,7 +2,6 @@
 // snapshots.
 
 import { describe, expect, test } from "vitest";
-import { becomeFollower } from "../../../durable/raft/transitions.ts";
 import { Leadership } from "../../../durable/shard/leadership/leadership.ts";
 import {
   PART_DEADLINE_MS,
@@ -20,7 +19,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 import { ManualClock, settle } from "../../support/manual-clock.ts";
 import { MemoryDisk } from "../../support/memory-disk.ts";
-import { CoreGroup, T } from "../raft/core-group.ts";
+import { append, CoreGroup, T } from "../raft/core-group.ts";
 
 /** The result if the promise has settled, otherwise `pending`. */
 async function stateOf<R>(promise: Promise<R>): Promise<R | "pending"> {
@@ -91,7 +90,7 @@ describe("leadership", () => {
     expect(leadership.changed()).toBe(false);
     group.elect("a");
     expect([leadership.changed(), leadership.changed()]).toEqual([true, false]);
-    becomeFollower(core, 9, undefined);
+    group.node("a").step(append({ from: "b", to: "a", term: 9 }));
     expect([leadership.changed(), leadership.changed()]).toEqual([true, false]);
   });
 

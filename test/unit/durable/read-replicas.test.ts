@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { OBSERVED_AGE_MS_MAX } from "../../../durable/shard/read-replicas/observed-reads.ts";
 import { EARNING_MS, READS_MIN } from "../../../durable/shard/read-replicas/region-reads.ts";
+import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/read-replicas/replica-reads.ts";
 import type { LogPosition, ReadReply, WriteReply } from "../../../durable/wire/protocol.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
 import { range } from "./housekeeping.ts";
@@ -94,7 +94,7 @@ test("an eventual read is never older than the named limit, and is refused if th
   const all = await scene();
   await read(all, "eventual");
   for (const { member } of all.group.hosts) all.group.network.fault(member, "silent");
-  await all.group.clock.pass(OBSERVED_AGE_MS_MAX - 100);
+  await all.group.clock.pass(READ_REPLICA_AGE_MS_MAX - 100);
   expect(await read(all, "eventual")).toMatchObject({ status: "ok" });
   await all.group.clock.pass(200);
   expect(await read(all, "eventual")).toMatchObject({ status: "not_leader" });
@@ -134,7 +134,7 @@ test("it finds the new leader after a failover", async () => {
   others[0]?.read("key");
   const next = await all.group.newLeader(others);
   await all.group.clock.until(next.put("key", "second"));
-  await all.group.clock.pass(OBSERVED_AGE_MS_MAX);
+  await all.group.clock.pass(READ_REPLICA_AGE_MS_MAX);
   // The dead leader costs the first read its patience.
   await read(all, "eventual");
   expect(textIn(await read(all, "eventual"))).toBe("second");
@@ -159,7 +159,7 @@ test("a write costs a read replica nothing once nobody reads there, and adds no 
   await all.group.clock.pass(10);
   expect(all.reader.replica.status().appliedIndex).toBe(all.leader.replica.status().appliedIndex);
   expect(all.reader.storage.rowsWritten).toBe(rows);
-  await all.group.clock.pass(OBSERVED_AGE_MS_MAX);
+  await all.group.clock.pass(READ_REPLICA_AGE_MS_MAX);
   const calls = await callsDuring(all, () => all.group.clock.until(all.leader.put("key", "third")));
   expect(calls).toBe(0);
 });

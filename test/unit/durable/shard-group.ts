@@ -3,8 +3,8 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { Span } from "../../../common/telemetry/trace-context.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import type { Message } from "../../../durable/raft/message.ts";
 import { Ownership } from "../../../durable/shard/ownership.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/shard/ports.ts";
 import { memberId, type ShardReplicaOptions } from "../../../durable/shard/replica-context.ts";
 import { ShardReplica } from "../../../durable/shard/shard-replica.ts";
@@ -173,12 +173,12 @@ export class Host {
       shards: this.group.shards,
       diverged: (found) => this.group.diverged.push(found),
       wakeUp: (shard) => this.group.woken.push(shard),
-      remindOfStandby: (debt, afterMs) => {
+      scheduleStandbySync: (debt, afterMs) => {
         if (this.#hasReminder) return;
         this.#hasReminder = true;
         clock.after(afterMs, () => {
           this.#hasReminder = false;
-          void this.replica.visitStandby(debt);
+          void this.replica.syncStandby(debt);
         });
       },
     });
@@ -312,7 +312,7 @@ export class ShardGroup {
   }
 }
 
-function kindOf(message: Message): Call["kind"] {
+function kindOf(message: PeerMessage): Call["kind"] {
   if (message.kind === "append") return "append";
   return message.kind === "vote" ? "vote" : "other";
 }

@@ -3,9 +3,13 @@
 
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../../../durable/raft/config.ts";
 import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
-import type { AppendMessage, Message, SnapshotMeta } from "../../../durable/raft/message.ts";
+import { type MemberHealth, memberHealth } from "../../../durable/raft/membership/membership-plan.ts";
+import type { AppendMessage, SnapshotMeta } from "../../../durable/raft/message.ts";
 import type { ReadState, Ready } from "../../../durable/raft/ready.ts";
 import { Replica } from "../../../durable/raft/replica.ts";
+import type { MemberStatus } from "../../../durable/raft/status.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
+import { Replication } from "../../../durable/shard/replication.ts";
 import { encodeSnapshotChunk } from "../../../durable/store/codec/snapshot-codec.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
 import { DEFAULT_TIMING } from "../../../settings/timing.ts";
@@ -17,7 +21,7 @@ const START_MS = 1_000_000;
 
 type Limits = Readonly<Record<keyof typeof DEFAULT_LIMITS | "nearLeaseMs" | "roundTripMsMax", number>>;
 
-export type MessageOf<K extends Message["kind"]> = Extract<Message, { readonly kind: K }>;
+export type MessageOf<K extends PeerMessage["kind"]> = Extract<PeerMessage, { readonly kind: K }>;
 
 export class Node {
   readonly id: string;
@@ -25,6 +29,7 @@ export class Node {
   readonly group: CoreGroup;
   storage: SimStorage;
   core: Replica;
+  replication: Replication;
   /** The core's random number. The election timeout is min + draw × spread. */
   draw = 0.5;
   /** This node's clock minus the group's clock. */
@@ -37,6 +42,8 @@ export class Node {
   readonly applied: LogEntry[] = [];
   readonly reads: ReadState[] = [];
   readonly snapshotsNeeded: string[] = [];
+  /** Whether a member has replied that this node is not in the group. */
+  isDisowned = false;
 
   constructor(group: CoreGroup, id: string, voters: readonly string[], learners: readonly string[]) {
     this.group = group;
@@ -44,16 +51,43 @@ export class Node {
     this.disk = new MemoryDisk({ voters, learners });
     this.storage = this.disk.open();
     this.core = this.#start();
+    this.replication = this.#replicate();
   }
 
   get nowMs(): number {
     return this.group.nowMs + this.clockOffsetMs;
   }
 
+  /** The core's status, with its lease and its timer. */
+  get view() {
+    return { ...this.core.status, leaseHeld: this.leaseHeld, nextDeadlineMs: this.core.nextDeadlineMs };
+  }
+
+  get leaseHeld(): boolean {
+    return this.core.leaderStatus(this.nowMs)?.leaseHeld ?? false;
+  }
+
+  /** Where the log begins. */
+  get snapshot(): SnapshotMeta {
+    const meta = this.core.metaAt(this.core.status.firstIndex - 1);
+    if (meta === undefined) throw new Error(`the log of ${this.id} has no start`);
+    return meta;
+  }
+
+  /** What this leader knows of a member. */
+  member(id: string): MemberStatus | undefined {
+    return this.core.leaderStatus(this.nowMs)?.members.find((member) => member.id === id);
+  }
+
+  healthOf(id: string, sinceMs: number): MemberHealth {
+    return memberHealth(this.member(id), this.core.status.lastIndex, sinceMs);
+  }
+
   /** Acts on the core and carries out the resulting ready(), as the driver does. */
   act<R>(action: (core: Replica, nowMs: number) => R): R {
     const result = action(this.core, this.nowMs);
-    for (let ready = this.core.ready(); ready !== undefined; ready = this.core.ready()) this.#carryOut(ready);
+    this.#pump();
+    while (this.replication.shipper.flush(this.nowMs) && this.#pump());
     return result;
   }
 
@@ -72,15 +106,16 @@ export class Node {
 
   /** Tells this follower that its leader is gone. */
   suspectLeader(): void {
-    this.act((core, nowMs) => core.suspect(core.leader ?? "", nowMs));
+    this.act((core, nowMs) => core.suspect(core.status.leader ?? "", nowMs));
   }
 
   propose(text: string): { readonly index: number; readonly term: number } | undefined {
     return this.act((core, nowMs) => core.propose("batch", bytes(text), nowMs));
   }
 
-  step(message: Message): void {
-    this.act((core, nowMs) => core.step(message, nowMs));
+  step(message: PeerMessage): void {
+    this.isDisowned ||= message.kind === "pre_vote_reply" && message.stranger;
+    this.act((_, nowMs) => this.replication.step(message, nowMs));
   }
 
   /** Replaces log and state by an empty snapshot with the position of `meta`. */
@@ -101,21 +136,38 @@ export class Node {
     this.applied.length = 0;
     this.reads.length = 0;
     this.core = this.#start();
+    this.replication = this.#replicate();
   }
 
   /** `1:a 2:b`: term and content of each entry in the log. */
   get log(): string {
-    const { log } = this.core;
+    const log = this.core.status;
     const entries: LogEntry[] = [];
     // `slice` returns entries from storage and from memory separately.
     for (let from = log.firstIndex; from <= log.lastIndex; from = log.firstIndex + entries.length) {
-      entries.push(...(log.slice(from, log.lastIndex, Number.POSITIVE_INFINITY) ?? []));
+      entries.push(...(this.core.entries(from, log.lastIndex, Number.POSITIVE_INFINITY) ?? []));
     }
     return entries.map((entry) => `${entry.term}:${textOf(entry)}`).join(" ");
   }
 
   get appliedTexts(): readonly string[] {
     return this.applied.map(textOf);
+  }
+
+  /** Returns whether the core had anything to do. */
+  #pump(): boolean {
+    let rounds = 0;
+    for (let ready = this.core.ready(); ready !== undefined; ready = this.core.ready(), rounds++) this.#carryOut(ready);
+    return rounds > 0;
+  }
+
+  #replicate(): Replication {
+    return new Replication(
+      this.core,
+      (message) => this.#send(message),
+      (id) => this.snapshotsNeeded.push(id),
+      this.nowMs,
+    );
   }
 
   #start(): Replica {
@@ -127,7 +179,7 @@ export class Node {
       roundTripMsMax: 0,
       ...DEFAULT_LIMITS,
       // Most tests are about groups that are awake.
-      quietRequestsMax: 0,
+      quiescentRequestsMax: 0,
       ...this.group.limits,
       id: this.id,
       random: () => this.draw,
@@ -142,7 +194,7 @@ export class Node {
       this.journal.push("persist state");
     }
     if (ready.entries.length > 0) {
-      this.storage.appendLog(ready.entries, this.core.commitIndex);
+      this.storage.appendLog(ready.entries, this.core.status.commitIndex);
       this.journal.push("persist log");
     }
     if (ready.mustCheckFence) {
@@ -156,10 +208,11 @@ export class Node {
     }
     this.core.advance(ready);
     this.reads.push(...ready.readStates);
+    for (const { id } of ready.readStates) this.replication.shipper.readConfirmed(id);
     this.snapshotsNeeded.push(...ready.snapshotsNeeded);
   }
 
-  #send(message: Message): void {
+  #send(message: PeerMessage): void {
     this.journal.push(`send ${message.kind} ${message.to}`);
     this.group.outbox.push(message);
   }
@@ -170,7 +223,7 @@ export class CoreGroup {
   readonly limits: Partial<Limits>;
   readonly nodes = new Map<string, Node>();
   /** Messages that were sent and not yet delivered. */
-  outbox: Message[] = [];
+  outbox: PeerMessage[] = [];
   readonly #cut = new Set<string>();
 
   constructor(
@@ -201,8 +254,8 @@ export class CoreGroup {
   }
 
   /** Delivers all messages, including those sent in response. Messages that `isHeld` selects stay in the outbox. */
-  deliver(isHeld: (message: Message) => boolean = () => false): void {
-    const held: Message[] = [];
+  deliver(isHeld: (message: PeerMessage) => boolean = () => false): void {
+    const held: PeerMessage[] = [];
     for (let message = this.outbox.shift(); message !== undefined; message = this.outbox.shift()) {
       if (isHeld(message)) held.push(message);
       else if (!this.#cut.has(message.from) && !this.#cut.has(message.to)) this.nodes.get(message.to)?.step(message);
@@ -211,8 +264,8 @@ export class CoreGroup {
   }
 
   /** Removes the undelivered messages of one kind from the network and returns them. */
-  take<K extends Message["kind"]>(kind: K, to?: string): MessageOf<K>[] {
-    const isTaken = (message: Message): message is MessageOf<K> =>
+  take<K extends PeerMessage["kind"]>(kind: K, to?: string): MessageOf<K>[] {
+    const isTaken = (message: PeerMessage): message is MessageOf<K> =>
       message.kind === kind && (to === undefined || message.to === to);
     const taken = this.outbox.filter(isTaken);
     this.outbox = this.outbox.filter((message) => !isTaken(message));
@@ -240,16 +293,15 @@ export class CoreGroup {
   elect(id: string): Node {
     const node = this.node(id);
     node.act((core, nowMs) => {
-      core.missesLeader = true;
-      if (core.asleep) core.wake(nowMs);
-      else core.suspect(core.leader ?? "", nowMs);
+      if (core.status.quiescent) core.wake(nowMs);
+      core.suspect(core.status.leader ?? "", nowMs);
     });
     // A vote is refused until then, even if its pre-vote was granted earlier.
-    const freeMs = Math.max(node.core.nextDeadlineMs, node.core.leaseGrantedUntilMs);
+    const freeMs = Math.max(node.core.nextDeadlineMs, node.core.status.leaseGrantedUntilMs);
     this.nowMs = Math.max(this.nowMs, freeMs - node.clockOffsetMs);
     node.tick();
     this.deliver();
-    if (node.core.role !== "leader") throw new Error(`${id} did not win: it is ${node.core.role}`);
+    if (node.core.status.role !== "leader") throw new Error(`${id} did not win: it is ${node.core.status.role}`);
     return node;
   }
 }

@@ -20,17 +20,17 @@ describe("winning", () => {
     const startMs = group.nowMs;
     const leader = group.elect("b");
     expect(group.nowMs).toBe(startMs);
-    expect(leader.core.term).toBe(1);
-    for (const { core } of group.nodes.values()) expect(core.leader).toBe("b");
+    expect(leader.core.status.term).toBe(1);
+    for (const { core } of group.nodes.values()) expect(core.status.leader).toBe("b");
   });
 
   test("a new leader appends an entry of its own term, and with it everything before is committed", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     expect(leader.log).toBe("1:noop");
-    expect(leader.core.commitIndex).toBe(1);
+    expect(leader.core.status.commitIndex).toBe(1);
     group.pass(T.heartbeatMs);
-    expect(group.node("c").core.commitIndex).toBe(1);
+    expect(group.node("c").core.status.commitIndex).toBe(1);
   });
 
   test("a candidate without replies does not win", () => {
@@ -39,8 +39,8 @@ describe("winning", () => {
     const alone = group.node("a");
     alone.act((core, nowMs) => core.wake(nowMs));
     group.pass(T.campaignMs * 4);
-    expect(alone.core.role).toBe("pre_candidate");
-    expect(alone.core.term).toBe(0);
+    expect(alone.core.status.role).toBe("pre_candidate");
+    expect(alone.core.status.term).toBe(0);
   });
 
   test("followers of a silent leader elect another one as soon as it is suspected, and not before", () => {
@@ -49,10 +49,10 @@ describe("winning", () => {
     group.cut("a");
     group.pass(60_000);
     const follower = group.node("b");
-    expect(follower.core).toMatchObject({ role: "follower", leader: "a", term: 1 });
+    expect(follower.view).toMatchObject({ role: "follower", leader: "a", term: 1 });
     follower.suspectLeader();
     group.pass(CAMPAIGN_JITTER_MS);
-    expect(follower.core).toMatchObject({ role: "leader", term: 2 });
+    expect(follower.view).toMatchObject({ role: "leader", term: 2 });
   });
 
   test("a replica that knows no leader campaigns after the election timeout", () => {
@@ -63,12 +63,12 @@ describe("winning", () => {
     restarted.draw = 0;
     restarted.restart();
     group.pass(T.electionMinMs - 1);
-    expect(restarted.core.role).toBe("follower");
+    expect(restarted.core.status.role).toBe("follower");
     group.pass(1);
     // The silent voter may be a leader that lives.
-    expect(restarted.core).toMatchObject({ role: "pre_candidate", term: 1 });
+    expect(restarted.view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(LEADER_ANSWER_MS_MIN + 2 * CAMPAIGN_STAGGER_MS);
-    expect(restarted.core).toMatchObject({ role: "leader", term: 2 });
+    expect(restarted.view).toMatchObject({ role: "leader", term: 2 });
   });
 
   test("a replica that lost sight of an idle leader follows it, although another voter answered first", () => {
@@ -82,10 +82,10 @@ describe("winning", () => {
     group.nowMs = restarted.core.nextDeadlineMs;
     restarted.tick();
     group.deliver(({ from }) => from === "a");
-    expect(restarted.core).toMatchObject({ role: "pre_candidate", term: 1 });
+    expect(restarted.view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.deliver();
-    expect(restarted.core).toMatchObject({ leader: "a", term: 1 });
-    expect(leader.core.role).toBe("leader");
+    expect(restarted.view).toMatchObject({ leader: "a", term: 1 });
+    expect(leader.core.status.role).toBe("leader");
   });
 
   test("two candidates that split the votes try again at different times until one wins", () => {
@@ -102,7 +102,7 @@ describe("winning", () => {
     c.draw = 0.9;
     group.deliver();
     group.pass(T.campaignMs * 4);
-    expect([b.core.role, c.core.role].sort()).toEqual(["follower", "leader"]);
+    expect([b.core.status.role, c.core.status.role].sort()).toEqual(["follower", "leader"]);
   });
 });
 
@@ -193,7 +193,7 @@ describe("voting", () => {
       grantRemainingMs: 0,
       stranger: false,
     });
-    expect(candidate.core.role).toBe("pre_candidate");
+    expect(candidate.core.status.role).toBe("pre_candidate");
   });
 });
 
@@ -209,12 +209,12 @@ describe("PreVote", () => {
       group.deliver();
       group.pass(1_000);
     }
-    expect(cutOff.core.role).toBe("pre_candidate");
+    expect(cutOff.core.status.role).toBe("pre_candidate");
     group.heal();
     group.pass(1_000);
-    expect(leader.core.role).toBe("leader");
-    expect(leader.core.term).toBe(1);
-    expect(cutOff.core.leader).toBe("a");
+    expect(leader.core.status.role).toBe("leader");
+    expect(leader.core.status.term).toBe(1);
+    expect(cutOff.core.status.leader).toBe("a");
     expect(cutOff.log).toBe(leader.log);
   });
 
@@ -228,17 +228,22 @@ describe("PreVote", () => {
     candidate.tick();
     // The refusal overtakes the leader's append.
     group.deliver(({ kind }) => kind === "append");
-    expect(candidate.core).toMatchObject({ role: "follower", leader: "a", asleep: true });
+    expect(candidate.view).toMatchObject({ role: "follower", leader: "a", quiescent: true });
     group.deliver();
-    expect(candidate.core).toMatchObject({ leader: "a", asleep: false, heardMs: group.nowMs, suspectsLeader: false });
-    expect(leader.core).toMatchObject({ role: "leader", term: 1 });
+    expect(candidate.view).toMatchObject({
+      leader: "a",
+      quiescent: false,
+      heardMs: group.nowMs,
+      suspectsLeader: false,
+    });
+    expect(leader.view).toMatchObject({ role: "leader", term: 1 });
   });
 
   test("asking for a pre-vote changes no term on either side", () => {
     const group = new CoreGroup();
     group.node("b").step({ v: 1, kind: "pre_vote", from: "a", to: "b", term: 1, lastIndex: 0, lastTerm: 0 });
     expect(only(group.take("pre_vote_reply")).granted).toBe(true);
-    expect(group.node("b").core.term).toBe(0);
+    expect(group.node("b").core.status.term).toBe(0);
     expect(group.node("b").journal).toEqual(["send pre_vote_reply a"]);
   });
 
@@ -277,16 +282,16 @@ describe("PreVote", () => {
     group.nowMs += 100;
     candidate.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.leaseMs - 101);
-    expect(candidate.core.role).toBe("pre_candidate");
+    expect(candidate.core.status.role).toBe("pre_candidate");
     group.pass(1 + CAMPAIGN_JITTER_MS);
-    expect(candidate.core.role).toBe("leader");
+    expect(candidate.core.status.role).toBe("leader");
   });
 
   test("a late refusal from an earlier, sleeping leader does not make it the leader of this term", () => {
     const group = new CoreGroup();
     const old = group.elect("a");
     group.pass(T.quiesceAfterMs * 2);
-    expect(old.core.asleep).toBe(true);
+    expect(old.core.status.quiescent).toBe(true);
     const candidate = group.node("b");
     candidate.restart();
     candidate.act((core, nowMs) => core.wake(nowMs));
@@ -300,10 +305,12 @@ describe("PreVote", () => {
     group.cut("c");
     candidate.suspectLeader();
     group.pass(T.electionMaxMs);
-    expect(candidate.core).toMatchObject({ role: "pre_candidate", term: leader.core.term });
+    expect(candidate.view).toMatchObject({ role: "pre_candidate", term: leader.core.status.term });
     candidate.step(late);
-    candidate.step(append({ from: "c", to: "b", term: leader.core.term, sequence: 99, prevIndex: 2, prevTerm: 2 }));
-    expect(candidate.core.leader).toBe("c");
+    candidate.step(
+      append({ from: "c", to: "b", term: leader.core.status.term, sequence: 99, prevIndex: 2, prevTerm: 2 }),
+    );
+    expect(candidate.core.status.leader).toBe("c");
   });
 
   test("a sleeping replica wakes if a candidate with a shorter log asks for its vote", () => {
@@ -314,13 +321,13 @@ describe("PreVote", () => {
     group.cut("a", "b");
     longer.suspectLeader();
     group.pass(T.quiesceAfterMs * 3);
-    expect(longer.core.asleep).toBe(true);
+    expect(longer.core.status.quiescent).toBe(true);
     group.heal();
     group.cut("a");
     const shorter = group.node("b");
     shorter.act((core, nowMs) => core.wake(nowMs));
     group.pass(T.campaignMs);
-    expect(longer.core.role).toBe("leader");
+    expect(longer.core.status.role).toBe("leader");
   });
 });
 
@@ -332,7 +339,7 @@ describe("lease grants", () => {
     group.nowMs += T.leaseMs - 1;
     voter.step(vote("c", "b", 7, [9, 1]));
     expect(only(group.take("vote_reply"))).toMatchObject({ granted: false, grantRemainingMs: 1 });
-    expect(voter.core.term).toBe(1);
+    expect(voter.core.status.term).toBe(1);
     group.nowMs += 1;
     voter.step(vote("c", "b", 7, [9, 1]));
     expect(only(group.take("vote_reply")).granted).toBe(true);
@@ -343,13 +350,13 @@ describe("lease grants", () => {
     const voter = group.node("b");
     const grantedMs = () => {
       voter.restart();
-      return voter.core.leaseGrantedUntilMs - group.nowMs;
+      return voter.core.status.leaseGrantedUntilMs - group.nowMs;
     };
     voter.step(append({ from: "a", to: "b", term: 1, leaseMs: T.leaseMs }));
     expect(grantedMs()).toBe(T.leaseMs);
     voter.step(append({ from: "a", to: "b", term: 1, leaseMs: T.leaseMs + 1 }));
     expect(grantedMs()).toBe(T.electionMinMs);
-    const { instance } = voter.core;
+    const { instance } = voter.core.status;
     voter.step(append({ from: "a", to: "b", term: 1, sequence: 2, quiesce: true, echoInstance: instance }));
     voter.step(append({ from: "a", to: "b", term: 1, sequence: 3, leaseMs: T.leaseMs }));
     expect(grantedMs()).toBe(T.leaseMs);
@@ -389,11 +396,11 @@ describe("lease grants", () => {
       core.suspect("a", nowMs);
       core.tick(nowMs);
     });
-    expect(leader.core.role).toBe("follower");
+    expect(leader.core.status.role).toBe("follower");
     group.pass(T.leaseMs - 1);
-    expect(leader.core).toMatchObject({ role: "pre_candidate", term: 1 });
+    expect(leader.view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(T.campaignMs * 2);
-    expect(leader.core).toMatchObject({ role: "leader", term: 2 });
+    expect(leader.view).toMatchObject({ role: "leader", term: 2 });
   });
 
   test("a leader with a lease votes for no other candidate", () => {
@@ -402,7 +409,7 @@ describe("lease grants", () => {
     leader.step(vote("c", "a", 2, [9, 9]));
     const reply = only(group.take("vote_reply"));
     expect(reply.granted).toBe(false);
-    expect(leader.core.leaseHeld).toBe(true);
+    expect(leader.leaseHeld).toBe(true);
   });
 });
 
@@ -412,13 +419,13 @@ describe("suspicion", () => {
     group.elect("a");
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect("a", nowMs));
-    const [first, second] = [group.node("b").core.electionDeadlineMs, group.node("c").core.electionDeadlineMs];
+    const [first, second] = [group.node("b").core.nextDeadlineMs, group.node("c").core.nextDeadlineMs];
     expect(second - first).toBe(CAMPAIGN_STAGGER_MS);
     group.pass(T.leaseMs - 1);
-    expect(group.node("b").core).toMatchObject({ role: "pre_candidate", term: 1 });
+    expect(group.node("b").view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(1);
-    expect(group.node("b").core).toMatchObject({ role: "leader", term: 2 });
-    expect(group.node("c").core).toMatchObject({ role: "follower", leader: "b", term: 2 });
+    expect(group.node("b").view).toMatchObject({ role: "leader", term: 2 });
+    expect(group.node("c").view).toMatchObject({ role: "follower", leader: "b", term: 2 });
   });
 
   test("repeated reports do not delay the election", () => {
@@ -431,7 +438,7 @@ describe("suspicion", () => {
       follower.act((core, nowMs) => core.suspect("a", nowMs));
       group.pass(5);
     }
-    expect(follower.core.role).toBe("pre_candidate");
+    expect(follower.core.status.role).toBe("pre_candidate");
   });
 
   test("any message from the leader clears the suspicion", () => {
@@ -440,7 +447,7 @@ describe("suspicion", () => {
     const follower = group.node("b");
     follower.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.electionMaxMs);
-    expect(follower.core).toMatchObject({ suspectsLeader: false, role: "follower", term: 1 });
+    expect(follower.view).toMatchObject({ suspectsLeader: false, role: "follower", term: 1 });
   });
 
   // Race: the dead leader's last append reached only one follower, and cleared its suspicion.
@@ -455,8 +462,8 @@ describe("suspicion", () => {
     const deadMs = group.nowMs;
     shorter.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.electionMinMs - T.heartbeatMs);
-    expect(longer.core).toMatchObject({ role: "leader", term: 2 });
-    expect(shorter.core.leader).toBe("c");
+    expect(longer.view).toMatchObject({ role: "leader", term: 2 });
+    expect(shorter.core.status.leader).toBe("c");
     expect(group.nowMs - deadMs).toBeLessThan(T.electionMinMs);
   });
 
@@ -471,7 +478,7 @@ describe("suspicion", () => {
     const follower = group.node("c");
     follower.step({ v: 1, kind: "pre_vote", from: "b", to: "c", term: 2, lastIndex: 1, lastTerm: 1 });
     expect(only(group.take("pre_vote_reply")).granted).toBe(false);
-    expect(follower.core.suspectsLeader).toBe(false);
+    expect(follower.core.status.suspectsLeader).toBe(false);
   });
 
   test("a suspicion against a replica that does not lead has no effect", () => {
@@ -479,7 +486,7 @@ describe("suspicion", () => {
     group.elect("a");
     const follower = group.node("b");
     follower.act((core, nowMs) => core.suspect("c", nowMs));
-    expect(follower.core.suspectsLeader).toBe(false);
+    expect(follower.core.status.suspectsLeader).toBe(false);
   });
 
   test("a follower asks for pre-votes before its lease grant ends, but votes for no candidate before, not even itself", () => {
@@ -489,9 +496,9 @@ describe("suspicion", () => {
     const follower = group.node("b");
     follower.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.leaseMs * (1 - PRE_VOTE_LEAD) + CAMPAIGN_JITTER_MS);
-    expect(follower.core).toMatchObject({ role: "pre_candidate", vote: "a" });
-    expect(follower.core.electionDeadlineMs).toBe(
-      group.nowMs + group.node("b").core.leaseGrantedUntilMs - follower.nowMs,
+    expect(follower.view).toMatchObject({ role: "pre_candidate", vote: "a" });
+    expect(follower.core.nextDeadlineMs).toBe(
+      group.nowMs + group.node("b").core.status.leaseGrantedUntilMs - follower.nowMs,
     );
     expect(group.outbox.filter(({ kind }) => kind === "vote")).toEqual([]);
   });
@@ -500,7 +507,7 @@ describe("suspicion", () => {
     const group = new CoreGroup();
     group.elect("a");
     const ask = (to: string) => {
-      const { lastIndex, lastTerm } = group.node("c").core.log;
+      const { lastIndex, lastTerm } = group.node("c").core.status;
       group.node(to).step({ v: 1, kind: "pre_vote", from: "c", to, term: 2, lastIndex, lastTerm });
       return only(group.take("pre_vote_reply"));
     };
@@ -519,18 +526,18 @@ describe("suspicion", () => {
     group.nowMs += T.leaseMs;
     const voter = group.node("b");
     const ask = () => {
-      const { lastIndex, lastTerm } = group.node("c").core.log;
+      const { lastIndex, lastTerm } = group.node("c").core.status;
       voter.step({ v: 1, kind: "pre_vote", from: "c", to: "b", term: 2, lastIndex, lastTerm });
       return only(group.take("pre_vote_reply")).granted;
     };
     voter.act((core, nowMs) => core.suspect("a", nowMs));
     expect(ask()).toBe(true);
-    const deadlineMs = voter.core.electionDeadlineMs;
+    const deadlineMs = voter.core.nextDeadlineMs;
     expect(deadlineMs).toBeGreaterThanOrEqual(group.nowMs + T.campaignMs);
     // The other candidate makes no further progress.
     group.nowMs += 10;
     expect(ask()).toBe(true);
-    expect(voter.core.electionDeadlineMs).toBe(deadlineMs);
+    expect(voter.core.nextDeadlineMs).toBe(deadlineMs);
   });
 });
 
@@ -560,9 +567,9 @@ describe("a voter whose distant candidate may have won", () => {
 
   test("does not campaign sooner because an edge misses the leader", () => {
     const { voter } = voted();
-    const deadlineMs = voter.core.electionDeadlineMs;
+    const deadlineMs = voter.core.nextDeadlineMs;
     voter.act((core, nowMs) => core.suspect("c", nowMs));
-    expect(voter.core.electionDeadlineMs).toBe(deadlineMs);
+    expect(voter.core.nextDeadlineMs).toBe(deadlineMs);
   });
 });
 
@@ -579,21 +586,21 @@ describe("leadership transfer", () => {
     group.node("c").step(told);
     group.deliver();
     expect(group.nowMs).toBe(startMs);
-    expect(group.node("c").core).toMatchObject({ role: "leader", term: 2 });
-    expect(group.node("b").core).toMatchObject({ role: "follower", leader: "c" });
+    expect(group.node("c").view).toMatchObject({ role: "leader", term: 2 });
+    expect(group.node("b").view).toMatchObject({ role: "follower", leader: "c" });
   });
 
   test("the lease is forfeited before the successor is told, and for the rest of the term", () => {
     const group = new CoreGroup();
     const old = group.elect("a");
-    expect(old.core.leaseHeld).toBe(true);
+    expect(old.leaseHeld).toBe(true);
     old.act((core, nowMs) => core.transferLeadership("c", nowMs));
     expect(only(group.take("timeout_now")).to).toBe("c");
-    expect(old.core.leaseHeld).toBe(false);
+    expect(old.leaseHeld).toBe(false);
     // The message is lost. The transfer is given up, and the leader has no lease for the rest of the term.
     group.cut("c");
     group.pass(T.electionMinMs * 2);
-    expect(old.core).toMatchObject({ role: "leader", term: 1, canPropose: true, leaseHeld: false });
+    expect(old.view).toMatchObject({ role: "leader", term: 1, canPropose: true, leaseHeld: false });
   });
 
   test("a leader accepts no proposals while it transfers its leadership", () => {
@@ -618,7 +625,7 @@ describe("leadership transfer", () => {
     old.act((core, nowMs) => core.transferLeadership("c", nowMs));
     expect(group.take("timeout_now")).toEqual([]);
     group.pass(T.heartbeatMs);
-    expect(group.node("c").core.role).toBe("leader");
+    expect(group.node("c").core.status.role).toBe("leader");
     expect(group.node("c").log).toBe("1:noop 1:x 2:noop");
   });
 
@@ -634,7 +641,7 @@ describe("leadership transfer", () => {
     const group = new CoreGroup();
     group.elect("a");
     group.node("c").step({ v: 1, kind: "timeout_now", from: "b", to: "c", term: 0 });
-    expect(group.node("c").core).toMatchObject({ role: "follower", term: 1 });
+    expect(group.node("c").view).toMatchObject({ role: "follower", term: 1 });
   });
 });
 
@@ -647,9 +654,9 @@ describe("a restarted replica with a client waiting", () => {
     node.act((core, nowMs) => core.wake(nowMs));
     group.cut("a");
     group.pass(T.leaseMs - 1);
-    expect(node.core).toMatchObject({ role: "pre_candidate", term: 1 });
+    expect(node.view).toMatchObject({ role: "pre_candidate", term: 1 });
     // Both other voters may vote by then, and at most two candidates take turns.
     group.pass(2 * CAMPAIGN_STAGGER_MS);
-    expect(node.core).toMatchObject({ role: "leader", term: 2 });
+    expect(node.view).toMatchObject({ role: "leader", term: 2 });
   });
 });

@@ -1,21 +1,33 @@
 // How the leader sends its log to the followers: windows, probes, broken connections, snapshots.
 
 import { describe, expect, test } from "vitest";
+import { wantsSnapshot } from "../../../durable/raft/replica.ts";
 import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 function progressOf(leader: Node, id: string) {
-  const progress = leader.core.leaderState?.progress.get(id);
+  const progress = leader.member(id);
   if (progress === undefined) throw new Error(`${leader.id} knows nothing of ${id}`);
   return progress;
+}
+
+/** Elects `a`, and drops its first appends. So it has measured no round trip. */
+function unanswered(group: CoreGroup): Node {
+  const leader = group.node("a");
+  leader.act((core, nowMs) => {
+    core.wake(nowMs);
+    core.tick(nowMs);
+  });
+  group.deliver(({ kind }) => kind === "append");
+  group.take("append");
+  return leader;
 }
 
 describe("the round trip", () => {
   test("is that of the network to the nearest majority, even if entries are acknowledged slowly", () => {
     const group = new CoreGroup();
-    const leader = group.elect("a");
-    leader.core.leaderState?.progress.clear();
-    leader.core.leaderState?.syncMembers(leader.core);
+    const leader = unanswered(group);
     for (const awayMs of [90, 30, 400]) {
+      for (const id of ["b", "c"]) leader.core.reportUnreachable(id, group.nowMs);
       group.nowMs += T.heartbeatMs;
       leader.tick();
       const sent = new Set(group.outbox);
@@ -23,17 +35,13 @@ describe("the round trip", () => {
       group.deliver((message) => message.kind === "append" && !sent.has(message));
       group.take("append");
     }
-    expect(leader.core.leaderState?.roundTripMs(leader.core)).toBe(30);
+    expect(leader.core.leaderStatus(group.nowMs)?.roundTripMs).toBe(30);
   });
 
   test("is unknown to a leader without replies", () => {
     const group = new CoreGroup();
-    const leader = group.elect("a");
-    group.cut("b");
-    group.cut("c");
-    leader.core.leaderState?.progress.clear();
-    leader.core.leaderState?.syncMembers(leader.core);
-    expect(leader.core.leaderState?.roundTripMs(leader.core)).toBe(Number.POSITIVE_INFINITY);
+    const leader = unanswered(group);
+    expect(leader.core.leaderStatus(group.nowMs)?.roundTripMs).toBe(Number.POSITIVE_INFINITY);
   });
 });
 
@@ -48,7 +56,7 @@ describe("a new leader", () => {
     group.nowMs += T.leaseMs;
     leader.tick();
     group.deliver(({ kind }) => kind === "append");
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
     return leader;
   }
 
@@ -176,7 +184,9 @@ describe("a broken connection", () => {
     leader.propose("x");
     leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
     group.deliver();
-    expect(progressOf(leader, "b")).toMatchObject({ state: "replicate", match: 2, isPaused: false });
+    expect(progressOf(leader, "b")).toMatchObject({ state: "replicate", match: 2 });
+    leader.propose("y");
+    expect(group.take("append", "b")).toHaveLength(1);
   });
 
   test("makes the leader resend from where the logs are known to agree", () => {
@@ -217,7 +227,7 @@ describe("a member whose entries are compacted away", () => {
     }
     leader.core.compactTo(3);
     leader.storage.saveCheckpoint(leader.storage.checkpointState, 3);
-    leader.storage.compactLog(leader.core.log.snapshot);
+    leader.storage.compactLog(leader.snapshot);
     group.heal();
     leader.act((core, nowMs) => core.reportUnreachable("c", nowMs));
     group.pass(T.heartbeatMs);
@@ -232,24 +242,24 @@ describe("a member whose entries are compacted away", () => {
     group.cut("b");
     group.pass(T.electionMaxMs * 2);
     expect(leader.snapshotsNeeded).toEqual(["c"]);
-    expect(lagging.core).toMatchObject({ role: "follower", leader: "a" });
-    expect(leader.core).toMatchObject({ role: "leader", leaseHeld: true });
+    expect(lagging.view).toMatchObject({ role: "follower", leader: "a" });
+    expect(leader.view).toMatchObject({ role: "leader", leaseHeld: true });
   });
 
   test("gets the entries after the snapshot once the transfer has ended", () => {
     const { group, leader, lagging } = compactedGroup();
-    const meta = leader.core.log.snapshot;
+    const meta = leader.snapshot;
     lagging.install(meta, { id: "a", term: 1 });
     leader.act((core, nowMs) => core.snapshotFinished("c", meta.index, nowMs));
     group.deliver();
     expect(lagging.log).toBe("1:z");
-    expect(lagging.core).toMatchObject({ commitIndex: 4, appliedIndex: 4 });
+    expect(lagging.view).toMatchObject({ commitIndex: 4, appliedIndex: 4 });
     expect(progressOf(leader, "c")).toMatchObject({ state: "replicate", match: 4 });
   });
 
   test("gets no second snapshot because of a late reply from before the first one", () => {
     const { group, leader, lagging } = compactedGroup();
-    const meta = leader.core.log.snapshot;
+    const meta = leader.snapshot;
     group.nowMs += T.heartbeatMs;
     leader.tick();
     group.deliver((message) => message.kind === "append_reply" && message.from === "c");
@@ -274,19 +284,19 @@ describe("a member whose entries are compacted away", () => {
   test("ignores a snapshot whose entries are in its log already", () => {
     const { leader, group } = compactedGroup();
     const upToDate = group.node("b");
-    expect(upToDate.core.wantsSnapshot(leader.core.log.snapshot)).toBe(false);
+    expect(wantsSnapshot(upToDate.core, leader.snapshot)).toBe(false);
     expect(() => {
-      upToDate.core.installSnapshot(leader.core.log.snapshot, { id: "a", term: 1 }, group.nowMs);
+      upToDate.core.installSnapshot(leader.snapshot, { id: "a", term: 1 }, group.nowMs);
     }).toThrow("must not replace a newer log");
   });
 
   test("a deposed leader that gets a snapshot of a later term follows its sender", () => {
     const { group, leader } = compactedGroup();
-    const meta = { index: 40, term: 7, membership: leader.core.membership };
+    const meta = { index: 40, term: 7, membership: leader.core.status.membership };
     leader.install(meta, { id: "b", term: 8 });
-    expect(leader.core).toMatchObject({ role: "follower", leader: "b", term: 8, commitIndex: 40 });
+    expect(leader.view).toMatchObject({ role: "follower", leader: "b", term: 8, commitIndex: 40 });
     expect(leader.disk.content.hardState.term).toBe(8);
-    expect(group.node("a").core.leaseHeld).toBe(false);
+    expect(group.node("a").leaseHeld).toBe(false);
   });
 });
 
@@ -299,5 +309,5 @@ test("an append that begins with compacted entries is accepted for its new ones"
   group.outbox = [];
   follower.step(append({ from: "a", to: "b", term: 1, sequence: 2, entries: [...entries, entry(4, 1, "new")] }));
   expect(group.take("append_reply")).toMatchObject([{ success: true, index: 4 }]);
-  expect(follower.core.log.lastIndex).toBe(4);
+  expect(follower.core.status.lastIndex).toBe(4);
 });

@@ -52,7 +52,7 @@ describe("a leader without clients", () => {
 
   test("keeps in touch with its members while they are about to change", () => {
     const { group, leader } = idleGroup();
-    if (leader.core.leaderState !== undefined) leader.core.leaderState.isWatching = true;
+    leader.core.adjustTiming({ watchesMembers: true });
     group.pass(T.heartbeatMs * 3);
     expect(sentBy(leader)).toHaveLength(6);
   });

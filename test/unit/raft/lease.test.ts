@@ -9,8 +9,8 @@ import { append, CoreGroup, only, T } from "./core-group.ts";
 const LEASE_MS = T.leaseMs * (1 - CLOCK_DRIFT_MAX);
 
 function leaseRemainingMs(group: CoreGroup, id: string): number {
-  const { core } = group.node(id);
-  return core.leaderState?.leaseRemainingMs(core) ?? 0;
+  const { core, nowMs } = group.node(id);
+  return core.leaderStatus(nowMs)?.leaseRemainingMs ?? 0;
 }
 
 describe("the lease", () => {
@@ -28,7 +28,7 @@ describe("the lease", () => {
     const group = new CoreGroup();
     group.elect("a");
     expect(leaseRemainingMs(group, "a")).toBe(LEASE_MS);
-    expect(group.node("b").core.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs);
+    expect(group.node("b").core.status.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs);
   });
 
   test("is not held before an entry of this term is committed, although a majority answers", () => {
@@ -43,10 +43,10 @@ describe("the lease", () => {
     if (reply === undefined) throw new Error("b did not answer");
     leader.step({ ...reply, success: false, index: 0 });
     expect(leaseRemainingMs(group, "a")).toBeGreaterThan(0);
-    expect(leader.core.leaseHeld).toBe(false);
+    expect(leader.leaseHeld).toBe(false);
     expect(leader.act((core, nowMs) => core.serveFromLease(nowMs))).toBe(false);
     leader.step(reply);
-    expect(leader.core.leaseHeld).toBe(true);
+    expect(leader.leaseHeld).toBe(true);
   });
 
   test("needs a majority: one of four others is not enough", () => {
@@ -55,7 +55,7 @@ describe("the lease", () => {
     group.cut("c", "d", "e");
     group.pass(LEASE_MS + 1);
     expect(leader.core.serveFromLease(group.nowMs)).toBe(false);
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
   });
 
   test("expires by the clock alone, and reads notice it", () => {
@@ -74,7 +74,7 @@ describe("the lease", () => {
     group.outbox = [];
     group.nowMs += 1;
     leader.tick();
-    expect(leader.core.asleep).toBe(true);
+    expect(leader.core.status.quiescent).toBe(true);
     // The replies to the quiesce messages arrive after the leader has woken.
     group.deliver((message) => message.kind === "append_reply");
     const answers = group.take("append_reply");
@@ -82,7 +82,7 @@ describe("the lease", () => {
     leader.act((core, nowMs) => core.wake(nowMs));
     group.outbox = [];
     for (const answer of answers) leader.step(answer);
-    expect(leader.core.leaseHeld).toBe(false);
+    expect(leader.leaseHeld).toBe(false);
   });
 
   test("is not prolonged by a clock that jumps back", () => {
@@ -106,7 +106,7 @@ describe("the lease", () => {
     const leader = group.elect("a");
     leader.journal = [];
     for (let beat = 0; beat < 8; beat++) leader.heartbeat();
-    expect(leader.core.leaseHeld).toBe(true);
+    expect(leader.leaseHeld).toBe(true);
     expect(leader.journal).toEqual(Array(8).fill("check fence"));
     group.pass(T.quiesceAfterMs - 1);
     expect(leader.journal).toHaveLength(8);
@@ -122,10 +122,10 @@ describe("check-quorum", () => {
     group.cut("a");
     leader.propose("x");
     group.pass(T.electionMaxMs - 1);
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
     group.pass(T.heartbeatMs);
-    expect(leader.core.role).not.toBe("leader");
-    expect(leader.core.leader).toBeUndefined();
+    expect(leader.core.status.role).not.toBe("leader");
+    expect(leader.core.status.leader).toBeUndefined();
   });
 
   test("a leader with a majority stays, although one member is silent", () => {
@@ -134,7 +134,7 @@ describe("check-quorum", () => {
     group.cut("c");
     leader.propose("x");
     group.pass(T.electionMaxMs * 3);
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
   });
 
   test("a leader that has sent nothing stays, because it knows of no member that is silent", () => {
@@ -143,11 +143,11 @@ describe("check-quorum", () => {
     group.cut("a");
     group.pass(T.electionMaxMs * 3);
     leader.tick();
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
     // The time of the silence begins with the first unanswered append.
     leader.propose("x");
     group.pass(T.electionMaxMs - 1);
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
   });
 
   test("the pending reads of a leader that steps down are never answered", () => {
@@ -167,7 +167,7 @@ test("a leader that is deposed by a higher term loses its lease at once", () => 
   const group = new CoreGroup();
   const leader = group.elect("a");
   leader.step({ v: 1, kind: "vote_reply", from: "b", to: "a", term: 9, granted: false, grantRemainingMs: 0 });
-  expect(leader.core).toMatchObject({ role: "follower", term: 9, leaseHeld: false });
+  expect(leader.view).toMatchObject({ role: "follower", term: 9, leaseHeld: false });
   expect(leader.disk.content.hardState.term).toBe(9);
 });
 
@@ -176,12 +176,12 @@ test("a replica votes for the next leader only after the old lease has expired, 
   group.elect("a");
   group.cut("a");
   group.node("b").act((core, nowMs) => core.suspect("a", nowMs));
-  while (group.node("b").core.role !== "leader") {
+  while (group.node("b").core.status.role !== "leader") {
     group.pass(1);
     const isServing = group.node("a").core.serveFromLease(group.nowMs);
-    expect(isServing && group.node("b").core.role === "leader").toBe(false);
+    expect(isServing && group.node("b").core.status.role === "leader").toBe(false);
   }
-  expect(only([...group.nodes.values()].filter(({ core }) => core.leaseHeld)).id).toBe("b");
+  expect(only([...group.nodes.values()].filter(({ leaseHeld }) => leaseHeld)).id).toBe("b");
 });
 
 describe("the lease of a near group", () => {
@@ -201,7 +201,7 @@ describe("the lease of a near group", () => {
     heartbeat(group, FAR_ROUND_TRIP_MS - 1);
     group.nowMs += T.leaseMs;
     heartbeat(group, FAR_ROUND_TRIP_MS - 1);
-    expect(group.node("b").core.leaseGrantedUntilMs - group.nowMs).toBe(T.nearLeaseMs - FAR_ROUND_TRIP_MS + 1);
+    expect(group.node("b").core.status.leaseGrantedUntilMs - group.nowMs).toBe(T.nearLeaseMs - FAR_ROUND_TRIP_MS + 1);
     expect(leaseRemainingMs(group, "a")).toBe(T.nearLeaseMs * (1 - CLOCK_DRIFT_MAX) - FAR_ROUND_TRIP_MS + 1);
   });
 
@@ -217,7 +217,7 @@ describe("the lease of a near group", () => {
     for (const reply of group.take("append_reply")) leader.step(reply);
     group.outbox = [];
     heartbeat(group, FAR_ROUND_TRIP_MS);
-    expect(group.node("b").core.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs - FAR_ROUND_TRIP_MS);
+    expect(group.node("b").core.status.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs - FAR_ROUND_TRIP_MS);
     expect(leaseRemainingMs(group, "a")).toBe(LEASE_MS - FAR_ROUND_TRIP_MS);
   });
 
@@ -227,7 +227,7 @@ describe("the lease of a near group", () => {
     follower.step(append({ from: "a", to: "b", term: 1, leaseMs: T.leaseMs }));
     group.nowMs += 10;
     follower.step(append({ from: "a", to: "b", term: 1, sequence: 2, leaseMs: T.nearLeaseMs }));
-    expect(follower.core.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs - 10);
+    expect(follower.core.status.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs - 10);
     expect(group.take("append_reply").map(({ grantedMs }) => grantedMs)).toEqual([T.leaseMs, T.leaseMs - 10]);
   });
 
@@ -255,12 +255,12 @@ describe("the lease of a near group", () => {
     group.deliver();
     group.cut("a");
     const follower = group.node("b");
-    const heardMs = follower.core.heardMs;
+    const heardMs = follower.core.status.heardMs;
     follower.act((core, nowMs) => core.suspect("a", nowMs));
-    expect(follower.core.electionDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + FAR_ROUND_TRIP_MS);
-    expect(follower.core.electionDeadlineMs).toBeLessThan(follower.core.leaseGrantedUntilMs);
-    group.pass(follower.core.leaseGrantedUntilMs - follower.nowMs);
-    expect(follower.core).toMatchObject({ role: "leader", term: 2 });
+    expect(follower.core.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + FAR_ROUND_TRIP_MS);
+    expect(follower.core.nextDeadlineMs).toBeLessThan(follower.core.status.leaseGrantedUntilMs);
+    group.pass(follower.core.status.leaseGrantedUntilMs - follower.nowMs);
+    expect(follower.view).toMatchObject({ role: "leader", term: 2 });
     expect(group.nowMs - heardMs).toBe(T.nearLeaseMs);
   });
 });

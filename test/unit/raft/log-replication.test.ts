@@ -72,7 +72,7 @@ describe("log matching", () => {
     follower.act((core) => core.learnCommitted({ term: 3, index: 2 }));
     expect(follower.appliedTexts).toEqual(["x", "y"]);
     follower.act((core) => core.learnCommitted({ term: 1, index: 1 }));
-    expect(follower.core.commitIndex).toBe(2);
+    expect(follower.core.status.commitIndex).toBe(2);
   });
 
   test("entries are durable before they are acknowledged", () => {
@@ -88,7 +88,7 @@ describe("log matching", () => {
     leader.journal = [];
     leader.propose("x");
     expect(leader.journal.slice(0, 3)).toEqual(["send append b", "send append c", "persist log"]);
-    expect(leader.core.log.stableIndex).toBe(2);
+    expect(leader.core.status.stableIndex).toBe(2);
   });
 
   test("the leader's own copy counts only after the driver has written it, however fast a follower answers", () => {
@@ -100,9 +100,9 @@ describe("log matching", () => {
     if (ready === undefined || sent === undefined) throw new Error("nothing was sent");
     group.node("b").step(sent);
     core.step(only(group.take("append_reply")), group.nowMs);
-    expect(core.commitIndex).toBe(1);
+    expect(core.status.commitIndex).toBe(1);
     core.advance(ready);
-    expect(core.commitIndex).toBe(2);
+    expect(core.status.commitIndex).toBe(2);
   });
 
   test("an outdated instance acknowledges nothing, not even a heartbeat", () => {
@@ -138,14 +138,14 @@ describe("log matching", () => {
     group.elect("b");
     const follower = group.node("c");
     const before = follower.log;
-    const { term } = follower.core;
+    const { term } = follower.core.status;
     group.outbox = [];
     follower.step(append({ from: "a", to: "c", term: 1, sequence: 99, prevIndex: 1, prevTerm: 1 }));
     const refusal = only(group.take("append_reply"));
     expect(refusal).toMatchObject({ success: false, term });
     expect(follower.log).toBe(before);
     old.step(refusal);
-    expect(old.core).toMatchObject({ role: "follower", term });
+    expect(old.view).toMatchObject({ role: "follower", term });
   });
 
   test("two leaders in one term break an invariant", () => {
@@ -163,12 +163,12 @@ describe("commitment", () => {
     group.cut("c", "d", "e");
     leader.propose("x");
     group.deliver();
-    expect(leader.core.commitIndex).toBe(1);
+    expect(leader.core.status.commitIndex).toBe(1);
     group.heal();
     group.cut("d", "e");
     leader.act((core, nowMs) => core.reportUnreachable("c", nowMs));
     group.pass(T.heartbeatMs);
-    expect(leader.core.commitIndex).toBe(2);
+    expect(leader.core.status.commitIndex).toBe(2);
   });
 
   test("an acknowledgement from an earlier term of the same leader does not count", () => {
@@ -181,15 +181,10 @@ describe("commitment", () => {
     leader.step(append({ from: "c", to: "a", term: 2, prevIndex: 1, prevTerm: 1 }));
     group.outbox = [];
     group.elect("a");
-    const progress = leader.core.leaderState?.progress.get("b");
-    const before = { match: progress?.match, sequence: progress?.ackedSequence, sentAtMs: progress?.ackedSentAtMs };
-    leader.step({ ...late, sequence: 1_000, index: leader.core.log.lastIndex, sentAtMs: group.nowMs + 1 });
-    expect(leader.core.term).toBeGreaterThan(late.term);
-    expect({
-      match: progress?.match,
-      sequence: progress?.ackedSequence,
-      sentAtMs: progress?.ackedSentAtMs,
-    }).toEqual(before);
+    const before = leader.member("b");
+    leader.step({ ...late, sequence: 1_000, index: leader.core.status.lastIndex, sentAtMs: group.nowMs + 1 });
+    expect(leader.core.status.term).toBeGreaterThan(late.term);
+    expect(leader.member("b")).toEqual(before);
   });
 
   test("an entry of an earlier term on a majority is not committed by counting (Raft, figure 8)", () => {
@@ -215,24 +210,24 @@ describe("commitment", () => {
     group.nowMs += T.leaseMs;
     leader.tick();
     group.deliver((message) => message.kind === "append");
-    expect(leader.core.role).toBe("leader");
-    const noop = leader.core.log.lastIndex;
+    expect(leader.core.status.role).toBe("leader");
+    const noop = leader.core.status.lastIndex;
     for (let round = 0; round < 4; round++) {
       for (const sent of group.take("append").filter(({ to }) => to === "b" || to === "c")) {
         group.node(sent.to).step({ ...sent, entries: sent.entries.filter(({ index }) => index < noop) });
       }
       group.deliver((message) => message.kind === "append");
     }
-    expect(leader.core.leaderState?.progress.get("c")?.match).toBe(2);
+    expect(leader.member("c")?.match).toBe(2);
     expect(group.node("c").log).toBe("1:first 2:figure 8");
-    expect(leader.core.commitIndex).toBe(1);
+    expect(leader.core.status.commitIndex).toBe(1);
     // Part (e): once a majority has an entry of the current term, the earlier one is committed with it.
     group.outbox = [];
     leader.act((core, nowMs) => {
       for (const id of ["b", "c", "d"]) core.reportUnreachable(id, nowMs);
     });
     group.pass(T.heartbeatMs);
-    expect(leader.core.commitIndex).toBe(noop);
+    expect(leader.core.status.commitIndex).toBe(noop);
     expect(leader.appliedTexts).toContain("figure 8");
   });
 
@@ -243,7 +238,7 @@ describe("commitment", () => {
       append({ from: "c", to: "b", term: 1, entries: [entry(1, 1, "x"), entry(2, 1, "stale"), entry(3, 1, "stale")] }),
     );
     follower.step(append({ from: "a", to: "b", term: 2, prevIndex: 1, prevTerm: 1, commit: 3 }));
-    expect(follower.core.commitIndex).toBe(1);
+    expect(follower.core.status.commitIndex).toBe(1);
     expect(follower.appliedTexts).toEqual(["x"]);
   });
 
@@ -253,7 +248,7 @@ describe("commitment", () => {
     const both = [entry(1, 1, "x"), entry(2, 1, "y")];
     follower.step(append({ from: "a", to: "b", term: 1, sequence: 2, entries: both, commit: 2 }));
     follower.step(append({ from: "a", to: "b", term: 1, sequence: 1, entries: both.slice(0, 1), commit: 1 }));
-    expect(follower.core.commitIndex).toBe(2);
+    expect(follower.core.status.commitIndex).toBe(2);
   });
 
   test("a committed entry is never replaced", () => {
@@ -270,7 +265,7 @@ describe("commitment", () => {
     const leader = group.elect("a");
     leader.propose("x");
     group.deliver();
-    for (const { core } of group.nodes.values()) expect(core.commitIndex).toBe(2);
+    for (const { core } of group.nodes.values()) expect(core.status.commitIndex).toBe(2);
   });
 
   test("a restarted replica applies its log from the checkpoint to the stored commit index", () => {
@@ -299,7 +294,7 @@ describe("commitment", () => {
     group.cut("a");
     for (const id of ["c", "b"]) group.node(id).suspectLeader();
     group.pass(T.electionMaxMs * 3);
-    const successor = [...group.nodes.values()].find(({ id, core }) => id !== "a" && core.role === "leader");
+    const successor = [...group.nodes.values()].find(({ id, core }) => id !== "a" && core.status.role === "leader");
     expect(successor?.id).toBe("b");
     expect(group.node("c").appliedTexts).toContain("acknowledged");
   });

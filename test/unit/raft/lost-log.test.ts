@@ -28,7 +28,7 @@ function groupOfTwo(): CoreGroup {
   for (const text of ["x", "y"]) leader.propose(text);
   group.deliver();
   group.pass(T.heartbeatMs);
-  expect(leader.core.commitIndex).toBe(3);
+  expect(leader.core.status.commitIndex).toBe(3);
   return group;
 }
 
@@ -38,7 +38,7 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     damage(group.node("b"), 2);
     group.node("b").restart();
     expect(group.node("b").log).toBe("1:noop");
-    expect(group.node("b").core.log.lost).toEqual({ index: 3, term: 1 });
+    expect(group.node("b").core.status.lost).toEqual({ index: 3, term: 1 });
   });
 
   test("votes for no replica that never had them", () => {
@@ -49,15 +49,15 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     group.cut("a");
     group.node("c").suspectLeader();
     group.pass(20 * T.electionMaxMs);
-    for (const id of ["b", "c"]) expect(group.node(id).core.role).not.toBe("leader");
+    for (const id of ["b", "c"]) expect(group.node(id).core.status.role).not.toBe("leader");
     // Once the replica with these entries is back, the group continues and has all committed entries.
     group.heal();
     group.node("a").restart();
     group.elect("a");
     group.pass(4 * T.heartbeatMs);
     for (const node of group.nodes.values()) {
-      expect(node.log).toBe(`1:noop 1:x 1:y ${node.core.term}:noop`);
-      expect(node.core.log.lost).toBeUndefined();
+      expect(node.log).toBe(`1:noop 1:x 1:y ${node.core.status.term}:noop`);
+      expect(node.core.status.lost).toBeUndefined();
     }
   });
 
@@ -65,8 +65,8 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     const group = groupOfTwo();
     damage(group.node("b"), 3);
     group.node("b").restart();
-    group.node("b").step({ v: 1, kind: "timeout_now", from: "a", to: "b", term: group.node("b").core.term });
-    expect(group.node("b").core.role).toBe("follower");
+    group.node("b").step({ v: 1, kind: "timeout_now", from: "a", to: "b", term: group.node("b").core.status.term });
+    expect(group.node("b").core.status.role).toBe("follower");
     expect(group.take("vote")).toEqual([]);
   });
 
@@ -77,10 +77,10 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     b.restart();
     group.pass(T.electionMaxMs);
     expect(b.log).toBe("1:noop 1:x 1:y");
-    expect(b.core.log.lost).toBeUndefined();
+    expect(b.core.status.lost).toBeUndefined();
     expect(b.disk.content.hardState.lost).toBeUndefined();
     b.restart();
-    expect(b.core.log.lost).toBeUndefined();
+    expect(b.core.status.lost).toBeUndefined();
   });
 
   test("remembers the loss across restarts and further damage", () => {
@@ -92,7 +92,7 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     damage(b, 1);
     b.restart();
     expect(b.log).toBe("");
-    expect(b.core.log.lost).toEqual({ index: 3, term: 1 });
+    expect(b.core.status.lost).toEqual({ index: 3, term: 1 });
   });
 
   test("assumes the highest possible term for a damaged last row", () => {
@@ -101,7 +101,7 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     damage(b, 3);
     b.disk.content.hardState = { ...b.disk.content.hardState, term: 7 };
     b.restart();
-    expect(b.core.log.lost).toEqual({ index: 3, term: 7 });
+    expect(b.core.status.lost).toEqual({ index: 3, term: 7 });
   });
 
   test("no longer counts for the entries that it acknowledged before", () => {
@@ -116,10 +116,10 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     leader.act((core, nowMs) => core.propose("batch", new Uint8Array([122]), nowMs));
     // Its first reply says that it has lost entries.
     group.deliver((message) => message.kind === "append" && message.prevIndex < 3);
-    expect(leader.core.leaderState?.progress.get("b")?.match).toBe(0);
+    expect(leader.member("b")?.match).toBe(0);
     group.deliver();
     group.pass(2 * T.heartbeatMs);
-    expect(leader.core.commitIndex).toBe(4);
+    expect(leader.core.status.commitIndex).toBe(4);
     expect(b.log).toBe("1:noop 1:x 1:y 1:z");
   });
 
@@ -129,11 +129,11 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     b.storage.condemn();
     b.restart();
     expect(b.log).toBe("");
-    expect(b.core.appliedIndex).toBe(0);
-    expect(b.core.log.lost).toEqual({ index: 3, term: 1 });
+    expect(b.core.status.appliedIndex).toBe(0);
+    expect(b.core.status.lost).toEqual({ index: 3, term: 1 });
     group.pass(T.electionMaxMs);
     expect(b.log).toBe("1:noop 1:x 1:y");
-    expect(b.core.log.lost).toBeUndefined();
+    expect(b.core.status.lost).toBeUndefined();
   });
 });
 
@@ -146,9 +146,9 @@ describe("a damaged entry", () => {
       append({ from: "a", to: "b", term: 1, commit: 3, entries: [entry(1, 1, "x"), damaged, entry(3, 1, "z")] }),
     );
     expect(follower.log).toBe("1:x");
-    expect(follower.core.commitIndex).toBe(1);
+    expect(follower.core.status.commitIndex).toBe(1);
     expect(only(follower.group.take("append_reply"))).toMatchObject({ success: false, index: 1, damaged: true });
-    expect(follower.core.damagedEntries).toBe(1);
+    expect(follower.core.status.damagedEntries).toBe(1);
   });
 
   test("is sent again with the next heartbeat, not in a loop", () => {

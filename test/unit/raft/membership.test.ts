@@ -24,8 +24,8 @@ describe("membership entries", () => {
     const leader = group.elect("a");
     group.cut("b", "c");
     leader.act((core, nowMs) => core.changeMembership({ kind: "add_learner", id: "d" }, nowMs));
-    expect(leader.core.membership.learners).toEqual(["d"]);
-    expect(leader.core.commitIndex).toBe(1);
+    expect(leader.core.status.membership.learners).toEqual(["d"]);
+    expect(leader.core.status.commitIndex).toBe(1);
     group.outbox = [];
     group.nowMs += 1;
     leader.tick();
@@ -37,10 +37,10 @@ describe("membership entries", () => {
     const follower = group.node("b");
     const changed: Membership = { voters: ["a", "b", "c", "d"], learners: [] };
     follower.step(append({ from: "a", to: "b", term: 1, entries: [entry(1, 1, "x"), configEntry(2, 1, changed)] }));
-    expect(follower.core.membership).toEqual(changed);
+    expect(follower.core.status.membership).toEqual(changed);
     follower.step(append({ from: "c", to: "b", term: 2, prevIndex: 1, prevTerm: 1, entries: [entry(2, 2, "y")] }));
-    expect(follower.core.membership).toEqual(THREE);
-    expect(follower.core.membershipIndex).toBe(0);
+    expect(follower.core.status.membership).toEqual(THREE);
+    expect(follower.core.status.membershipIndex).toBe(0);
   });
 
   test("are read back from the log after a restart", () => {
@@ -49,8 +49,8 @@ describe("membership entries", () => {
     const changed: Membership = { voters: ["a", "b"], learners: ["e"] };
     follower.step(append({ from: "a", to: "b", term: 1, entries: [configEntry(1, 1, changed)] }));
     follower.restart();
-    expect(follower.core.membership).toEqual(changed);
-    expect(follower.core.membershipIndex).toBe(1);
+    expect(follower.core.status.membership).toEqual(changed);
+    expect(follower.core.status.membershipIndex).toBe(1);
   });
 
   test("survive compaction as the membership of the snapshot", () => {
@@ -60,9 +60,9 @@ describe("membership entries", () => {
     const entries = [configEntry(1, 1, changed), entry(2, 1, "x"), configEntry(3, 1, THREE), entry(4, 1, "y")];
     follower.step(append({ from: "a", to: "b", term: 1, entries, commit: 4 }));
     follower.core.compactTo(2);
-    expect(follower.core.log.snapshot).toEqual({ index: 2, term: 1, membership: changed });
-    expect(follower.core.membershipAt(2)).toEqual(changed);
-    expect(follower.core.membership).toEqual(THREE);
+    expect(follower.snapshot).toEqual({ index: 2, term: 1, membership: changed });
+    expect(follower.core.metaAt(2)?.membership).toEqual(changed);
+    expect(follower.core.status.membership).toEqual(THREE);
   });
 
   test("survive encoding and decoding", () => {
@@ -80,7 +80,7 @@ describe("learners", () => {
     leader.propose("x");
     group.deliver();
     expect(group.node("d").log).toBe("1:noop 1:x");
-    expect(leader.core.commitIndex).toBe(1);
+    expect(leader.core.status.commitIndex).toBe(1);
   });
 
   test("grant no lease", () => {
@@ -98,7 +98,7 @@ describe("learners", () => {
     const learner = group.node("d");
     learner.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.electionMaxMs * 3);
-    expect(learner.core).toMatchObject({ role: "follower", term: 1 });
+    expect(learner.view).toMatchObject({ role: "follower", term: 1 });
     expect(learner.journal.filter((line) => line.includes("vote"))).toEqual([]);
     group.pass(T.quiesceAfterMs);
     expect(learner.core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
@@ -152,7 +152,7 @@ describe("a leader changes the members", () => {
     group.nowMs = Math.max(group.nowMs, second.core.nextDeadlineMs);
     second.tick();
     group.deliver((message) => message.kind === "append_reply" || (message.kind === "append" && message.to === "d"));
-    expect(second.core.role).toBe("leader");
+    expect(second.core.status.role).toBe("leader");
     expect(refusal(second, { kind: "remove", id: "a" })).toBe("no entry of this term is committed yet");
     group.deliver();
     expect(refusal(second, { kind: "remove", id: "a" })).toBeUndefined();
@@ -162,8 +162,8 @@ describe("a leader changes the members", () => {
     group.outbox = [];
     group.cut("b", "c");
     group.pass(T.electionMaxMs * 3);
-    expect(first.core.role).not.toBe("leader");
-    expect(group.node("d").core.log.lastTerm).toBe(second.core.term);
+    expect(first.core.status.role).not.toBe("leader");
+    expect(group.node("d").core.status.lastTerm).toBe(second.core.status.term);
   });
 
   test("not before its first entry is committed, even if no other change is open", () => {
@@ -172,7 +172,7 @@ describe("a leader changes the members", () => {
     candidate.act((core, nowMs) => core.wake(nowMs));
     candidate.tick();
     group.deliver((message) => message.kind === "append_reply");
-    expect(candidate.core).toMatchObject({ role: "leader", commitIndex: 0 });
+    expect(candidate.view).toMatchObject({ role: "leader", commitIndex: 0 });
     expect(refusal(candidate, ADD_D)).toBe("no entry of this term is committed yet");
     group.deliver();
     expect(refusal(candidate, ADD_D)).toBeUndefined();
@@ -197,29 +197,29 @@ describe("a leader changes the members", () => {
     const leader = group.elect("a");
     change(leader, { kind: "add_learner", id: "b" }, { kind: "promote", id: "b" });
     group.cut("b");
-    const committed = leader.core.commitIndex;
+    const committed = leader.core.status.commitIndex;
     leader.propose("x");
     group.deliver();
-    expect(leader.core.commitIndex).toBe(committed);
+    expect(leader.core.status.commitIndex).toBe(committed);
     group.heal();
     group.pass(T.heartbeatMs * 2);
-    expect(leader.core.commitIndex).toBe(committed + 1);
+    expect(leader.core.status.commitIndex).toBe(committed + 1);
   });
 
   test("and a removed member no longer counts: for commits, leases, reads or votes", () => {
     const group = new CoreGroup(["a", "b", "c", "d"]);
     const leader = group.elect("a");
     change(leader, { kind: "remove", id: "d" });
-    expect(leader.core.leaderState?.progress.has("d")).toBe(false);
+    expect(leader.member("d")).toBeUndefined();
     group.cut("b", "c");
-    const committed = leader.core.commitIndex;
+    const committed = leader.core.status.commitIndex;
     group.pass(T.leaseMs);
     leader.propose("x");
     leader.act((core, nowMs) => core.readIndex(1, nowMs));
     group.deliver();
     // Further replies of the removed member do not count.
     for (const sequence of [1, 100]) {
-      const { term } = leader.core;
+      const { term } = leader.core.status;
       leader.step({
         ...{ v: 1, kind: "append_reply", from: "d", to: "a", term, success: true, index: 99, hintTerm: 0 },
         ...{
@@ -232,8 +232,8 @@ describe("a leader changes the members", () => {
         },
       });
     }
-    expect(leader.core.role).toBe("leader");
-    expect(leader.core.commitIndex).toBe(committed);
+    expect(leader.core.status.role).toBe("leader");
+    expect(leader.core.status.commitIndex).toBe(committed);
     expect(leader.core.serveFromLease(group.nowMs)).toBe(false);
     expect(leader.reads).toEqual([]);
     group.heal();
@@ -242,7 +242,7 @@ describe("a leader changes the members", () => {
     candidate.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.electionMaxMs * 2);
     // With the vote of d it would have two of three.
-    expect(candidate.core.role).not.toBe("leader");
+    expect(candidate.core.status.role).not.toBe("leader");
   });
 
   test("and check-quorum follows: a leader that hears learners and removed members only steps down", () => {
@@ -255,7 +255,7 @@ describe("a leader changes the members", () => {
       leader.tick();
       group.deliver();
     }
-    expect(leader.core.role).not.toBe("leader");
+    expect(leader.core.status.role).not.toBe("leader");
   });
 
   test("and a member that was added late gets the membership with the snapshot", () => {
@@ -267,9 +267,9 @@ describe("a leader changes the members", () => {
       { index: 99, term: 1, membership: { voters: ["a", "b", "d"], learners: ["c"] } },
       { id: "a", term: 1 },
     );
-    expect(late.core.membership).toEqual({ voters: ["a", "b", "d"], learners: ["c"] });
-    expect(late.core.isVoter).toBe(true);
-    expect(late.core.isMembershipCommitted).toBe(true);
+    expect(late.core.status.membership).toEqual({ voters: ["a", "b", "d"], learners: ["c"] });
+    expect(late.core.status.isVoter).toBe(true);
+    expect(late.core.status.isMembershipCommitted).toBe(true);
   });
 });
 
@@ -285,26 +285,26 @@ describe("a removed member that returns", () => {
 
   test("wins no election, changes no term, and learns that it is not a member", () => {
     const { group, leader, returned } = removed();
-    const { term } = leader.core;
+    const { term } = leader.core.status;
     returned.suspectLeader();
     leader.propose("x");
     group.pass(T.electionMaxMs * 3);
-    expect(returned.core.role).not.toBe("leader");
-    expect(leader.core).toMatchObject({ role: "leader", term });
-    expect(returned.core.isDisowned).toBe(true);
-    expect(group.node("b").core.isDisowned).toBe(false);
+    expect(returned.core.status.role).not.toBe("leader");
+    expect(leader.view).toMatchObject({ role: "leader", term });
+    expect(returned.isDisowned).toBe(true);
+    expect(group.node("b").isDisowned).toBe(false);
   });
 
   test("does not wake a group that sleeps", () => {
     const { group, returned } = removed();
     group.pass(T.quiesceAfterMs * 4);
     const members = ["a", "b", "c"].map((id) => group.node(id).core);
-    expect(members.map(({ asleep }) => asleep)).toEqual([true, true, true]);
-    returned.act((core, nowMs) => core.suspect(core.leader ?? "", nowMs));
+    expect(members.map(({ status }) => status.quiescent)).toEqual([true, true, true]);
+    returned.act((core, nowMs) => core.suspect(core.status.leader ?? "", nowMs));
     returned.act((core, nowMs) => core.wake(nowMs));
     group.pass(T.electionMaxMs * 2);
-    expect(returned.core.isDisowned).toBe(true);
-    expect(members.map(({ asleep }) => asleep)).toEqual([true, true, true]);
+    expect(returned.isDisowned).toBe(true);
+    expect(members.map(({ status }) => status.quiescent)).toEqual([true, true, true]);
   });
 });
 
@@ -317,10 +317,10 @@ describe("a member is confirmed as alive", () => {
     group.nowMs += 1;
     const sinceMs = group.nowMs;
     group.deliver();
-    expect(leader.core.healthOf("b", sinceMs)).toMatchObject({ isLive: true, isCaughtUp: true, isConfirmed: false });
+    expect(leader.healthOf("b", sinceMs)).toMatchObject({ isLive: true, isCaughtUp: true, isConfirmed: false });
     leader.heartbeat();
     group.deliver();
-    expect(leader.core.healthOf("b", sinceMs)).toMatchObject({ isLive: true, isConfirmed: true });
+    expect(leader.healthOf("b", sinceMs)).toMatchObject({ isLive: true, isConfirmed: true });
   });
 });
 
@@ -328,16 +328,16 @@ describe("a replica that is no founding member", () => {
   test("neither votes nor campaigns until the log tells it who the members are", () => {
     const group = new CoreGroup(["a", "b", "c"], [], {}, ["d"]);
     const fresh = group.node("d");
-    expect(fresh.core.membership).toEqual({ voters: [], learners: [] });
+    expect(fresh.core.status.membership).toEqual({ voters: [], learners: [] });
     fresh.act((core, nowMs) => core.wake(nowMs));
     group.pass(T.electionMaxMs * 3);
-    expect(fresh.core).toMatchObject({ role: "follower", term: 0 });
+    expect(fresh.view).toMatchObject({ role: "follower", term: 0 });
     const leader = group.elect("a");
     change(leader, { kind: "add_learner", id: "d" });
-    expect(fresh.core.membership).toEqual({ voters: ["a", "b", "c"], learners: ["d"] });
-    expect(leader.core.healthOf("d", 0)).toEqual({ isLive: true, isCaughtUp: true, isConfirmed: true });
+    expect(fresh.core.status.membership).toEqual({ voters: ["a", "b", "c"], learners: ["d"] });
+    expect(leader.healthOf("d", 0)).toEqual({ isLive: true, isCaughtUp: true, isConfirmed: true });
     change(leader, { kind: "promote", id: "d" });
-    expect(fresh.core.isVoter).toBe(true);
+    expect(fresh.core.status.isVoter).toBe(true);
   });
 
   test("votes for a candidate that counts it as a voter: the candidate's log may be newer", () => {

@@ -90,7 +90,7 @@ describe("ReadIndex", () => {
       leader.step({ ...reply, success: false, index: 0, sequence: 99 });
       group.take("append");
     }
-    expect(leader.core.commitIndex).toBe(0);
+    expect(leader.core.status.commitIndex).toBe(0);
     expect(leader.reads).toEqual([]);
     leader.act((core, nowMs) => {
       for (const id of ["b", "c"]) core.reportUnreachable(id, nowMs);
@@ -106,11 +106,11 @@ describe("ReadIndex", () => {
     group.elect("b");
     group.heal();
     group.outbox = [];
-    expect(old.core.role).toBe("leader");
+    expect(old.core.status.role).toBe("leader");
     old.act((core, nowMs) => core.readIndex(1, nowMs));
     group.deliver();
     expect(old.reads).toEqual([]);
-    expect(old.core.role).toBe("follower");
+    expect(old.core.status.role).toBe("follower");
   });
 
   test("an outdated instance of the leader confirms no read, although its followers would answer", () => {
@@ -143,7 +143,7 @@ describe("ReadIndex", () => {
 });
 
 describe("freshness", () => {
-  const fresh = (group: CoreGroup) => group.node("b").core.freshAsOfMs;
+  const fresh = (group: CoreGroup) => group.node("b").core.status.freshAsOfMs;
 
   test("a follower has all writes up to its last reply to a leader with a lease, by the follower's own clock", () => {
     const group = new CoreGroup();
@@ -173,7 +173,7 @@ describe("freshness", () => {
   test("an append from a leader without a lease proves no freshness", () => {
     const group = new CoreGroup();
     const follower = group.node("b");
-    const { instance } = follower.core;
+    const { instance } = follower.core.status;
     const base = { from: "a", to: "b", term: 1, echoMs: group.nowMs, echoInstance: instance } as const;
     follower.step(append({ ...base, sequence: 1, leaseHeld: false }));
     expect(fresh(group)).toBe(Number.NEGATIVE_INFINITY);
@@ -184,10 +184,10 @@ describe("freshness", () => {
   test("a follower that lacks what the leader has committed is not fresh", () => {
     const group = new CoreGroup();
     const follower = group.node("b");
-    const { instance } = follower.core;
+    const { instance } = follower.core.status;
     const base = { from: "a", to: "b", term: 1, echoMs: group.nowMs, echoInstance: instance, leaseHeld: true } as const;
     follower.step(append({ ...base, commit: 5, entries: [entry(1, 1, "x")] }));
-    expect(follower.core.commitIndex).toBe(1);
+    expect(follower.core.status.commitIndex).toBe(1);
     expect(fresh(group)).toBe(Number.NEGATIVE_INFINITY);
   });
 
@@ -202,7 +202,7 @@ describe("freshness", () => {
     leader.propose("x");
     group.cut("c");
     group.deliver((message) => message.kind === "append_reply");
-    expect(follower.core.commitIndex).toBe(1);
+    expect(follower.core.status.commitIndex).toBe(1);
     expect(fresh(group)).toBe(Number.NEGATIVE_INFINITY);
     group.deliver();
     group.pass(T.heartbeatMs * 2);

@@ -3,7 +3,8 @@
 
 import { InvariantError } from "../../../../durable/raft/invariant.ts";
 import type { MembershipChange } from "../../../../durable/raft/membership/membership.ts";
-import type { Message } from "../../../../durable/raft/message.ts";
+import { wantsSnapshot } from "../../../../durable/raft/replica.ts";
+import type { PeerMessage } from "../../../../durable/shard/peer-message.ts";
 import { EMPTY_STORE_STATE } from "../../../../durable/store/store.ts";
 import { StorageGoneError } from "../../../simulation/sim-storage.ts";
 import { CoreGroup, entry, Node } from "../core-group.ts";
@@ -19,7 +20,7 @@ const DELIVERIES_MAX = 1_000;
 const DRAW_STEP = 0.1;
 
 /** Selects messages: `1->2`, `*->2`, `1->* append`, `1->2 #7`. */
-type Selector = (message: Message) => boolean;
+type Selector = (message: PeerMessage) => boolean;
 
 type Command = (scenario: Scenario, words: readonly string[]) => void;
 
@@ -130,7 +131,7 @@ export class Scenario {
   }
 
   /**
-   * `disk 3 term 2 log 1 1 2`: the stored state with which server 3 starts, asleep. The log is given by the terms of
+   * `disk 3 term 2 log 1 1 2`: the stored state with which server 3 starts, quiescent. The log is given by the terms of
    * its entries.
    */
   setDisk(id: string, words: readonly string[]): void {
@@ -160,14 +161,13 @@ export class Scenario {
   campaign(id: string): void {
     const startMs = this.#group.nowMs;
     this.act(id, ({ core, nowMs }) => {
-      core.missesLeader = true;
-      if (core.asleep) core.wake(nowMs);
-      else core.suspect(core.leader ?? "", nowMs);
+      if (core.status.quiescent) core.wake(nowMs);
+      core.suspect(core.status.leader ?? "", nowMs);
     });
     const { core, clockOffsetMs } = this.node(id);
-    if (core.role === "leader") throw new Error(`server ${id} leads already`);
+    if (core.status.role === "leader") throw new Error(`server ${id} leads already`);
     // A vote is refused until then, even if its pre-vote was granted earlier.
-    const freeMs = Math.max(core.nextDeadlineMs, core.leaseGrantedUntilMs);
+    const freeMs = Math.max(core.nextDeadlineMs, core.status.leaseGrantedUntilMs);
     this.#group.nowMs = Math.max(startMs, freeMs - clockOffsetMs);
     this.#since(startMs, () => this.act(id, (node) => node.core.tick(node.nowMs)));
   }
@@ -179,7 +179,7 @@ export class Scenario {
     this.campaign(id);
     this.deliver([]);
     this.#output = [...printed, statusText(this.node(id))];
-    if (this.node(id).core.role !== "leader") throw new Error(`server ${id} was not elected`);
+    if (this.node(id).core.status.role !== "leader") throw new Error(`server ${id} was not elected`);
   }
 
   propose(id: string, text: string): void {
@@ -196,7 +196,7 @@ export class Scenario {
   read(id: string): void {
     const { core, nowMs } = this.node(id);
     if (core.serveFromLease(nowMs)) {
-      this.#event(`${id} answers from its lease at index ${core.commitIndex}`);
+      this.#event(`${id} answers from its lease at index ${core.status.commitIndex}`);
       return;
     }
     const readId = ++this.#reads;
@@ -213,12 +213,8 @@ export class Scenario {
 
   compact(id: string, index: number): void {
     this.act(id, ({ core, storage }) => {
-      const term = core.log.term(index);
-      if (term === undefined) throw new Error(`there is no entry ${index}`);
-      const membership = core.membershipAt(index);
       storage.saveCheckpoint(EMPTY_STORE_STATE, index);
-      core.compactTo(index);
-      storage.compactLog({ index, term, membership });
+      storage.compactLog(core.compactTo(index));
     });
     this.#output.push(logText(this.node(id)));
   }
@@ -227,11 +223,12 @@ export class Scenario {
   sendSnapshot(link: string | undefined): void {
     const [from = "", to = ""] = (link ?? "").split("->");
     const leader = this.node(from).core;
-    const meta = leader.log.snapshot;
+    const meta = leader.metaAt(leader.status.firstIndex - 1);
+    if (meta === undefined) throw new Error(`server ${from} has no snapshot`);
     const receiver = this.node(to);
-    if (receiver.core.wantsSnapshot(meta)) {
+    if (wantsSnapshot(receiver.core, meta)) {
       const before = viewOf(receiver);
-      receiver.install(meta, { id: from, term: leader.term });
+      receiver.install(meta, { id: from, term: leader.status.term });
       this.#event(`${to} installs the snapshot ${meta.index}/${meta.term}`);
       for (const event of eventsBetween(receiver, before, viewOf(receiver))) this.#event(event);
     } else this.#event(`${to} keeps its log, which is newer than the snapshot ${meta.index}/${meta.term}`);
@@ -287,7 +284,7 @@ export class Scenario {
    * messages. `copy` keeps them in the network, so that they arrive again later.
    */
   deliver(words: readonly string[]): void {
-    const print = (message: Message, isLost: boolean) => {
+    const print = (message: PeerMessage, isLost: boolean) => {
       this.#output.push(`${messageText(message)}${isLost ? " (lost)" : ""}`);
       this.#eventPrefix = "  ";
     };
@@ -336,7 +333,7 @@ export class Scenario {
     this.#cut = [];
   }
 
-  #deliverAll(print: (message: Message, isLost: boolean) => void): void {
+  #deliverAll(print: (message: PeerMessage, isLost: boolean) => void): void {
     for (let count = 0; this.#group.outbox.length > 0; count++) {
       if (count === DELIVERIES_MAX) throw new Error(`more than ${DELIVERIES_MAX} messages, and no end`);
       const message = this.#group.outbox.shift();
@@ -344,18 +341,18 @@ export class Scenario {
     }
   }
 
-  #deliverOne(message: Message, print: (message: Message, isLost: boolean) => void): void {
+  #deliverOne(message: PeerMessage, print: (message: PeerMessage, isLost: boolean) => void): void {
     const receiver = this.#group.nodes.get(message.to);
     const isLost = receiver === undefined || this.#down.has(message.to) || this.#cut.some((isCut) => isCut(message));
     print(message, isLost);
     if (isLost) this.#reportLoss(message);
-    else this.act(message.to, ({ core, nowMs }) => core.step(message, nowMs));
+    else this.act(message.to, ({ replication, nowMs }) => replication.step(message, nowMs));
   }
 
   /**
    * An append and its reply are one call. If either direction is cut, the driver reports a failed call to the leader.
    */
-  #reportLoss({ kind, from, to }: Message): void {
+  #reportLoss({ kind, from, to }: PeerMessage): void {
     if (kind !== "append" && kind !== "append_reply") return;
     const [leader, member] = kind === "append" ? [from, to] : [to, from];
     if (!this.#down.has(leader)) this.act(leader, ({ core, nowMs }) => core.reportUnreachable(member, nowMs));

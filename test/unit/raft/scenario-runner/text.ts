@@ -2,7 +2,7 @@
 
 import type { LogEntry } from "../../../../durable/raft/log/entry.ts";
 import { decodeMembership, type Membership } from "../../../../durable/raft/membership/membership.ts";
-import type { Message } from "../../../../durable/raft/message.ts";
+import type { PeerMessage } from "../../../../durable/shard/peer-message.ts";
 import { type Node, textOf } from "../core-group.ts";
 
 export function entryText(entry: LogEntry): string {
@@ -15,11 +15,11 @@ export function membershipText({ voters, learners }: Membership): string {
   return `{${[...voters, ...learners.map((id) => `+${id}`)].join(" ")}}`;
 }
 
-export function messageText(message: Message): string {
+export function messageText(message: PeerMessage): string {
   return [`${message.from}->${message.to}`, ...messageWords(message)].join(" ");
 }
 
-function messageWords(message: Message): readonly string[] {
+function messageWords(message: PeerMessage): readonly string[] {
   const term = `t${message.term}`;
   switch (message.kind) {
     case "pre_vote":
@@ -36,12 +36,6 @@ function messageWords(message: Message): readonly string[] {
       }
       return words;
     }
-    case "keep":
-      return [message.kind, `prev ${message.prevIndex}/${message.prevTerm}`, ...message.entries.map(entryText)];
-    case "kept":
-      return [message.kind, `${message.index}`];
-    case "standby_behind":
-      return [message.kind];
     case "append": {
       const words = [`append#${message.sequence}`, term, `prev ${message.prevIndex}/${message.prevTerm}`];
       if (message.entries.length > 0) words.push(`entries [${message.entries.map(entryText).join(" ")}]`);
@@ -53,17 +47,10 @@ function messageWords(message: Message): readonly string[] {
       const answer = message.success ? `ok ${message.index}` : `refused hint ${message.index}/${message.hintTerm}`;
       return [`reply#${message.sequence}`, term, answer];
     }
-    case "follow":
-      return [message.kind, term, message.cause, `at ${message.index}`];
-    case "news": {
-      const words = [message.kind, term, `prev ${message.prevIndex}/${message.prevTerm}`];
-      if (message.entries.length > 0) words.push(`entries [${message.entries.map(entryText).join(" ")}]`);
-      return [...words, `commit ${message.commit}`];
-    }
-    case "redirect":
-      return [message.kind, term, `to ${message.leader}`];
     case "timeout_now":
       return ["timeout_now", term];
+    default:
+      return [message.kind];
   }
 }
 
@@ -74,7 +61,7 @@ export interface ServerView {
   readonly vote: string | undefined;
   readonly log: readonly LogEntry[];
   readonly commitIndex: number;
-  readonly isAsleep: boolean;
+  readonly isQuiescent: boolean;
   readonly membership: string;
   readonly readsDone: number;
   readonly snapshotsAsked: number;
@@ -82,30 +69,31 @@ export interface ServerView {
 
 export function viewOf({ core, reads, snapshotsNeeded }: Node): ServerView {
   return {
-    standing: standingText(core),
-    term: core.term,
-    vote: core.vote,
+    standing: standingText(core.status),
+    term: core.status.term,
+    vote: core.status.vote,
     log: logOf(core),
-    commitIndex: core.commitIndex,
-    isAsleep: core.asleep,
-    membership: membershipText(core.membership),
+    commitIndex: core.status.commitIndex,
+    isQuiescent: core.status.quiescent,
+    membership: membershipText(core.status.membership),
     readsDone: reads.length,
     snapshotsAsked: snapshotsNeeded.length,
   };
 }
 
-function logOf({ log }: Node["core"]): readonly LogEntry[] {
+function logOf(core: Node["core"]): readonly LogEntry[] {
+  const log = core.status;
   const entries: LogEntry[] = [];
   // `slice` returns entries from storage and from memory separately.
   while (log.firstIndex + entries.length <= log.lastIndex) {
-    const slice = log.slice(log.firstIndex + entries.length, log.lastIndex, Number.POSITIVE_INFINITY) ?? [];
+    const slice = core.entries(log.firstIndex + entries.length, log.lastIndex, Number.POSITIVE_INFINITY) ?? [];
     if (slice.length === 0) throw new Error("the log has a hole");
     entries.push(...slice);
   }
   return entries;
 }
 
-function standingText({ role, leader, id, term }: Node["core"]): string {
+function standingText({ role, leader, id, term }: Node["core"]["status"]): string {
   const follows = role === "follower" && leader !== undefined && leader !== id ? ` of ${leader}` : "";
   return `${role}${follows}, term ${term}`;
 }
@@ -113,7 +101,7 @@ function standingText({ role, leader, id, term }: Node["core"]): string {
 /** The changes of a server between two moments, one per line. */
 export function eventsBetween(node: Node, before: ServerView, after: ServerView): readonly string[] {
   const events: string[] = [];
-  if (after.isAsleep !== before.isAsleep) events.push(after.isAsleep ? "falls asleep" : "wakes");
+  if (after.isQuiescent !== before.isQuiescent) events.push(after.isQuiescent ? "quiesces" : "wakes");
   if (after.standing !== before.standing) events.push(`is ${after.standing}`);
   const isNewVote = after.vote !== before.vote || after.term !== before.term;
   if (isNewVote && after.vote !== undefined && after.vote !== node.id) {
@@ -142,13 +130,12 @@ function logChange(before: readonly LogEntry[], after: readonly LogEntry[]) {
 /** `2: follower of 1, term 1, commit 3, grant 225ms`. */
 export function statusText(node: Node): string {
   const { core } = node;
-  const words = [standingText(core), `commit ${core.commitIndex}`];
-  if (core.asleep) words.push("asleep");
-  const grantMs = core.leaseGrantedUntilMs - node.nowMs;
-  if (core.role !== "leader" && grantMs > 0) words.push(`grant ${Math.round(grantMs)}ms`);
-  // A core's clock stands still between calls, so the time since the last call is subtracted.
-  const leaseMs = (core.leaderState?.leaseRemainingMs(core) ?? 0) - (node.nowMs - core.nowMs);
-  if (core.leaseHeld && leaseMs > 0) words.push(`lease ${Math.round(leaseMs)}ms`);
+  const words = [standingText(core.status), `commit ${core.status.commitIndex}`];
+  if (core.status.quiescent) words.push("quiescent");
+  const grantMs = core.status.leaseGrantedUntilMs - node.nowMs;
+  if (core.status.role !== "leader" && grantMs > 0) words.push(`grant ${Math.round(grantMs)}ms`);
+  const leader = core.leaderStatus(node.nowMs);
+  if (leader?.leaseHeld === true) words.push(`lease ${Math.round(leader.leaseRemainingMs)}ms`);
   return `${node.id}: ${words.join(", ")}`;
 }
 
@@ -156,15 +143,16 @@ export function statusText(node: Node): string {
 export function logText(node: Node): string {
   const { core } = node;
   const words = logOf(core).map((entry) => entryText(entry));
-  const committed = core.commitIndex - core.log.snapshot.index;
+  const start = core.status.firstIndex - 1;
+  const committed = core.status.commitIndex - start;
   words.splice(Math.max(0, committed), 0, "|");
-  if (core.log.snapshot.index > 0) words.unshift(`snapshot ${core.log.snapshot.index}/${core.log.snapshot.term}`);
+  if (start > 0) words.unshift(`snapshot ${start}/${core.metaAt(start)?.term}`);
   return `${node.id}: ${words.join(" ")}`;
 }
 
 /** `2: has everything of 75ms ago`: server 2 has all writes that were acknowledged by then. */
 export function freshnessText({ id, core, nowMs }: Node): string {
-  if (core.role === "leader") return `${id}: leads`;
-  const ageMs = nowMs - core.freshAsOfMs;
+  if (core.status.role === "leader") return `${id}: leads`;
+  const ageMs = nowMs - core.status.freshAsOfMs;
   return Number.isFinite(ageMs) ? `${id}: has everything of ${Math.round(ageMs)}ms ago` : `${id}: does not know`;
 }

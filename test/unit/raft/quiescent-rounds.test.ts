@@ -7,14 +7,14 @@ import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** A leader `a` that holds the entry `x`, and its followers. All sleep, and their journals are empty. */
-function sleepingGroup(voters = ["a", "b", "c"], quietRequestsMax = 1_000): CoreGroup {
-  const group = new CoreGroup(voters, [], { quietRequestsMax });
+function sleepingGroup(voters = ["a", "b", "c"], quiescentRequestsMax = 1_000): CoreGroup {
+  const group = new CoreGroup(voters, [], { quiescentRequestsMax });
   group.elect("a");
   group.node("a").propose("x");
   group.deliver();
   group.pass(T.quiesceAfterMs + T.heartbeatMs);
   for (const node of group.nodes.values()) {
-    expect(node.core.asleep).toBe(true);
+    expect(node.core.status.quiescent).toBe(true);
     node.journal = [];
   }
   return group;
@@ -22,8 +22,8 @@ function sleepingGroup(voters = ["a", "b", "c"], quietRequestsMax = 1_000): Core
 
 /** A client's strong read, as a replica treats it that may have to be elected first. */
 function read(node: Node): void {
-  const arrivalTerm = node.core.term;
-  if (node.core.role !== "leader") {
+  const arrivalTerm = node.core.status.term;
+  if (node.core.status.role !== "leader") {
     node.act((core, nowMs) => {
       core.wake(nowMs);
       core.tick(nowMs);
@@ -40,7 +40,7 @@ function journals(group: CoreGroup): readonly string[] {
 
 /** Checks that no timer runs anywhere. */
 function expectSleep(group: CoreGroup): void {
-  for (const { core } of group.nodes.values()) expect(core).toMatchObject({ asleep: true, nextDeadlineMs: NEVER });
+  for (const { view } of group.nodes.values()) expect(view).toMatchObject({ quiescent: true, nextDeadlineMs: NEVER });
 }
 
 describe("a leader that kept its memory", () => {
@@ -103,9 +103,9 @@ describe("a leader that kept its memory", () => {
     group.cut("b", "c");
     read(leader);
     group.pass(T.campaignMs + ANSWER_DUE_MS);
-    expect(leader.core.asleep).toBe(false);
+    expect(leader.core.status.quiescent).toBe(false);
     group.pass(T.electionMaxMs + T.heartbeatMs);
-    expect(leader.core.role).toBe("follower");
+    expect(leader.core.status.role).toBe("follower");
     expect(leader.reads).toHaveLength(0);
   });
 
@@ -118,17 +118,17 @@ describe("a leader that kept its memory", () => {
     group.heal();
     read(old);
     expect(old.reads).toHaveLength(0);
-    expect(old.core.role).toBe("follower");
+    expect(old.core.status.role).toBe("follower");
   });
 
   test("wakes the group once requests come often, and gets a lease", () => {
     const group = sleepingGroup(undefined, 3);
     const leader = group.node("a");
     for (let count = 0; count < 3; count++) read(leader);
-    expect(leader.core.asleep).toBe(true);
+    expect(leader.core.status.quiescent).toBe(true);
     read(leader);
     expect(leader.reads).toHaveLength(4);
-    expect(leader.core).toMatchObject({ asleep: false, leaseHeld: true });
+    expect(leader.view).toMatchObject({ quiescent: false, leaseHeld: true });
   });
 
   test("never wakes the group for a few reads in each second", () => {
@@ -151,7 +151,7 @@ describe("a leader that restarted", () => {
     leader.restart();
     read(leader);
     expect(leader.reads).toEqual([{ id: 1, index: 2 }]);
-    expect(leader.core).toMatchObject({ role: "leader", term: 2 });
+    expect(leader.view).toMatchObject({ role: "leader", term: 2 });
     expect(journals(group).filter((line) => !line.includes("apply"))).toEqual([
       "a: persist state",
       "a: send vote b",
@@ -167,7 +167,7 @@ describe("a leader that restarted", () => {
       for (const node of group.nodes.values()) node.restart();
       read(group.node("a"));
       expect(group.node("a").reads).toHaveLength(1);
-      expect(group.node("a").core.term).toBe(1 + count);
+      expect(group.node("a").core.status.term).toBe(1 + count);
       expectSleep(group);
     }
     expect(group.node("a").log).toBe("1:noop 1:x");
@@ -183,11 +183,11 @@ describe("a leader that restarted", () => {
       core.tick(nowMs);
     });
     group.pass(ANSWER_DUE_MS);
-    expect(leader.core).toMatchObject({ role: "leader", asleep: true });
+    expect(leader.view).toMatchObject({ role: "leader", quiescent: true });
   });
 
   test("first commits what may not be committed yet", () => {
-    const group = new CoreGroup(undefined, [], { quietRequestsMax: 1_000 });
+    const group = new CoreGroup(undefined, [], { quiescentRequestsMax: 1_000 });
     const leader = group.elect("a");
     group.pass(T.quiesceAfterMs + T.heartbeatMs);
     // The entry is on the leader's disk alone.
@@ -200,11 +200,11 @@ describe("a leader that restarted", () => {
     read(leader);
     expect(leader.reads).toEqual([{ id: 1, index: 3 }]);
     expect(leader.log).toBe("1:noop 1:x 2:noop");
-    expect(leader.core.commitIndex).toBe(3);
+    expect(leader.core.status.commitIndex).toBe(3);
   });
 
   test("waits for the lease that a voter may have granted before its own restart", () => {
-    const group = new CoreGroup(undefined, [], { quietRequestsMax: 1_000 });
+    const group = new CoreGroup(undefined, [], { quiescentRequestsMax: 1_000 });
     const leader = group.elect("a");
     group.cut("b");
     group.pass(T.quiesceAfterMs * 4);
@@ -216,9 +216,9 @@ describe("a leader that restarted", () => {
     leader.restart();
     voter.restart();
     read(leader);
-    expect(leader.core.role).not.toBe("leader");
+    expect(leader.core.status.role).not.toBe("leader");
     group.pass(T.leaseMs + T.electionMaxMs);
-    expect(leader.core.role).toBe("leader");
+    expect(leader.core.status.role).toBe("leader");
   });
 
   test("wakes its group when it has more to do, and opens its term then", () => {
@@ -229,7 +229,7 @@ describe("a leader that restarted", () => {
     leader.act((core, nowMs) => core.wake(nowMs));
     group.deliver();
     expect(leader.log).toBe("1:noop 1:x 2:noop");
-    expect(leader.core).toMatchObject({ commitIndex: 3, leaseHeld: true });
+    expect(leader.view).toMatchObject({ commitIndex: 3, leaseHeld: true });
     group.pass(T.quiesceAfterMs + T.heartbeatMs);
     expectSleep(group);
   });
@@ -257,7 +257,7 @@ describe("a lone write", () => {
     for (let count = 0; count < 7; count++) {
       leader.propose(`${count}`);
       group.deliver();
-      const behind = ["b", "c"].map((id) => leader.core.log.lastIndex - group.node(id).core.log.lastIndex);
+      const behind = ["b", "c"].map((id) => leader.core.status.lastIndex - group.node(id).core.status.lastIndex);
       expect(behind.sort()).toEqual([0, 1]);
       group.nowMs += 1_000;
     }
@@ -346,7 +346,7 @@ describe("two clients that wake a group at once", () => {
     group.nowMs += 3;
     wake(group.node(voter.id === "b" ? "c" : "b"));
     voter.step(only(group.take("pre_vote", voter.id)));
-    expect(voter.core).toMatchObject({ asleep: true, nextDeadlineMs: NEVER });
+    expect(voter.view).toMatchObject({ quiescent: true, nextDeadlineMs: NEVER });
   });
 
   test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
@@ -355,9 +355,9 @@ describe("two clients that wake a group at once", () => {
     wake(group.node("b"));
     group.deliver(({ kind }) => kind === "pre_vote_reply");
     wake(group.node("a"));
-    expect(group.node("a").core.role).toBe("follower");
+    expect(group.node("a").core.status.role).toBe("follower");
     group.deliver();
-    expect(group.node("b").core).toMatchObject({ role: "leader", term: 2 });
+    expect(group.node("b").view).toMatchObject({ role: "leader", term: 2 });
   });
 });
 
@@ -370,5 +370,5 @@ test("a leader that has slept through the next term does not block the election 
   next.restart();
   next.act((core, nowMs) => core.wake(nowMs));
   group.pass(2 * T.electionMaxMs);
-  expect(next.core.role).toBe("leader");
+  expect(next.core.status.role).toBe("leader");
 });

@@ -1,29 +1,29 @@
-// Reads at a read replica. It answers from memory while its data is fresh enough, and asks the leader for news before it
+// Reads at a read replica. It answers from memory while its data is fresh enough, and renews its subscription before it
 // is not. With a lease, its data is fresh enough for strong reads. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
-import { OBSERVED_MS } from "../../raft/read-replicas/observers.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
 import type { Refusal } from "../../wire/protocol.ts";
+import { SUBSCRIPTION_MS } from "../log-shipping/protocol.ts";
 import { type Answer, isOfNoTerm, type RoutedFreshness } from "../reads/answer.ts";
 import { WAITING_READS_MAX } from "../reads/read-queue.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
- * Greatest age of the data in any answer, `eventual` ones included. At most OBSERVED_MS: a replica that is read then
+ * Greatest age of the data in any answer, `eventual` ones included. At most SUBSCRIPTION_MS: a replica that is read then
  * asks before its leader forgets it.
  */
-export const OBSERVED_AGE_MS_MAX = OBSERVED_MS;
+export const READ_REPLICA_AGE_MS_MAX = SUBSCRIPTION_MS;
 
 /**
- * Share of the greatest age at which a read makes the replica ask for news, without waiting for them. So reads that
+ * Share of the greatest age at which a read makes the replica renew its subscription, without waiting for the answer. So reads that
  * come at least this often never wait.
  */
 const ASK_AT_AGE = 0.5;
 
 /**
  * For `bounded` reads, the replica asks this many round trips before the data is too old, if that is later. Bounds are
- * short, so each question more would cost a noticeable number of calls.
+ * short, so each further request would cost a noticeable number of calls.
  */
 const ASK_AHEAD_TRIPS = 1.5;
 
@@ -46,18 +46,18 @@ interface WaitingRead {
   readonly settle: (isFresh: boolean) => void;
 }
 
-export class ObservedReads {
+export class ReplicaReads {
   readonly #context: ReplicaContext;
   #waiting: WaitingRead[] = [];
-  /** The last question that has no answer yet. `isRedirected`: another replica has named its receiver as the leader. */
+  /** The last `subscribe` that has no answer yet. `isRedirected`: another replica has named its receiver as the leader. */
   #asked: { readonly to: string; readonly atMs: number; readonly isRedirected: boolean } | undefined;
-  /** The leader that did not answer, until news come from any leader. */
+  /** The leader that did not answer, until an append comes from any leader. */
   #silentLeader: string | undefined;
-  /** Number of questions to members that were not known to lead. Such questions go to the members in turn. */
+  /** Number of requests to members that were not known to lead. They go to the members in turn. */
   #guesses = 0;
   #freshAsOfMs = Number.NEGATIVE_INFINITY;
-  /** How old the data is when news arrive, in milliseconds: about a round trip to the leader. */
-  readonly #newsAgeMs = new RecentMinimum();
+  /** How old the data is when an append arrives, in milliseconds: about a round trip to the leader. */
+  readonly #arrivalAgeMs = new RecentMinimum();
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -73,22 +73,25 @@ export class ObservedReads {
     const { level, after, epoch = 0, boundMs = 0 } = request;
     if (epoch > ports.ownership.epoch) return this.#context.notLeader();
     const nowMs = ports.timers.now();
-    core.lastActivityMs = nowMs;
     const isStrong = level === "strong";
-    if (isStrong) core.strongReadMs = nowMs;
-    const ageMsMax = isStrong ? 0 : level === "bounded" ? Math.min(boundMs, OBSERVED_AGE_MS_MAX) : OBSERVED_AGE_MS_MAX;
+    driver.replication.receiver.noteRead(nowMs, isStrong);
+    const ageMsMax = isStrong
+      ? 0
+      : level === "bounded"
+        ? Math.min(boundMs, READ_REPLICA_AGE_MS_MAX)
+        : READ_REPLICA_AGE_MS_MAX;
     const ageMs = this.#ageAt(nowMs, isStrong);
     const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;
-    if (this.#isQuestionDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
+    if (this.#isRenewalDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
     // The replica knows the shard's term only while it is fresh. The leader has to judge a bookmark of an unlikely term.
     const fresh = (): T | Refusal | Promise<T> =>
-      isOfNoTerm(after, core) ? this.#context.notLeader() : answer(level, ports.timers.now());
-    if (ageMs <= ageMsMax && core.appliedIndex >= index) return fresh();
-    // News never arrive fresh enough for a bound below the round trip.
-    const isTooStrict = !isStrong && Number.isFinite(this.#newsAgeMs.value) && ageMsMax < this.#newsAgeMs.value;
+      isOfNoTerm(after, core.status) ? this.#context.notLeader() : answer(level, ports.timers.now());
+    if (ageMs <= ageMsMax && core.status.appliedIndex >= index) return fresh();
+    // Data never arrives fresh enough for a bound below the round trip.
+    const isTooStrict = !isStrong && Number.isFinite(this.#arrivalAgeMs.value) && ageMsMax < this.#arrivalAgeMs.value;
     if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#context.notLeader();
     const waited = new Promise<boolean>((settle) => {
-      const deadlineMs = nowMs + core.config.roundTripMsMax + LEADER_START_MS;
+      const deadlineMs = nowMs + core.status.config.roundTripMsMax + LEADER_START_MS;
       this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, index, settle });
     });
     // The timer also makes the driver check the deadlines of waiting reads.
@@ -100,14 +103,17 @@ export class ObservedReads {
    * Age of the data in milliseconds. 0: a lease promises that the data is as new as what any other replica may show.
    */
   #ageAt(nowMs: number, isLeasable: boolean): number {
-    const { freshAsOfMs, leasedUntilMs } = this.#context.core;
-    return isLeasable && nowMs < leasedUntilMs ? 0 : nowMs - freshAsOfMs;
+    return isLeasable && nowMs < this.#leasedUntilMs ? 0 : nowMs - this.#context.core.status.freshAsOfMs;
   }
 
-  /** Whether to ask for news now, so that later reads do not have to wait for them. */
-  #isQuestionDue(level: ConsistencyLevel, ageMsMax: number, ageMs: number, nowMs: number): boolean {
-    const askAheadMs = ASK_AHEAD_TRIPS * this.#newsAgeMs.value;
-    if (level === "strong") return nowMs >= this.#context.core.leasedUntilMs - askAheadMs;
+  get #leasedUntilMs(): number {
+    return this.#context.driver.replication.receiver.status.leasedUntilMs;
+  }
+
+  /** Whether to renew the subscription now, so that later reads do not have to wait. */
+  #isRenewalDue(level: ConsistencyLevel, ageMsMax: number, ageMs: number, nowMs: number): boolean {
+    const askAheadMs = ASK_AHEAD_TRIPS * this.#arrivalAgeMs.value;
+    if (level === "strong") return nowMs >= this.#leasedUntilMs - askAheadMs;
     const aheadMs = level === "bounded" ? askAheadMs : ageMsMax;
     return ageMs > Math.max(ageMsMax * ASK_AT_AGE, ageMsMax - aheadMs);
   }
@@ -115,10 +121,10 @@ export class ObservedReads {
   /** Called at the end of a turn. Answers the reads for which the data is fresh enough now, and asks for the others. */
   turnEnded(nowMs: number): void {
     const { core } = this.#context;
-    if (core.freshAsOfMs > this.#freshAsOfMs) {
-      this.#freshAsOfMs = core.freshAsOfMs;
-      this.#newsAgeMs.note(nowMs - core.freshAsOfMs);
-      if (this.#asked !== undefined && core.freshAsOfMs >= this.#asked.atMs) this.#asked = undefined;
+    if (core.status.freshAsOfMs > this.#freshAsOfMs) {
+      this.#freshAsOfMs = core.status.freshAsOfMs;
+      this.#arrivalAgeMs.note(nowMs - core.status.freshAsOfMs);
+      if (this.#asked !== undefined && core.status.freshAsOfMs >= this.#asked.atMs) this.#asked = undefined;
       this.#silentLeader = undefined;
     }
     if (this.#waiting.length === 0) return;
@@ -132,8 +138,8 @@ export class ObservedReads {
 
   #maybeSettle(read: WaitingRead, nowMs: number): boolean {
     const { sinceMs, deadlineMs, isStrong, ageMsMax, index, settle } = read;
-    const { appliedIndex, freshAsOfMs } = this.#context.core;
-    // News that left the leader after the read came show everything that the read must see.
+    const { appliedIndex, freshAsOfMs } = this.#context.core.status;
+    // An append that left the leader after the read came has everything that the read must see.
     const isNew = isStrong && freshAsOfMs >= sinceMs;
     const isFresh = appliedIndex >= index && (isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax);
     // Everything that was acknowledged when the read came is here, but not the entry that it asks for. The leader has
@@ -144,9 +150,9 @@ export class ObservedReads {
     return true;
   }
 
-  /** Whether no question is under way, or the last one was answered with the name of another leader. */
+  /** Whether no `subscribe` is under way, or the last one was answered with the name of another leader. */
   #mayAsk(nowMs: number): boolean {
-    const { config, leader } = this.#context.core;
+    const { config, leader } = this.#context.core.status;
     const asked = this.#asked;
     if (asked === undefined) return true;
     if (nowMs - asked.atMs >= config.roundTripMsMax) {
@@ -158,14 +164,14 @@ export class ObservedReads {
 
   /** Must run within a turn. Asks the leader. If it is silent or not known, asks the members in turn. */
   #ask(nowMs: number): void {
-    const { core, options, ports } = this.#context;
-    const leader = core.leader === this.#silentLeader ? undefined : core.leader;
+    const { core, driver, options, ports } = this.#context;
+    const leader = core.status.leader === this.#silentLeader ? undefined : core.status.leader;
     const { members } = ports.ownership.listed(options.shard);
     const to = leader ?? members[this.#guesses++ % members.length];
     // Race: the shard was removed while the read waited. Its deadline ends the wait.
     if (to === undefined) return;
     const isRedirected = leader !== undefined && this.#asked !== undefined;
     this.#asked = { to, atMs: nowMs, isRedirected };
-    core.follow(to, nowMs, this.#silentLeader);
+    driver.replication.receiver.subscribe(to, nowMs, this.#silentLeader);
   }
 }

@@ -1,4 +1,4 @@
-// Groups that fall asleep and wake up. An idle group costs nothing, and no lease grant is broken.
+// Groups that fall quiescent and wake up. An idle group costs nothing, and no lease grant is broken.
 
 import { describe, expect, test } from "vitest";
 import { append, CoreGroup, entry, only, T } from "./core-group.ts";
@@ -11,14 +11,14 @@ function sleepingGroup(): CoreGroup {
   return group;
 }
 
-describe("falling asleep", () => {
+describe("falling quiescent", () => {
   test("after some seconds without a client the whole group sleeps and has no deadline left", () => {
     const group = sleepingGroup();
     for (const { core } of group.nodes.values()) {
-      expect(core.asleep).toBe(true);
+      expect(core.status.quiescent).toBe(true);
       expect(core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
     }
-    expect(group.node("a").core.role).toBe("leader");
+    expect(group.node("a").core.status.role).toBe("leader");
     expect(group.outbox).toEqual([]);
   });
 
@@ -29,7 +29,7 @@ describe("falling asleep", () => {
       group.pass(T.heartbeatMs);
       expect(leader.core.serveFromLease(group.nowMs)).toBe(true);
     }
-    expect(leader.core.asleep).toBe(false);
+    expect(leader.core.status.quiescent).toBe(false);
   });
 
   test("the leader gives up its lease before it sends the group to sleep", () => {
@@ -42,18 +42,18 @@ describe("falling asleep", () => {
       [true, false],
       [true, false],
     ]);
-    expect(leader.core.leaseHeld).toBe(false);
+    expect(leader.leaseHeld).toBe(false);
     expect(leader.core.serveFromLease(group.nowMs)).toBe(false);
   });
 
   test("the end of all leases is persisted, so that a sleeping replica can vote at once after a restart", () => {
     const group = sleepingGroup();
     for (const node of group.nodes.values()) {
-      expect(node.disk.content.hardState).toMatchObject({ quiesced: true, commit: node.core.commitIndex });
+      expect(node.disk.content.hardState).toMatchObject({ quiesced: true, commit: node.core.status.commitIndex });
       node.restart();
     }
     const startMs = group.nowMs;
-    expect(group.elect("b").core.term).toBe(2);
+    expect(group.elect("b").core.status.term).toBe(2);
     expect(group.nowMs).toBe(startMs);
   });
 
@@ -64,7 +64,7 @@ describe("falling asleep", () => {
     leader.propose("x");
     group.deliver();
     group.pass(T.quiesceAfterMs + 1_000);
-    expect(leader.core.asleep).toBe(false);
+    expect(leader.core.status.quiescent).toBe(false);
   });
 
   test("an unreachable follower does not keep the group awake for ever", () => {
@@ -83,15 +83,15 @@ describe("falling asleep", () => {
     group.cut("a", "b", "c");
     for (const id of ["b", "c"]) group.node(id).suspectLeader();
     group.pass(T.quiesceAfterMs - 1);
-    expect(group.node("b").core.role).toBe("pre_candidate");
+    expect(group.node("b").core.status.role).toBe("pre_candidate");
     group.pass(T.quiesceAfterMs);
     for (const id of ["b", "c"]) {
-      expect(group.node(id).core).toMatchObject({ asleep: true, role: "follower" });
+      expect(group.node(id).view).toMatchObject({ quiescent: true, role: "follower" });
       expect(group.node(id).core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
     }
   });
 
-  test("a follower that missed the quiesce message falls asleep when it asks the sleeping leader for a vote", () => {
+  test("a follower that missed the quiesce message quiesces when it asks the sleeping leader for a vote", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.pass(T.quiesceAfterMs - 1);
@@ -100,11 +100,11 @@ describe("falling asleep", () => {
     group.outbox = group.outbox.filter(({ to }) => to !== "c");
     group.deliver();
     const missed = group.node("c");
-    expect(missed.core).toMatchObject({ asleep: false, nextDeadlineMs: Number.POSITIVE_INFINITY });
+    expect(missed.view).toMatchObject({ quiescent: false, nextDeadlineMs: Number.POSITIVE_INFINITY });
     missed.suspectLeader();
     group.pass(T.electionMaxMs);
-    expect(missed.core).toMatchObject({ asleep: true, leader: "a", suspectsLeader: false });
-    expect(leader.core).toMatchObject({ role: "leader", term: 1, asleep: true });
+    expect(missed.view).toMatchObject({ quiescent: true, leader: "a", suspectsLeader: false });
+    expect(leader.view).toMatchObject({ role: "leader", term: 1, quiescent: true });
   });
 });
 
@@ -116,23 +116,24 @@ describe("waking up", () => {
     leader.propose("x");
     group.deliver();
     expect(group.nowMs).toBe(startMs);
-    for (const { core } of group.nodes.values()) expect(core).toMatchObject({ asleep: false, term: 1, commitIndex: 2 });
+    for (const { view } of group.nodes.values())
+      expect(view).toMatchObject({ quiescent: false, term: 1, commitIndex: 2 });
   });
 
-  test("a follower that was out of reach when its group fell asleep gets what it lacks when it asks for votes", () => {
+  test("a follower that was out of reach when its group fell quiescent gets what it lacks when it asks for votes", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.cut("c");
     leader.propose("x");
     group.deliver();
     group.pass(T.quiesceAfterMs * 4);
-    expect(leader.core.asleep).toBe(true);
+    expect(leader.core.status.quiescent).toBe(true);
     group.heal();
     const late = group.node("c");
     late.suspectLeader();
     group.pass(T.electionMaxMs);
     expect(late.log).toBe(leader.log);
-    expect(leader.core).toMatchObject({ role: "leader", term: 1 });
+    expect(leader.view).toMatchObject({ role: "leader", term: 1 });
   });
 
   test("after waking the lease must be earned anew, by appends sent since then", () => {
@@ -140,11 +141,11 @@ describe("waking up", () => {
     const leader = group.node("a");
     group.nowMs += 1;
     leader.act((core, nowMs) => core.wake(nowMs));
-    expect(leader.core.leaseHeld).toBe(false);
+    expect(leader.leaseHeld).toBe(false);
     group.nowMs += 1;
     leader.propose("x");
     group.deliver();
-    expect(leader.core.leaseHeld).toBe(true);
+    expect(leader.leaseHeld).toBe(true);
   });
 
   test("a follower persists that it is awake before it grants a lease, so that it knows of the lease after a restart", () => {
@@ -164,7 +165,7 @@ describe("waking up", () => {
       core.tick(nowMs);
     });
     group.deliver();
-    expect(follower.core).toMatchObject({ leader: "a", asleep: true, suspectsLeader: false });
+    expect(follower.view).toMatchObject({ leader: "a", quiescent: true, suspectsLeader: false });
   });
 
   test("a restarted leader that a client wakes campaigns at once: the group slept, so there is no lease", () => {
@@ -174,7 +175,7 @@ describe("waking up", () => {
     const startMs = group.nowMs;
     group.elect("a");
     expect(group.nowMs).toBe(startMs);
-    expect(leader.core).toMatchObject({ role: "leader", term: 2 });
+    expect(leader.view).toMatchObject({ role: "leader", term: 2 });
   });
 
   /** The former leader restarts, and a client calls it. No message is delivered yet. */
@@ -206,8 +207,8 @@ describe("waking up", () => {
     group.cut("a");
     const alone = askAnew(group, "a");
     group.pass(T.campaignMs * 8);
-    expect(alone.core.role).toBe("pre_candidate");
-    expect(alone.core.term).toBe(2);
+    expect(alone.core.status.role).toBe("pre_candidate");
+    expect(alone.core.status.term).toBe(2);
   });
 
   test("a former leader that was replaced while it slept does not depose its successor", () => {
@@ -221,8 +222,8 @@ describe("waking up", () => {
       const former = askAnew(group, "a");
       expect(group.outbox.map(({ kind }) => kind)).toContain("vote");
       group.deliver();
-      expect(former.core.role).not.toBe("leader");
-      expect(next.core).toMatchObject({ role: "leader", term: 2 });
+      expect(former.core.status.role).not.toBe("leader");
+      expect(next.view).toMatchObject({ role: "leader", term: 2 });
       group.cut("a");
       former.disk.content.hardState = { term: 1, vote: "a", quiesced: true };
     }
@@ -237,7 +238,7 @@ describe("waking up", () => {
     const old = group.node("a");
     old.act((core, nowMs) => core.readIndex(1, nowMs));
     group.deliver();
-    expect(old.core.role).toBe("follower");
+    expect(old.core.status.role).toBe("follower");
     expect(old.reads).toEqual([]);
   });
 });
@@ -256,7 +257,7 @@ describe("a quiesce message that arrives late", () => {
     group.deliver();
     leader.heartbeat();
     group.deliver();
-    expect(leader.core.leaseHeld).toBe(true);
+    expect(leader.leaseHeld).toBe(true);
     return late;
   }
 
@@ -266,8 +267,9 @@ describe("a quiesce message that arrives late", () => {
     const late = goodNight(group);
     const follower = group.node("b");
     follower.step(late);
-    expect(follower.core).toMatchObject({ asleep: false, quiesced: false });
-    expect(follower.core.leaseGrantedUntilMs).toBeGreaterThan(group.nowMs);
+    expect(follower.view).toMatchObject({ quiescent: false });
+    expect(follower.disk.content.hardState.quiesced).toBe(false);
+    expect(follower.core.status.leaseGrantedUntilMs).toBeGreaterThan(group.nowMs);
   });
 
   test("does not end the lease that an earlier instance of the follower granted", () => {
@@ -277,8 +279,8 @@ describe("a quiesce message that arrives late", () => {
     const follower = group.node("b");
     follower.restart();
     follower.step(late);
-    expect(follower.core.quiesced).toBe(false);
-    expect(follower.core.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs);
+    expect(follower.disk.content.hardState.quiesced).toBe(false);
+    expect(follower.core.status.leaseGrantedUntilMs - group.nowMs).toBe(T.leaseMs);
     expect(follower.disk.content.hardState.quiesced).toBe(false);
   });
 
@@ -290,8 +292,8 @@ describe("a quiesce message that arrives late", () => {
     follower.clockOffsetMs = -5_000;
     follower.restart();
     follower.step(late);
-    expect(follower.core.quiesced).toBe(false);
-    expect(follower.core.leaseGrantedUntilMs - follower.nowMs).toBe(T.leaseMs);
+    expect(follower.disk.content.hardState.quiesced).toBe(false);
+    expect(follower.core.status.leaseGrantedUntilMs - follower.nowMs).toBe(T.leaseMs);
   });
 
   test("has no further effect the second time", () => {
@@ -304,7 +306,8 @@ describe("a quiesce message that arrives late", () => {
     group.deliver();
     for (const message of messages) group.node(message.to).step(message);
     group.deliver();
-    for (const { core } of group.nodes.values()) expect(core).toMatchObject({ asleep: true, quiesced: true });
+    for (const { view, disk } of group.nodes.values())
+      expect([view.quiescent, disk.content.hardState.quiesced]).toEqual([true, true]);
   });
 
   test("of an earlier term does nothing", () => {
@@ -312,7 +315,7 @@ describe("a quiesce message that arrives late", () => {
     const follower = group.node("b");
     follower.step(append({ from: "a", to: "b", term: 2, entries: [entry(1, 2, "x")] }));
     follower.step(append({ from: "c", to: "b", term: 1, sequence: 9, quiesce: true }));
-    expect(follower.core.asleep).toBe(false);
-    expect(follower.core.leaseGrantedUntilMs).toBe(group.nowMs + T.leaseMs);
+    expect(follower.core.status.quiescent).toBe(false);
+    expect(follower.core.status.leaseGrantedUntilMs).toBe(group.nowMs + T.leaseMs);
   });
 });

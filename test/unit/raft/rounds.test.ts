@@ -6,7 +6,7 @@ import { READERS_STAY_MS } from "../../../durable/raft/follower.ts";
 import { CoreGroup, T } from "./core-group.ts";
 
 function awake(voters = ["a", "b", "c"]) {
-  const group = new CoreGroup(voters, [], { quietRequestsMax: DEFAULT_LIMITS.quietRequestsMax });
+  const group = new CoreGroup(voters, [], { quiescentRequestsMax: DEFAULT_LIMITS.quiescentRequestsMax });
   const leader = group.elect("a");
   leader.journal = [];
   return {
@@ -81,11 +81,11 @@ describe("writes", () => {
 
   test("reach a follower at once while clients read there, and the other stays at most one behind", () => {
     const { group, leader, asked, write } = awake();
-    group.node("b").core.readMs = group.nowMs;
+    group.node("b").core.noteActivity("follower_read", group.nowMs);
     for (const text of ["w", "x", "y", "z"]) {
       write(text);
       expect(group.node("b").appliedTexts.at(-1)).toBe(text);
-      expect(leader.core.log.lastIndex - group.node("c").core.log.lastIndex).toBeLessThanOrEqual(1);
+      expect(leader.core.status.lastIndex - group.node("c").core.status.lastIndex).toBeLessThanOrEqual(1);
     }
     group.pass(READERS_STAY_MS);
     write("1", "2");
@@ -117,14 +117,14 @@ describe("strong reads", () => {
   });
 
   test.each([
-    { perSecond: 2, asleep: true },
-    { perSecond: 20, asleep: false },
-  ])("that come $perSecond times a second leave the group asleep: $asleep", ({ perSecond, asleep }) => {
+    { perSecond: 2, quiescent: true },
+    { perSecond: 20, quiescent: false },
+  ])("that come $perSecond times a second leave the group quiescent: $quiescent", ({ perSecond, quiescent }) => {
     const { group, read } = awake();
     for (let passedMs = 0; passedMs < 2 * T.quiesceAfterMs; passedMs += 1_000 / perSecond) {
       group.pass(1_000 / perSecond);
       read();
     }
-    for (const { core } of group.nodes.values()) expect(core.asleep).toBe(asleep);
+    for (const { core } of group.nodes.values()) expect(core.status.quiescent).toBe(quiescent);
   });
 });

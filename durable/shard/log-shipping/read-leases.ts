@@ -1,9 +1,9 @@
 // Pure. The leases of read replicas. With a lease, a read replica answers strong reads of certain namespaces
 // (`Membership.everywhere`) without asking the leader. While it lasts, a reply may show an entry only if the holder has
-// it too (durable/shard/read-replicas/held-replies.ts). Quorum leases (Moraru et al., SoCC 2014) give the same right to voters.
+// it too (read-replicas/held-replies.ts). Quorum leases (Moraru et al., SoCC 2014) give the same right to voters.
 //
-//   holder ── follow (wantsLease) ─▶ leader ── news (isLeased) ─▶ holder     a majority has confirmed the leader since
-//   leader commits an entry ── news ─▶ holder ── follow (received) ─▶ leader ── news (settled) ─▶ holder
+//   holder ── subscribe (wantsLease) ─▶ leader ── append (isLeased) ─▶ holder
+//   leader commits an entry ── append ─▶ holder ── acknowledge ─▶ leader ── append (settled) ─▶ holder
 //
 // An entry is settled once every holder has it, or the lease of each other holder is over.
 
@@ -35,21 +35,28 @@ export class ReadLeases {
   readonly #held = new Map<string, ReadLease>();
   /** Until then, holders of leases from earlier leaders may exist, whom this leader does not know. */
   readonly #earlierUntilMs: number;
+  readonly #onExtended: (untilMs: number) => void;
   /** Index of the newest entry for which replies wait. */
   awaitedIndex = 0;
   /** While true, the leader grants and renews no lease. */
   isPaused = false;
 
-  /** `mayBeOut`: whether an earlier leader may have granted leases that are not over. */
-  constructor(mayBeOut: boolean, nowMs: number) {
+  /**
+   * `mayBeOut`: whether an earlier leader may have granted leases that are not over. `onExtended` gets the time at which
+   * all leases are over.
+   */
+  constructor(mayBeOut: boolean, nowMs: number, onExtended: (untilMs: number) => void) {
     this.#earlierUntilMs = mayBeOut ? nowMs + SETTLED_AFTER_MS : Number.NEGATIVE_INFINITY;
+    this.#onExtended = onExtended;
+    onExtended(this.#earlierUntilMs);
   }
 
-  /** Called when the leader sends news with which the holder has the log up to `index`. */
+  /** Called when the leader sends an append with which the holder has the log up to `index`. */
   grant(holder: string, index: number, nowMs: number): void {
     const held = this.#live(nowMs).get(holder);
-    // Race: the news may get lost, and the holder may go on with its earlier lease. So only its replies raise the index.
+    // Race: the append may get lost, and the holder may go on with its earlier lease. So only its replies raise the index.
     this.#held.set(holder, { untilMs: nowMs + READ_LEASE_MS, index: held?.index ?? index });
+    this.#onExtended(Math.max(this.#earlierUntilMs, nowMs + READ_LEASE_MS));
   }
 
   noteReceived(holder: string, index: number): void {

@@ -1,0 +1,86 @@
+// Pure. When a quiescent group wakes. Such a group runs no timers and holds no lease, so its objects can hibernate. Its
+// leader serves infrequent requests without waking it (rounds.ts). Frequent requests wake it, because a lease is then
+// cheaper than a round for each.
+
+import { isNearGroup } from "./config.ts";
+import { resetElectionTimer } from "./election-timer.ts";
+import { NO_DATA, withChecksum } from "./log/entry.ts";
+import type { ReplicaState } from "./replica-state.ts";
+
+/** Time over which `quiescentRequestsMax` counts requests. */
+const WINDOW_MS = 1_000;
+
+/** A write counts as this many requests: with a lease, the leader decides most rate limits without writing. */
+export const WRITE_WEIGHT = 4;
+
+/** Share of `quiescentRequestsMax` that keeps a group awake. It is below 1, because quiescing and waking cost rows. */
+const STAY_AWAKE_SHARE = 1 / 4;
+
+/** Called when a leader serves a client. Frequent requests wake the group and keep it awake. */
+export function noteRequest(replica: ReplicaState, weight = 1): void {
+  const { quiescent, config, nowMs, leaderState } = replica;
+  const requests = countRequest(replica, weight);
+  if (requests > config.quiescentRequestsMax) wakeLeader(replica);
+  if (quiescent || requests > config.quiescentRequestsMax * STAY_AWAKE_SHARE) replica.lastActivityMs = nowMs;
+  if (leaderState !== undefined) leaderState.usedMs = nowMs;
+}
+
+/** Returns the number of requests in the current window, including this one. Infinite: every request wakes this group. */
+function countRequest(replica: ReplicaState, weight = 1): number {
+  if (!isNearGroup(replica)) return Number.POSITIVE_INFINITY;
+  if (replica.nowMs >= replica.requests.sinceMs + WINDOW_MS) replica.requests = { sinceMs: replica.nowMs, count: 0 };
+  replica.requests.count += weight;
+  return replica.requests.count;
+}
+
+/** Like `wake`, but a leader stays awake for one lease only. If it needs no lease, it may stay quiescent. */
+export function wakeBriefly(replica: ReplicaState, needsLease: boolean): void {
+  const { config, lastActivityMs, nowMs, quiescent, role } = replica;
+  const mayStay = role === "leader" && quiescent && !needsLease && countRequest(replica) <= config.quiescentRequestsMax;
+  if (!mayStay) wake(replica);
+  if (role === "leader")
+    replica.lastActivityMs = Math.max(lastActivityMs, nowMs - config.quiesceAfterMs + config.leaseMs);
+}
+
+/** Called when a client needs this group. Keeps the group awake, or wakes it. */
+export function wake(replica: ReplicaState): void {
+  replica.lastActivityMs = replica.nowMs;
+  if (!replica.quiescent) {
+    // After a restart this replica knows no leader. Since a client waits, it campaigns as soon as its lease grant
+    // ends, without waiting for the election timeout.
+    if (replica.role === "follower" && replica.leader === undefined && replica.isVoter && !replica.suspectsLeader) {
+      replica.suspectsLeader = true;
+      resetElectionTimer(replica);
+    }
+    return;
+  }
+  if (replica.role === "leader") wakeLeader(replica);
+  else if (replica.isVoter) {
+    replica.quiescent = false;
+    replica.suspectsLeader = true;
+    // The leader of a quiescent group may be gone. So the first replica that a client asks campaigns at once, or as soon
+    // as its lease grant has ended. Race: a client has just woken another replica, which is collecting votes.
+    replica.electionDeadlineMs = Math.max(replica.nowMs, replica.leaseGrantedUntilMs, replica.yielded.untilMs);
+    // The log of a leader ends with entries of its own term, that of a failed candidate does not. A leader that was
+    // elected while quiescent may have written none.
+    const hasLed = replica.vote === replica.id && (replica.log.lastTerm === replica.term || isNearGroup(replica));
+    replica.wasLastLeader = replica.leasesReleased && hasLed;
+  }
+}
+
+/** Wakes the group of a quiescent leader. */
+export function wakeLeader(replica: ReplicaState): void {
+  if (!replica.quiescent || replica.leaderState === undefined) return;
+  replica.quiescent = false;
+  replica.leasesReleased = false;
+  replica.leaderState.woken(replica);
+  // A leader that was elected while quiescent may have no entry of its term yet. Only such an entry commits earlier ones.
+  if (replica.log.lastIndex < replica.leaderState.tenure.startIndex) openTerm(replica);
+}
+
+/** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */
+export function openTerm(replica: ReplicaState): void {
+  replica.appendToLog([
+    withChecksum({ index: replica.log.lastIndex + 1, term: replica.term, kind: "noop", data: NO_DATA }),
+  ]);
+}

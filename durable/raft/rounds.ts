@@ -1,0 +1,164 @@
+// Pure. Which followers get an append. Calls and rows are billed, so the leader of a near group sends each entry, and
+// each round for reads, to only as many followers as complete a majority (Moraru et al., EPaxos, SOSP 2013, section
+// 6.2). Followers take turns, and each gets all that it lacks in one call:
+//
+//   write 1 ─▶ b [1]      write 2 ─▶ c [1, 2]      write 3 ─▶ b [2, 3]
+//
+// `chooseFollowers` is the rule, whether the group is awake or quiescent. Safety does not depend on it. If a chosen
+// follower is late, all get the append.
+
+import { othersNeeded } from "../../routing/topology/quorum.ts";
+import { ANSWER_DUE_MS, FAR_ROUND_TRIP_MS, isNearGroup } from "./config.ts";
+import { grantSelf, sendMissing } from "./leader.ts";
+import type { LeaderState } from "./leader-state.ts";
+import type { Progress } from "./progress.ts";
+import { wakeLeader } from "./quiescence.ts";
+import type { ReplicaState } from "./replica-state.ts";
+
+/** Share of a lease after which a read renews it. */
+const RENEW_AFTER = 2 / 3;
+
+/** How long the leader chooses a follower last after it has not answered in time. */
+const SUSPECT_MS = 10_000;
+
+/** The first `count` of `candidates`: followers that answer before late ones, and then the one that lacks the most. */
+function chooseFollowers(
+  replica: ReplicaState,
+  leader: LeaderState,
+  candidates: readonly Progress[],
+  count: number,
+): readonly Progress[] {
+  const { nowMs, quiescent } = replica;
+  const suspicion = (one: Progress) => Number(one.isLate(nowMs) && nowMs - one.triedMs < SUSPECT_MS);
+  // A read of a quiescent group must cost no row, so it goes to the follower that has the least to store.
+  const sign = quiescent && !isCommitting(replica, leader) ? -1 : 1;
+  // Equal followers take turns, unless the group is quiescent: there the others should stay hibernated.
+  const turn = (one: Progress) =>
+    quiescent ? voterOrder(replica.id, replica.membership.voters, replica.log.lastIndex).indexOf(one.id) : one.triedMs;
+  return candidates
+    .toSorted((a, b) => suspicion(a) - suspicion(b) || sign * (a.next - b.next) || turn(a) - turn(b))
+    .slice(0, Math.max(0, count));
+}
+
+/**
+ * The voters other than `id`, in an order that rotates with each log entry. It needs no memory, so a restarted leader
+ * first asks the follower that has the newest entry.
+ */
+export function voterOrder(id: string, voters: readonly string[], lastIndex: number): readonly string[] {
+  const others = voters.filter((voter) => voter !== id);
+  const first = others.length === 0 ? 0 : lastIndex % others.length;
+  return [...others.slice(first), ...others.slice(0, first)];
+}
+
+/** Sends the appends that are due. Runs after all events of a turn. */
+export function flushAppends(replica: ReplicaState, leader: LeaderState): void {
+  leader.syncMembers(replica);
+  const wanted = leader.roundWanted;
+  leader.roundWanted = "none";
+  if (replica.quiescent) flushQuiescent(replica, leader, wanted !== "none");
+  else flushAwake(replica, leader, wanted);
+}
+
+function flushAwake(replica: ReplicaState, leader: LeaderState, wanted: LeaderState["roundWanted"]): void {
+  const { commitIndex, log, nowMs } = replica;
+  const isRound = wanted !== "none";
+  const followers = [...leader.progress.values()];
+  const maySkip = maySkipFollowers(replica, leader);
+  for (const progress of followers) progress.isSkippable = maySkip && !progress.hasReaders;
+  const isDue = isRound || commitIndex < log.lastIndex;
+  const candidates = followers.filter(
+    ({ isSkippable, next }) => isSkippable && (isRound || (isDue && next <= log.lastIndex)),
+  );
+  // The other followers get the append anyway, or have the entry.
+  const chosen = chooseFollowers(
+    replica,
+    leader,
+    candidates,
+    othersNeeded(replica) - (followers.length - candidates.length),
+  );
+  if (isRound) confirmAlone(replica, leader, followers);
+  for (const progress of followers) {
+    // No follower falls more than one entry behind.
+    const isNeeded = wanted === "all" || chosen.includes(progress) || (isDue && progress.next < log.lastIndex);
+    if (progress.isSkippable && !isNeeded) continue;
+    // Race: a read began its round while this follower was skipped, and the chosen follower is late.
+    const isAsked = isRound || progress.sentSequence < (leader.pendingReads[0]?.sequence ?? 0);
+    let mustSend = isAsked && !progress.isPaused && (progress.state !== "probe" || progress.inFlight === 0);
+    // A member learns the new commit index from the next append. If no append to it is under way, one is sent at once.
+    const isCommitDue = progress.commitSent < commitIndex && nowMs >= leader.timing.nextProposalMs;
+    if (isCommitDue && progress.inFlight === 0 && progress.state === "replicate") mustSend = true;
+    sendMissing(replica, leader, progress, mustSend);
+  }
+  leader.renewalFromMs = renewalFromMs(replica, leader, followers);
+}
+
+function maySkipFollowers(replica: ReplicaState, leader: LeaderState): boolean {
+  if (!isNearGroup(replica) || replica.commitIndex < leader.tenure.startIndex) return false;
+  const areMembersSettled =
+    !leader.timing.watchesMembers && replica.isMembershipCommitted && replica.membership.learners.length === 0;
+  if (!areMembersSettled || leader.transfer !== undefined) return false;
+  return [...leader.progress.values()].every(
+    (one) => !one.isLate(replica.nowMs) && one.state === "replicate" && one.roundTripMs.value < FAR_ROUND_TRIP_MS,
+  );
+}
+
+/** When the last third begins of the lease that the leader has asked for last. Infinite: heartbeats renew the lease. */
+function renewalFromMs(replica: ReplicaState, leader: LeaderState, followers: readonly Progress[]): number {
+  if (!followers.some(({ isSkippable }) => isSkippable)) return Number.POSITIVE_INFINITY;
+  const newestFirst = followers.map(({ triedMs }) => triedMs).sort((one, other) => other - one);
+  const askedMs = newestFirst[othersNeeded(replica) - 1] ?? replica.nowMs;
+  return leader.grantedUntilMs(askedMs, RENEW_AFTER * replica.config.nearLeaseMs);
+}
+
+/** A round of a quiescent leader grants no lease, and starts no timer that outlives it. */
+function flushQuiescent(replica: ReplicaState, leader: LeaderState, isWanted: boolean): void {
+  const round = leader.quiescentRound;
+  if (leader.pendingReads.length === 0 && !isCommitting(replica, leader)) leader.quiescentRound = undefined;
+  else if (isWanted || round === undefined || round.lastIndex < replica.log.lastIndex) {
+    const voters = otherVoters(replica, leader);
+    askQuiescent(replica, leader, [], chooseFollowers(replica, leader, voters, othersNeeded(replica)));
+    confirmAlone(replica, leader, voters);
+  } else for (const progress of round.asked) sendMissing(replica, leader, progress, false);
+}
+
+/** Called when time has passed for a quiescent leader. Asks the other voters if a chosen one is late. */
+export function tickQuiescent(replica: ReplicaState, leader: LeaderState): void {
+  const round = leader.quiescentRound;
+  if (round === undefined || replica.nowMs < round.deadlineMs) return;
+  const others = otherVoters(replica, leader).filter((progress) => !round.asked.includes(progress));
+  // An awake leader repeats its messages, and steps down if no majority answers.
+  if (others.length === 0) wakeLeader(replica);
+  else askQuiescent(replica, leader, round.asked, others);
+}
+
+function askQuiescent(
+  replica: ReplicaState,
+  leader: LeaderState,
+  before: readonly Progress[],
+  more: readonly Progress[],
+): void {
+  const asked = [...before, ...more];
+  const hasAskedAll = asked.length === otherVoters(replica, leader).length;
+  const deadlineMs = replica.nowMs + (hasAskedAll ? replica.config.campaignMs : ANSWER_DUE_MS);
+  leader.quiescentRound = { asked, hasAskedAll, deadlineMs, lastIndex: replica.log.lastIndex };
+  for (const progress of more) {
+    progress.isPaused = false;
+    sendMissing(replica, leader, progress, true);
+  }
+}
+
+function otherVoters({ membership }: ReplicaState, leader: LeaderState): readonly Progress[] {
+  return [...leader.progress.values()].filter(({ id }) => membership.voters.includes(id));
+}
+
+/** Whether entries wait for a majority. Entries of earlier terms wait for the first one of this term. */
+function isCommitting({ commitIndex, log }: ReplicaState, { tenure }: LeaderState): boolean {
+  return tenure.startIndex <= log.lastIndex && commitIndex < log.lastIndex;
+}
+
+/** In a group of one, the storage access alone confirms a round. */
+function confirmAlone(replica: ReplicaState, leader: LeaderState, followers: readonly Progress[]): void {
+  if (followers.length > 0) return;
+  leader.sequence++;
+  grantSelf(replica, leader);
+}

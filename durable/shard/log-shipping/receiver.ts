@@ -1,0 +1,113 @@
+// Pure. The receiving side of log shipping (protocol.ts), at a read replica or the standby. It promises nothing to the
+// group and runs no timer. Its Raft core stays quiescent, and only holds the log.
+
+import { READ_LEASE_MS } from "../../../settings/read-lease.ts";
+import { isIntact } from "../../raft/log/entry.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { LeaderContact } from "../../raft/status.ts";
+import { type Redirect, type Send, type ShipAppend, SUBSCRIPTION_MS, type Watermark } from "./protocol.ts";
+import { HELD_LEASE_MS } from "./read-leases.ts";
+
+type Core = Pick<Replica, "status" | "metaAt" | "appendCommitted">;
+
+export class LogReceiver {
+  readonly #core: Core;
+  readonly #send: Send;
+  #readMs: number;
+  #strongReadMs = Number.NEGATIVE_INFINITY;
+  readonly #status = {
+    /** End of this instance's lease, by its own clock (read-leases.ts). */
+    leasedUntilMs: Number.NEGATIVE_INFINITY,
+    /** All entries up to this index are settled. */
+    settledIndex: 0,
+    /** Index of the first entry in the sender's log. A restart from an earlier checkpoint would need a snapshot. */
+    senderFirstIndex: 0,
+    damagedEntries: 0,
+    /** Whether this log belongs to another history than the sender's, such as a restored one. */
+    hasDiverged: false,
+  };
+
+  constructor(core: Core, send: Send, nowMs: number) {
+    this.#core = core;
+    this.#send = send;
+    this.#readMs = nowMs;
+  }
+
+  get status() {
+    return { ...this.#status };
+  }
+
+  /** Called when a client reads here. Reads keep the subscription alive, and strong ones ask for a lease. */
+  noteRead(nowMs: number, isStrong: boolean): void {
+    this.#readMs = nowMs;
+    if (isStrong) this.#strongReadMs = nowMs;
+  }
+
+  /** Asks a member for fresh data. It answers if it leads, and names the leader if not. */
+  subscribe(to: string, nowMs: number, silentLeader?: string): void {
+    this.#readMs = nowMs;
+    this.#send({ kind: "ship_subscribe", to, silentLeader, ...this.#report(nowMs) });
+  }
+
+  step(message: ShipAppend | Redirect, nowMs: number): void {
+    if (message.kind === "ship_redirect") {
+      this.#core.appendCommitted(message, []);
+      return;
+    }
+    // A deposed leader may not know yet that there is a newer one.
+    if (message.watermark !== undefined && message.term < this.#core.status.term) return;
+    const knownTerm = this.#core.metaAt(message.prevIndex)?.term;
+    // Both entries were committed, so they can differ only between two histories.
+    this.#status.hasDiverged ||= knownTerm !== undefined && knownTerm !== message.prevTerm;
+    if (this.#status.hasDiverged) return;
+    const hasGap = message.prevIndex > this.#core.status.lastIndex;
+    this.#accept(message, hasGap, nowMs);
+    if (message.ack === "gap" && !hasGap) return;
+    const ack = hasGap && message.ack !== "durable" ? "gap" : message.ack;
+    const isRead = nowMs - this.#readMs < SUBSCRIPTION_MS;
+    this.#send({ kind: "ship_ack", to: message.from, ack, isRead, ...this.#report(nowMs) });
+  }
+
+  #accept({ entries, firstIndex, from, term, watermark }: ShipAppend, hasGap: boolean, nowMs: number): void {
+    const { status } = this.#core;
+    const source = { term, leader: watermark === undefined ? undefined : from };
+    // The clocks of two leaders cannot be compared.
+    const isNewLeader = watermark !== undefined && (term > status.term || from !== status.leader);
+    const { drained, freshAsOfMs } = status;
+    const known = { drained, freshAsOfMs, leaderClock: isNewLeader ? undefined : status.leaderClock };
+    const added = entries.filter(({ index }) => index > status.lastIndex);
+    // Damaged entries are sent again for a later read or sync. Asking at once could repeat for ever, because the damage
+    // may be in the sender's log.
+    const isDamaged = !added.every(isIntact);
+    if (isDamaged) this.#status.damagedEntries++;
+    if (hasGap || isDamaged) {
+      this.#core.appendCommitted(source, [], known);
+      return;
+    }
+    this.#status.senderFirstIndex = firstIndex;
+    const lastIndex = status.lastIndex + added.length;
+    const contact = watermark === undefined ? known : this.#noteWatermark(known, watermark, lastIndex, nowMs);
+    this.#core.appendCommitted(source, added, contact);
+  }
+
+  #noteWatermark(known: LeaderContact, watermark: Watermark, lastIndex: number, nowMs: number): LeaderContact {
+    const { commit, sentAtMs } = watermark;
+    const asOfMs = watermark.instance === this.#core.status.instance ? watermark.freshAsOfMs : Number.NEGATIVE_INFINITY;
+    // Without the entries up to `commit`, the log does not cover what the leader promises.
+    const isComplete = lastIndex >= commit;
+    const isNewest = known.leaderClock === undefined || sentAtMs >= known.leaderClock.sentAtMs;
+    const status = this.#status;
+    if (isComplete && watermark.isLeased) status.leasedUntilMs = Math.max(status.leasedUntilMs, asOfMs + HELD_LEASE_MS);
+    status.settledIndex = Math.max(status.settledIndex, watermark.settled);
+    return {
+      freshAsOfMs: isComplete ? Math.max(known.freshAsOfMs, asOfMs) : known.freshAsOfMs,
+      leaderClock: isNewest ? { sentAtMs, receivedMs: nowMs, asOfMs } : known.leaderClock,
+      drained: isNewest && isComplete && watermark.isDrained ? { index: commit, atMs: sentAtMs } : known.drained,
+    };
+  }
+
+  #report(clockMs: number) {
+    const { instance, lastIndex } = this.#core.status;
+    return { index: lastIndex, clockMs, instance, wantsLease: clockMs - this.#strongReadMs < READ_LEASE_MS };
+  }
+}

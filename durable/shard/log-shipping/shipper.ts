@@ -1,0 +1,350 @@
+// Pure. The sending side of log shipping (protocol.ts). It runs no timer. Two things make it send:
+//
+// - A subscription. The leader sends each commit, until the read replica has not been read for SUBSCRIPTION_MS.
+// - A sync of the standby. Any member can run one, even a quiescent one. It wakes the group only if the standby lacks
+//   something that this member cannot send. So a sync without new entries causes no election.
+
+import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { LeaderStatus, Tenure } from "../../raft/status.ts";
+import { type Acknowledge, type Send, type ShipAppend, SUBSCRIPTION_MS, type Subscribe } from "./protocol.ts";
+import { holderOf, ReadLeases } from "./read-leases.ts";
+
+/** Maximum number of subscriptions at one leader: more than there are regions. */
+const SUBSCRIPTIONS_MAX = 16;
+
+/**
+ * Maximum number of unacknowledged appends to one subscriber. With frequent writes, this also limits the calls to a few
+ * for each round trip, because each append then contains several entries. As many fit into the reply to one call.
+ */
+const IN_FLIGHT_MAX = 4;
+
+type Core = Pick<Replica, "status" | "leaderStatus" | "metaAt" | "entries" | "readIndex" | "wake" | "adjustTiming">;
+
+interface Subscription {
+  readonly id: string;
+  readonly instance: string;
+  /** Index of the next entry to send. */
+  next: number;
+  inFlight: number;
+  /**
+   * The last `subscribe`, until a fresh append answers it. `term`: this replica's term when it arrived. `readId`: the
+   * ReadIndex request that confirms the leadership for it, once there is one.
+   */
+  request: { readonly clockMs: number; readonly term: number; readId?: number } | undefined;
+  /** Like `Watermark.freshAsOfMs`, for a leader without a lease. */
+  confirmedMs: number;
+  /** Whether the next append is the reply to the subscriber's own call. */
+  isCalling: boolean;
+  wantsLease: boolean;
+  /** The subscriber knows that the entries up to this index are settled. */
+  settledSent: number;
+  /** The subscriber's clock in its latest message, and this replica's clock when that message arrived. */
+  clockMs: number;
+  heardMs: number;
+  expiresMs: number;
+}
+
+/** At most one append of a sync is under way. If the standby lacks earlier entries, its acknowledgement says so. */
+interface Sync {
+  readonly id: string;
+  /** The sync has succeeded once the standby has stored the state after this entry. */
+  readonly upTo: number;
+  /** Index of the first entry of the append under way, or of the next one if `isWaiting`. */
+  from: number;
+  hasEntries: boolean;
+  /** Whether the sync waits for the woken group: for a commit, or for a leader that can send a snapshot. */
+  isWaiting: boolean;
+}
+
+export class LogShipper {
+  readonly #core: Core;
+  readonly #send: Send;
+  readonly #sendSnapshot: (id: string) => void;
+  readonly #subscriptions = new Map<string, Subscription>();
+  /** By receiver: the term in which a snapshot to it began. A second one would replace the first, again and again. */
+  readonly #snapshots = new Map<string, number>();
+  #leases: { readonly tenure: Tenure; readonly leases: ReadLeases } | undefined;
+  /** Negative, so that it is none of the ids of clients' reads. */
+  #lastReadId = 0;
+  #sync: Sync | undefined;
+  #standbyIndex = 0;
+
+  constructor(core: Core, send: Send, sendSnapshot: (id: string) => void) {
+    this.#core = core;
+    this.#send = send;
+    this.#sendSnapshot = sendSnapshot;
+  }
+
+  /** The leases that read replicas hold in this term. Undefined if this replica does not lead. */
+  get leases(): ReadLeases | undefined {
+    const { membership, tenure } = this.#core.status;
+    if (tenure === undefined) return undefined;
+    if (this.#leases?.tenure !== tenure) {
+      const mayBeOut = (membership.everywhere?.length ?? 0) > 0 && !tenure.wereLeasesReleased;
+      // A group quiesces only after all leases are over. The next leader relies on that (`wereLeasesReleased`).
+      const leases = new ReadLeases(mayBeOut, tenure.electedMs, (awakeUntilMs) =>
+        this.#core.adjustTiming({ awakeUntilMs }),
+      );
+      this.#leases = { tenure, leases };
+    }
+    return this.#leases.leases;
+  }
+
+  get isSyncing(): boolean {
+    return this.#sync !== undefined;
+  }
+
+  /** Highest index up to which the standby has stored the state, as far as it has told this replica. */
+  get standbyIndex(): number {
+    return this.#standbyIndex;
+  }
+
+  isSubscribed(id: string): boolean {
+    return this.#subscriptions.has(id);
+  }
+
+  /** Index of the first entry that a subscriber still needs from this leader. Infinite if there is none. */
+  lowestIndexNeeded(nowMs: number): number {
+    const all = this.#core.status.role === "leader" ? [...this.#subscriptions.values()] : [];
+    const live = all.filter(({ id, expiresMs }) => nowMs < expiresMs && !this.#getsSnapshot(id));
+    return Math.min(...live.map(({ next }) => next));
+  }
+
+  step(message: Subscribe | Acknowledge, nowMs: number): void {
+    // A replaced instance that lives on may still use its lease, so its messages count too.
+    this.leases?.noteReceived(holderOf(message.from, message.instance), message.index);
+    if (message.kind === "ship_subscribe") this.#subscribe(message, nowMs);
+    else if (message.ack === "durable") this.#noteStored(message, nowMs);
+    else this.#noteReceived(message, nowMs);
+  }
+
+  /** Sends what is due. Called when the core has nothing left to do. Returns whether the core may have work again. */
+  flush(nowMs: number): boolean {
+    const { leases } = this;
+    if (this.#subscriptions.size === 0 && this.#sync === undefined) return false;
+    // A subscription may have come while this replica was a candidate.
+    if (this.#core.status.quiescent) this.#confirmLeadership(nowMs);
+    const leader = this.#core.leaderStatus(nowMs);
+    for (const subscription of this.#subscriptions.values()) {
+      if (leader === undefined || leases === undefined || this.#getsSnapshot(subscription.id)) continue;
+      if (nowMs >= subscription.expiresMs) this.#subscriptions.delete(subscription.id);
+      else this.#flushTo(subscription, leader, leases, nowMs);
+    }
+    this.#resumeSync(nowMs);
+    return true;
+  }
+
+  /** Called when a majority has confirmed the leadership for a read. It may be that of a subscription. */
+  readConfirmed(readId: number): void {
+    for (const one of this.#subscriptions.values())
+      if (one.request?.readId === readId) one.confirmedMs = one.request.clockMs;
+  }
+
+  /** Called when a call to `id` has failed. A read replica that is read subscribes again, and the alarm repeats a sync. */
+  reportUnreachable(id: string): void {
+    if (this.#getsSnapshot(id)) return;
+    this.#subscriptions.delete(id);
+    if (this.#sync?.id === id) this.#sync = undefined;
+  }
+
+  /** Like `Replica.snapshotFinished`. */
+  snapshotFinished(id: string, index: number | undefined, nowMs: number): void {
+    if (!this.#snapshots.delete(id)) return;
+    if (index === undefined) {
+      this.reportUnreachable(id);
+      return;
+    }
+    const subscription = this.#subscriptions.get(id);
+    if (subscription !== undefined) {
+      subscription.next = Math.max(subscription.next, index + 1);
+      subscription.expiresMs = nowMs + SUBSCRIPTION_MS;
+    }
+    if (this.#sync?.id === id) this.#continueSync(this.#sync, index + 1, nowMs);
+  }
+
+  /** The entries from `from` on that fit into one append. Undefined if they are compacted: a leader then sends a snapshot. */
+  #appendFrom(to: string, from: number): Omit<ShipAppend, "v" | "from" | "term" | "ack"> | undefined {
+    const { commitIndex, config, firstIndex, role, term } = this.#core.status;
+    const prevTerm = this.#core.metaAt(from - 1)?.term;
+    const entries = this.#core.entries(from, commitIndex, config.appendBytesMax);
+    if (prevTerm !== undefined && entries !== undefined) {
+      return { kind: "ship_append", to, prevIndex: from - 1, prevTerm, entries, firstIndex };
+    }
+    if (role === "leader" && !this.#getsSnapshot(to)) {
+      this.#snapshots.set(to, term);
+      this.#sendSnapshot(to);
+    }
+    return undefined;
+  }
+
+  #getsSnapshot(id: string): boolean {
+    return this.#snapshots.get(id) === this.#core.status.term;
+  }
+
+  // --- subscriptions ---
+
+  #subscribe({ from, index, clockMs, instance, silentLeader, wantsLease }: Subscribe, nowMs: number): void {
+    const { id, likelyLeader: leader, role, suspectsLeader, term } = this.#core.status;
+    if (leader !== undefined && leader !== id && !suspectsLeader) {
+      // The host checks a silent leader. The read replica subscribes again, and by then there may be another.
+      if (leader !== silentLeader) this.#send({ kind: "ship_redirect", to: from, leader });
+      return;
+    }
+    // A replica without a leader campaigns, and answers once it leads. Only a leader with a lease may grant one.
+    this.#core.wake(nowMs, wantsLease ? "lease" : "read");
+    const all = this.#subscriptions;
+    if (!all.has(from) && all.size >= SUBSCRIPTIONS_MAX) {
+      all.delete([...all.values()].reduce((oldest, one) => (one.expiresMs < oldest.expiresMs ? one : oldest)).id);
+    }
+    all.set(from, {
+      id: from,
+      instance,
+      next: index + 1,
+      inFlight: 0,
+      request: { clockMs, term },
+      confirmedMs: Number.NEGATIVE_INFINITY,
+      isCalling: role === "leader",
+      wantsLease,
+      settledSent: 0,
+      clockMs,
+      heardMs: nowMs,
+      expiresMs: nowMs + SUBSCRIPTION_MS,
+    });
+    this.#confirmLeadership(nowMs);
+  }
+
+  /** A leader without a lease asks a majority before it answers a `subscribe`. */
+  #confirmLeadership(nowMs: number): void {
+    if (this.#core.leaderStatus(nowMs)?.leaseHeld !== false) return;
+    for (const { request } of this.#subscriptions.values()) {
+      if (request === undefined || request.readId !== undefined) continue;
+      request.readId = --this.#lastReadId;
+      this.#core.readIndex(request.readId, nowMs, request.term, false);
+    }
+  }
+
+  #noteReceived(message: Acknowledge, nowMs: number): void {
+    const subscription = this.#subscriptions.get(message.from);
+    if (subscription?.instance !== message.instance) return;
+    if (!message.isRead) this.#subscriptions.delete(message.from);
+    subscription.inFlight = Math.max(0, subscription.inFlight - 1);
+    if (message.clockMs >= subscription.clockMs) {
+      subscription.clockMs = message.clockMs;
+      subscription.heardMs = nowMs;
+    }
+    subscription.expiresMs = nowMs + SUBSCRIPTION_MS;
+    subscription.wantsLease = message.wantsLease;
+    if (message.ack === "gap") subscription.next = message.index + 1;
+  }
+
+  #flushTo(subscription: Subscription, leader: LeaderStatus, leases: ReadLeases, nowMs: number): void {
+    const { commitIndex, isMembershipCommitted, lastIndex, membership } = this.#core.status;
+    const { id, instance, request, wantsLease } = subscription;
+    const freshAsOfMs = freshnessOf(subscription, leader, nowMs);
+    const isAnswerable = request !== undefined && freshAsOfMs >= request.clockMs;
+    // A majority is about to confirm the leadership. Then one message brings the entries and the answer.
+    if (subscription.isCalling && request !== undefined && !isAnswerable) return;
+    // The leader must hold a lease itself. Then the next leader learns from its voters that read leases may be out.
+    const isOffered = isMembershipCommitted && (membership.everywhere?.length ?? 0) > 0 && !leases.isPaused;
+    const mayLease = wantsLease && isOffered && leader.leaseHeld;
+    const holder = holderOf(id, instance);
+    const isDue = () => {
+      if (subscription.next <= commitIndex) return subscription.inFlight < IN_FLIGHT_MAX;
+      // The last entries may have left before the leadership was confirmed, or before they were settled.
+      const awaited = wantsLease ? leases.awaitedIndex : 0;
+      const isSettled = subscription.settledSent < awaited && leases.settledIndex(nowMs) >= awaited;
+      return isSettled || (isAnswerable && subscription.request !== undefined);
+    };
+    for (let isComplete = false; !isComplete && isDue(); ) {
+      const append = this.#appendFrom(id, subscription.next);
+      if (append === undefined) return;
+      subscription.next += append.entries.length;
+      isComplete = subscription.next > commitIndex;
+      if (isAnswerable && isComplete) subscription.request = undefined;
+      const isLeased = isComplete && mayLease;
+      if (isLeased) leases.grant(holder, commitIndex, nowMs);
+      const settled = wantsLease ? Math.min(leases.settledIndex(nowMs), commitIndex) : 0;
+      subscription.settledSent = settled;
+      // A reply that brings everything needs no acknowledgement. The next `subscribe` shows whether it has arrived.
+      const wantsAck = !subscription.isCalling || subscription.inFlight > 0 || !isComplete || leases.isAwaited(holder);
+      if (wantsAck) subscription.inFlight++;
+      const isDrained = leader.leaseHeld && commitIndex === lastIndex;
+      const watermark = { commit: commitIndex, sentAtMs: nowMs, freshAsOfMs, instance, isLeased, settled, isDrained };
+      this.#send({ ...append, ack: wantsAck ? "received" : "gap", watermark });
+    }
+    if (subscription.request === undefined) subscription.isCalling = false;
+  }
+
+  // --- the standby ---
+
+  /**
+   * Starts to send the standby all committed entries from `from` on. Returns the index of the last entry that it needs.
+   * Uncommitted empty entries at the end do not count: the election that commits them appends another one.
+   */
+  syncStandby(id: string, from: number, nowMs: number): number {
+    const { commitIndex, firstIndex, lastIndex } = this.#core.status;
+    let upTo = lastIndex;
+    while (upTo > commitIndex && this.#core.entries(upTo, upTo, 0)?.[0]?.kind === "noop") upTo--;
+    this.#sync = { id, upTo, from, hasEntries: false, isWaiting: false };
+    // Another member may have sent the entries that this log no longer has. The acknowledgement shows if they are missing.
+    const first = Math.max(firstIndex, Math.min(from, commitIndex + 1));
+    if (!this.#getsSnapshot(id)) this.#continueSync(this.#sync, first, nowMs);
+    return upTo;
+  }
+
+  #continueSync(sync: Sync, from: number, nowMs: number): void {
+    const { likelyLeader, role } = this.#core.status;
+    const append = this.#appendFrom(sync.id, from);
+    sync.from = from;
+    sync.hasEntries = append !== undefined && append.entries.length > 0;
+    sync.isWaiting = append === undefined && role !== "leader";
+    if (append !== undefined) this.#send({ ...append, ack: "durable" });
+    if (!sync.isWaiting) return;
+    // Only a leader sends a snapshot, and it may have no alarm. The group is woken too, because that leader may be gone.
+    if (likelyLeader !== undefined) this.#send({ kind: "standby_behind", to: likelyLeader });
+    this.#core.wake(nowMs);
+  }
+
+  #noteStored({ from, index }: Acknowledge, nowMs: number): void {
+    const { commitIndex, lastTerm, role, term } = this.#core.status;
+    const sync = this.#sync;
+    if (sync?.id !== from) return;
+    this.#standbyIndex = Math.max(this.#standbyIndex, index);
+    // Without progress, the standby may have found the entries damaged. The next sync tries again.
+    const isStuck = sync.hasEntries && index + 1 === sync.from;
+    if (index >= sync.upTo || isStuck) this.#sync = undefined;
+    else if (index < commitIndex) this.#continueSync(sync, index + 1, nowMs);
+    else {
+      // The rest of the log may be committed without this replica knowing it. Only a leader can find out. A leader with
+      // an entry of its own term is already doing so.
+      this.#sync = { ...sync, from: index + 1, hasEntries: false, isWaiting: true };
+      if (role !== "leader" || lastTerm < term) this.#core.wake(nowMs);
+    }
+  }
+
+  /**
+   * Continues a sync that waits for the group. Race: a sync that ended instead would be repeated later, when the group
+   * may have hibernated again and forgotten its leader and its commit index.
+   */
+  #resumeSync(nowMs: number): void {
+    const sync = this.#sync;
+    if (sync?.isWaiting !== true) return;
+    const { commitIndex, firstIndex, lastIndex, leader, role, suspectsLeader } = this.#core.status;
+    const needsSnapshot = sync.from < firstIndex;
+    const hasOtherLeader = role === "follower" && leader !== undefined && !suspectsLeader;
+    if (needsSnapshot ? role === "leader" : sync.from <= commitIndex) this.#continueSync(sync, sync.from, nowMs);
+    // Another leader was asked for the snapshot, or has replaced the uncommitted entries.
+    else if (needsSnapshot ? hasOtherLeader : sync.from > lastIndex) this.#sync = undefined;
+  }
+}
+
+/** A lower bound of the subscriber's clock at the last time when this replica was certainly the only leader. */
+function freshnessOf({ clockMs, confirmedMs, heardMs }: Subscription, leader: LeaderStatus, nowMs: number): number {
+  // Its clock has gone on since its message arrived, at least at the slowest rate that a clock may have.
+  const clockAt = (atMs: number) => clockMs + (atMs - heardMs) * (1 - CLOCK_DRIFT_MAX);
+  if (leader.leaseHeld) return clockAt(nowMs);
+  // So each write of a quiescent group makes the subscriber fresh, without another round.
+  const isConfirmed = leader.isReadable && leader.quorumAckMs >= heardMs;
+  return isConfirmed ? Math.max(confirmedMs, clockAt(leader.quorumAckMs)) : confirmedMs;
+}

@@ -1,0 +1,48 @@
+// Pure. The Raft core of one replica with log shipping beside it. Passes each event to the part that it concerns.
+
+import { MESSAGE_VERSION } from "../raft/message.ts";
+import type { Replica } from "../raft/replica.ts";
+import type { Send } from "./log-shipping/protocol.ts";
+import { LogReceiver } from "./log-shipping/receiver.ts";
+import { LogShipper } from "./log-shipping/shipper.ts";
+import type { PeerMessage } from "./peer-message.ts";
+
+export class Replication {
+  readonly #core: Replica;
+  readonly shipper: LogShipper;
+  readonly receiver: LogReceiver;
+
+  constructor(core: Replica, post: (message: PeerMessage) => void, sendSnapshot: (id: string) => void, nowMs: number) {
+    const send: Send = (message) =>
+      post({ ...message, v: MESSAGE_VERSION, from: core.status.id, term: core.status.term });
+    this.#core = core;
+    this.shipper = new LogShipper(core, send, sendSnapshot);
+    this.receiver = new LogReceiver(core, send, nowMs);
+  }
+
+  step(message: PeerMessage, nowMs: number): void {
+    if (message.kind === "ship_subscribe" || message.kind === "ship_ack") this.shipper.step(message, nowMs);
+    else if (message.kind === "ship_append" || message.kind === "ship_redirect") this.receiver.step(message, nowMs);
+    else if (message.kind !== "standby_behind") this.#core.step(message, nowMs);
+  }
+
+  reportUnreachable(id: string, nowMs: number): void {
+    this.#core.reportUnreachable(id, nowMs);
+    this.shipper.reportUnreachable(id);
+  }
+
+  snapshotFinished(id: string, index: number | undefined, nowMs: number): void {
+    this.#core.snapshotFinished(id, index, nowMs);
+    this.shipper.snapshotFinished(id, index, nowMs);
+  }
+
+  /**
+   * Index of the first entry that a member or subscriber may still need from this leader's log. Infinite if this replica
+   * does not lead. Silent members do not count, so that they do not keep the log from being compacted.
+   */
+  lowestIndexNeeded(nowMs: number): number {
+    const members = this.#core.leaderStatus(nowMs)?.members ?? [];
+    const live = members.filter(({ isLive, state }) => isLive && state !== "snapshot");
+    return Math.min(this.shipper.lowestIndexNeeded(nowMs), ...live.map(({ next }) => next));
+  }
+}
