@@ -7,6 +7,7 @@ import { ROUND_TRIP_MARGIN, widestRoundTripMs } from "../../routing/regions/regi
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
 import { Replica } from "../raft/replica.ts";
 import type { KeyMutation } from "../store/command.ts";
+import { commandOf } from "../store/commands/table.ts";
 import { targetsOf } from "../store/commands/transaction.ts";
 import { Store } from "../store/store.ts";
 import {
@@ -231,10 +232,10 @@ export class ShardReplica {
   }
 
   /**
-   * Whether the write counts as a write to a hot key. Increments do not: many of one key share a log entry and a row.
+   * Whether the write counts as a write to a hot key.
    */
   #isHotWrite({ mutation }: WriteRequest): boolean {
-    return mutation.kind !== "increment" && this.#context.hotKeys.isWriteHot(mutation.key, this.#nowMs);
+    return commandOf(mutation).allowsHotKeys !== true && this.#context.hotKeys.isWriteHot(mutation.key, this.#nowMs);
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {

@@ -1,7 +1,8 @@
 // Pure. The data of the state machine, and the port through which it reads its last checkpoint.
 
 import type { KeyRange } from "../../common/keys/keyspace.ts";
-import type { Outcome, Parts, SlotState } from "./mutation.ts";
+import type { Parts, SlotState } from "./mutation.ts";
+import type { Outcome } from "./outcomes.ts";
 import type { TransactionRecord } from "./transactions/records.ts";
 
 /** Optional attributes of an entry. An entry without any has no `extras` at all. */
@@ -74,7 +75,7 @@ export interface IdempotencyRecord {
   readonly group: number;
   readonly sequence: number;
   /** Whether it is in the group's shared queue. Absent: it is in the queue of its key's namespace. */
-  readonly isShared?: true | undefined;
+  readonly isShared?: boolean | undefined;
 }
 
 export type RecordName = Pick<IdempotencyRecord, "key" | "id">;

@@ -3,9 +3,9 @@
 // estimate memory, rather too high than too low, and do not affect the state.
 
 import { isPinnedKey } from "../../common/keys/keyspace.ts";
-import { utf8Length } from "./codec/fields.ts";
+import { isObject, utf8Length } from "./codec/fields.ts";
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "./entry.ts";
-import type { Outcome, ReturnedValue } from "./mutation.ts";
+import { type Outcome, outcomeBytes } from "./outcomes.ts";
 
 /**
  * Size that a row's header, version and times have in SQLite, rounded up. Must never change, or replicas would
@@ -79,36 +79,6 @@ export function idempotencyRecordBytes(record: IdempotencyRecord): number {
   return RECORD_OVERHEAD_BYTES + outcomeBytes(outcome) + BYTES_PER_UNIT * units;
 }
 
-/** Size of an outcome's kind, version and times, and of a returned value's version and content type. */
-const OUTCOME_OVERHEAD_BYTES = 64;
-
-/**
- * Estimated size of an outcome, in memory and encoded. Each operation of a transaction counts, because 64 content types
- * alone make 30 kB. Must never change, because it decides when remembered outcomes are forgotten.
- */
-export function outcomeBytes(outcome: Outcome): number {
-  switch (outcome.kind) {
-    case "stored":
-    case "deleted":
-      return OUTCOME_OVERHEAD_BYTES + returnedBytes(outcome.previous);
-    case "value":
-      return OUTCOME_OVERHEAD_BYTES + returnedBytes(outcome.found);
-    case "number":
-    case "out_of_range":
-      return OUTCOME_OVERHEAD_BYTES + BYTES_PER_UNIT * outcome.value.length;
-    case "transaction":
-      return outcome.results.reduce((sum, result) => sum + outcomeBytes(result), OUTCOME_OVERHEAD_BYTES);
-    case "transaction_failed":
-      return OUTCOME_OVERHEAD_BYTES + outcomeBytes(outcome.outcome);
-    default:
-      return OUTCOME_OVERHEAD_BYTES;
-  }
-}
-
-function returnedBytes(returned: ReturnedValue | undefined): number {
-  return returned === undefined ? 0 : returned.value.byteLength + BYTES_PER_UNIT * returned.contentType.length;
-}
-
 /** Size of an intent. Like `accountedBytes`, it affects outcomes. */
 export function intentBytes({ keys, onSuccess, onFailure }: Extract<MetadataRecord, { kind: "intent" }>): number {
   const changes = (onSuccess?.byteLength ?? 0) + (onFailure?.byteLength ?? 0);
@@ -129,21 +99,14 @@ export function shownBytes(entry: {
   return (entry.value?.byteLength ?? 0) + (entry.extras === undefined ? 0 : extrasLength(entry.extras));
 }
 
-/** Bytes of the values that an outcome returns. */
+/** Bytes of the values that an outcome returns, at any depth. */
 export function bytesReturned(outcome: Outcome): number {
-  switch (outcome.kind) {
-    case "stored":
-    case "deleted":
-      return outcome.previous?.value.byteLength ?? 0;
-    case "value":
-      return outcome.found?.value.byteLength ?? 0;
-    case "transaction":
-      return outcome.results.reduce((sum, result) => sum + bytesReturned(result), 0);
-    case "vote":
-      return [...outcome.onSuccess, ...outcome.onFailure].reduce((sum, result) => sum + bytesReturned(result), 0);
-    default:
-      return 0;
-  }
+  return binaryBytes(outcome);
+}
+
+function binaryBytes(part: unknown): number {
+  if (part instanceof Uint8Array) return part.byteLength;
+  return isObject(part) ? Object.values(part).reduce<number>((sum, field) => sum + binaryBytes(field), 0) : 0;
 }
 
 /** Estimated memory of a removed key, which is kept until the next checkpoint. */

@@ -16,9 +16,10 @@ import { invariant } from "../raft/invariant.ts";
 import { encodeMetadataRecord } from "./codec/entry-codec.ts";
 import { rowChecksum } from "./codec/row-checksum.ts";
 import type { Batch, Idempotency, KeyMutation, Mutation, Outcome, PurgeMutation } from "./command.ts";
-import { callerOf, change, isRetryable, type PartStep, slotsRefusal } from "./commands/change.ts";
+import { callerOf, change, type PartStep, slotsRefusal } from "./commands/change.ts";
 import { importRows, type MoveWorkspace, move } from "./commands/moves.ts";
 import { reclaim } from "./commands/reclaim.ts";
+import { isKeyMutation } from "./commands/table.ts";
 import { aliveAt } from "./commands/target.ts";
 import type {
   CheckpointDelta,
@@ -31,6 +32,7 @@ import type {
 } from "./entry.ts";
 import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
 import { RememberedOutcomes } from "./idempotency/remembered-outcomes.ts";
+import { isRetryable } from "./outcomes.ts";
 import { mayConcern, ShardMetadata } from "./shard-metadata.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
@@ -357,6 +359,7 @@ export class Store implements MoveWorkspace {
   // --- applying ---
 
   #applyMutation(mutation: Mutation): Outcome {
+    if (isKeyMutation(mutation)) return this.#applyOnce(mutation);
     switch (mutation.kind) {
       case "purge":
         return this.#purgeOnce(mutation);
@@ -384,8 +387,6 @@ export class Store implements MoveWorkspace {
         return abort(this, mutation);
       case "forget":
         return forget(this, mutation);
-      default:
-        return this.#applyOnce(mutation);
     }
   }
 

@@ -18,9 +18,11 @@ export type {
   TransactionOperation,
 } from "../store/command.ts";
 export { NUMBER_CHARS_MAX } from "../store/commands/increment.ts";
-export type { OperationMutation } from "../store/commands/operations.ts";
+export { isOperationSuccess, type OperationMutation, type OperationSuccess } from "../store/commands/registry.ts";
+export { commandOf, isSuccessOf, returnsValues, type SuccessOf } from "../store/commands/table.ts";
 export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/commands/transaction.ts";
 export type { EntryExtras, RowPosition } from "../store/entry.ts";
 export { mutationBytes, mutationProblem } from "../store/mutations.ts";
+export { type Failure, isFailure } from "../store/outcomes.ts";
 export { compareRows } from "../store/rows.ts";
 export { bytesReturned, shownBytes } from "../store/sizes.ts";

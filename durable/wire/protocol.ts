@@ -7,10 +7,11 @@
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
-import type { OperationMutation } from "../store/commands/operations.ts";
+import type { OperationMutation } from "../store/commands/registry.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras, RowPosition } from "../store/entry.ts";
-import type { GetOperation, Outcome, PurgeAttempt, PurgeScope, ShardPosition } from "../store/mutation.ts";
+import type { GetOperation, PurgeAttempt, PurgeScope, ShardPosition } from "../store/mutation.ts";
+import type { Outcome } from "../store/outcomes.ts";
 import type { ImportMutation, MoveMutation } from "../store/slots/slot-mutation.ts";
 import type { BootstrapRegions } from "./bootstrap-regions.ts";
 import type { ReplicaRole } from "./status.ts";

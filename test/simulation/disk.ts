@@ -8,10 +8,9 @@ import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import { logRowChecksum, type Recovery } from "../../durable/raft/log/log-row.ts";
 import type { Membership } from "../../durable/raft/membership/membership.ts";
 import type { SnapshotMeta } from "../../durable/raft/message.ts";
-import { encodeMetadataRecord } from "../../durable/store/codec/entry-codec.ts";
+import { encodeMetadataRecord, IDEMPOTENCY_RECORD } from "../../durable/store/codec/entry-codec.ts";
 import { encodeFrame } from "../../durable/store/codec/framing.ts";
 import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
-import { recordToWire } from "../../durable/store/codec/row-codec.ts";
 import type { SnapshotChunk } from "../../durable/store/codec/snapshot-codec.ts";
 import type {
   CheckpointRows,
@@ -96,7 +95,7 @@ export class Tables {
 }
 
 export function recordChecksum(record: IdempotencyRecord): number {
-  return hashBytes(encodeFrame(1, recordToWire(record)));
+  return hashBytes(encodeFrame(1, IDEMPOTENCY_RECORD.toWire(record)));
 }
 
 export function markChecksum(mark: MetadataRecord): number {

@@ -8,6 +8,7 @@
 import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
 import { type KeyName, parseKey } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
+import { commandOf } from "../../durable/wire/commands.ts";
 import type { Principal, Scope } from "../../settings/principal.ts";
 import type { BatchAnswer, BatchOperation, Forbidden, ShardCallOptions, ShardClient } from "../shards/operations.ts";
 
@@ -105,25 +106,16 @@ function operationRefusal(
   changing: "write" | "purge",
   operation: BatchOperation | KeyMutation | TransactionOperation,
 ): Forbidden | undefined {
-  const { kind, key } = operation;
-  switch (kind) {
-    case "get":
-      return judge("read", key);
-    case "touch":
-      // The edge itself sends this touch after a read of a value with a sliding lifetime. So the right to read is
-      // enough.
-      return judge(operation.isAccess === true ? "read" : changing, key);
-    case "transaction":
-      return firstOf([
-        ...operation.compare.map((comparison) => judge("read", comparison.key)),
-        ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(judge, changing, one)),
-      ]);
-    case "put":
-    case "delete":
-      return judge(changing, key) ?? (operation.returnPrevious === true ? judge("read", key) : undefined);
-    default:
-      return judge(changing, key);
+  if (operation.kind === "get") return judge("read", operation.key);
+  if (operation.kind === "transaction") {
+    return firstOf([
+      ...operation.compare.map((comparison) => judge("read", comparison.key)),
+      ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(judge, changing, one)),
+    ]);
   }
+  const command = commandOf(operation);
+  const refusal = judge(command.needsOnlyRead?.(operation) === true ? "read" : changing, operation.key);
+  return refusal ?? (command.returnsValues(operation) ? judge("read", operation.key) : undefined);
 }
 
 function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | undefined {

@@ -8,10 +8,8 @@
 
 import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { SHARE_BYTES_MAX } from "../../common/memory-budget.ts";
-import type { KeyMutation } from "../../durable/wire/commands.ts";
-import { bytesReturned, isReadOnly, operationsOf, shownBytes } from "../../durable/wire/commands.ts";
+import { bytesReturned, isReadOnly, returnsValues, shownBytes } from "../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../durable/wire/protocol.ts";
-import { returnsValue } from "../shards/batch-by-shard.ts";
 import {
   type BatchAnswer,
   type BatchOperation,
@@ -102,7 +100,7 @@ async function batchWithin(
   operations: readonly BatchOperation[],
   wanted: ShardCallOptions,
 ): Promise<BatchAnswer> {
-  const returning = operations.filter(returnsValue);
+  const returning = operations.filter(returnsValues);
   if (returning.length === 0) return client.batch(operations, wanted);
   const send = async (sent: readonly BatchOperation[], options: ShardCallOptions, replyBytesMax: number) => {
     const batch = () => client.batch(sent, { ...options, replyBytesMax });
@@ -136,10 +134,6 @@ function withGets(first: BatchAnswer, gets: BatchAnswer, operations: readonly Ba
     level: weakest([first.level, gets.level].filter((level) => level !== undefined)),
     clockMs: Math.max(first.clockMs, gets.clockMs),
   };
-}
-
-function returnsValues(mutation: KeyMutation): boolean {
-  return mutation.kind === "transaction" ? operationsOf(mutation).some(returnsValue) : returnsValue(mutation);
 }
 
 function bytesOfRead(result: { readonly status: string; readonly entry?: ReadEntry | undefined }): number {

@@ -2,6 +2,7 @@
 // owner.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { returnsValues } from "../../durable/wire/commands.ts";
 import type { BatchItem, Provenance } from "../../durable/wire/protocol.ts";
 import {
   type BatchAnswer,
@@ -31,7 +32,7 @@ export async function batchByShard(
   const from: Provenance[] = [];
   const levels: ConsistencyLevel[] = [];
   const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = wanted;
-  const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValue).length);
+  const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValues).length);
   let clockMs = 0;
   let open: readonly Placed[] = operations.map((operation, at) => ({ operation, at }));
   for (let round = 1; round <= VIEWS_MAX && open.length > 0; round++) {
@@ -55,11 +56,6 @@ export async function batchByShard(
   return { items, from, level: weakest(levels), clockMs };
 }
 
-/** Whether the result of the operation may contain a stored value. */
-export function returnsValue(operation: { readonly kind: string; readonly returnPrevious?: boolean | undefined }) {
-  return operation.kind === "get" || operation.returnPrevious === true;
-}
-
 /**
  * Sends each shard the operations on its keys, and its part of the reply's bytes. `isOutdated`: the edge has learned of
  * newer slot owners in the meantime.
@@ -76,7 +72,7 @@ async function askOwners(
   const replies = await Promise.all(
     [...groups].map(async ([shard, group]) => {
       const operations = group.map(({ operation }) => operation);
-      const replyBytesMax = Math.floor(operations.filter(returnsValue).length * bytesPerValue);
+      const replyBytesMax = Math.floor(operations.filter(returnsValues).length * bytesPerValue);
       return { group, reply: await requests.batch(shard, view, operations, wanted, replyBytesMax) };
     }),
   );

@@ -4,7 +4,7 @@
 // it as a hint.
 
 import type { KeyMutation } from "../../durable/wire/commands.ts";
-import { isReadOnly, targetsOf } from "../../durable/wire/commands.ts";
+import { commandOf, targetsOf } from "../../durable/wire/commands.ts";
 import { PROTOCOL_VERSION, type ReadRequest, type WriteReply } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
@@ -268,8 +268,7 @@ function writePlan(
  * nothing.
  */
 function isRepeatable(mutation: KeyMutation): boolean {
-  if (mutation.idempotency !== undefined || mutation.kind === "stage" || isReadOnly(mutation)) return true;
-  return mutation.kind === "touch" && mutation.isAccess === true;
+  return mutation.idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true;
 }
 
 /** Returns the trace as a field of a request, or no field if there is no trace. */

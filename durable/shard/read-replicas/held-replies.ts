@@ -11,6 +11,7 @@ import { SETTLED_AFTER_MS } from "../../../settings/read-lease.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
 import type { Replica } from "../../raft/replica.ts";
 import type { KeyMutation, Mutation } from "../../store/command.ts";
+import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
 import type { Driver } from "../driver.ts";
 
@@ -145,6 +146,7 @@ export class HeldReplies {
   }
 
   #changedBy(mutation: Mutation): Concerned {
+    if (isKeyMutation(mutation)) return this.#mayShow(mutation) ? targetsOf(mutation).map(({ slot }) => slot) : [];
     switch (mutation.kind) {
       case "purge":
         return this.#everywhere.includes(mutation.scope.namespace) ? "all" : [];
@@ -165,8 +167,6 @@ export class HeldReplies {
       case "bootstrap_slots":
       case "import":
         return [];
-      default:
-        return this.#mayShow(mutation) ? targetsOf(mutation).map(({ slot }) => slot) : [];
     }
   }
 

@@ -2,8 +2,8 @@
 // it. Platform-free.
 
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import type { KeyMutation, Mutation, Outcome } from "../../store/command.ts";
-import { commandOf } from "../../store/commands/table.ts";
+import type { Mutation, Outcome } from "../../store/command.ts";
+import { commandOf, isKeyMutation } from "../../store/commands/table.ts";
 import { Shares } from "../../store/shares.ts";
 import { unlockedBy } from "../../store/transactions/steps.ts";
 
@@ -53,8 +53,7 @@ export class KeyWatch {
     for (const logged of mutations) {
       const mutation = logged.kind === "decide" ? logged.transaction : logged;
       if (mutation.kind === "purge") this.wakeAll();
-      const woken = commandOf(mutation.kind)?.wakes(mutation as KeyMutation) ?? [];
-      for (const key of woken) this.#wakeKey(key);
+      else if (isKeyMutation(mutation)) for (const key of commandOf(mutation).wakes(mutation)) this.#wakeKey(key);
     }
   }
 

@@ -1,8 +1,8 @@
 // Takes the steps that the leaders of other shards send, and writes them into this shard's log. Platform-free.
 
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
-import type { Outcome } from "../../store/mutation.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import type { Outcome } from "../../store/outcomes.ts";
 import { bytesReturned } from "../../store/sizes.ts";
 import { CONFLICT, VOTE_NO } from "../../store/transactions/apply.ts";
 import type { PrepareMutation } from "../../store/transactions/steps.ts";

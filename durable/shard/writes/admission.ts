@@ -29,8 +29,8 @@ import {
 } from "../../../settings/namespace-settings.ts";
 import type { ForgetOutcomesMutation, KeyMutation, Mutation, TransactionOperation } from "../../store/command.ts";
 import type { Growth } from "../../store/commands/command.ts";
-import { OPERATIONS } from "../../store/commands/operations.ts";
-import { commandOf } from "../../store/commands/table.ts";
+import { isOperation } from "../../store/commands/registry.ts";
+import { commandOf, isKeyMutation } from "../../store/commands/table.ts";
 import { operationGrowths, operationsOf } from "../../store/commands/transaction.ts";
 import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { accountedBytes } from "../../store/sizes.ts";
@@ -372,10 +372,10 @@ export class Admission {
 
   #lasting<T extends KeyMutation | TransactionOperation>(written: T): T {
     const settings = this.#namespaces.get(valueNamespaceOf(written.key) ?? "");
-    if (settings?.ttlSeconds === undefined || !Object.hasOwn(OPERATIONS, written.kind)) return written;
+    if (settings?.ttlSeconds === undefined || !isOperation(written)) return written;
     // Only operations that add bytes can create an entry, which then needs the default lifetime. Other operations keep
     // the entry's lifetime, or set the one that the client gave.
-    const mayCreate = growthsOf(written as KeyMutation).length > 0;
+    const mayCreate = growthsOf(written).length > 0;
     return mayCreate ? withDefaultLifetime(written as T & Lifetime, settings) : written;
   }
 }
@@ -387,5 +387,5 @@ function remembersReads(mutation: KeyMutation): boolean {
 }
 
 function growthsOf(mutation: Mutation): readonly Growth[] {
-  return commandOf(mutation.kind)?.growthsOf(mutation as KeyMutation) ?? [];
+  return isKeyMutation(mutation) ? commandOf(mutation).growthsOf(mutation) : [];
 }

@@ -23,7 +23,7 @@ export class ReadEstimates {
     if (keyed === undefined) return 0;
     const { store } = this.#context;
     let bytes = 0;
-    for (const { slot, key } of commandOf(keyed.kind)?.reads(keyed) ?? []) {
+    for (const { slot, key } of commandOf(keyed).reads(keyed)) {
       bytes += Math.min(VALUE_BYTES_MAX, (store.sizeOf(slot, key) ?? 0) + (this.#growth.get(key) ?? 0));
     }
     // A mutation with a known idempotency key reads the first outcome instead, even if it is another command.
@@ -43,7 +43,7 @@ export class ReadEstimates {
   #count(mutation: Mutation, sign: 1 | -1): void {
     const keyed = keyedPartOf(mutation);
     if (keyed === undefined) return;
-    for (const { key, valueBytes } of commandOf(keyed.kind)?.growthsOf(keyed) ?? []) {
+    for (const { key, valueBytes } of commandOf(keyed).growthsOf(keyed)) {
       const bytes = (this.#growth.get(key) ?? 0) + sign * valueBytes;
       if (bytes > 0) this.#growth.set(key, bytes);
       else this.#growth.delete(key);
@@ -54,10 +54,7 @@ export class ReadEstimates {
 /** Whether the outcome may contain what the mutation reads. The leader then holds these bytes until it replies. */
 export function mayReturnValues(mutation: Mutation): boolean {
   const keyed = keyedPartOf(mutation);
-  return (
-    keyed !== undefined &&
-    (keyed.kind === "transaction" || ("returnPrevious" in keyed && keyed.returnPrevious === true))
-  );
+  return keyed !== undefined && commandOf(keyed).returnsValues(keyed);
 }
 
 function keyedPartOf(mutation: Mutation): KeyMutation | undefined {

@@ -3,9 +3,9 @@
 
 import type { LogEntry } from "../../raft/log/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
-import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
+import type { Batch, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
-import { commandOf } from "../../store/commands/table.ts";
+import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
@@ -117,7 +117,7 @@ export class WritePath {
     const isAwaited =
       refusal?.status === "unavailable" && this.#context.store.shardMetadata.slots.isSealed(mutation.slot);
     if (refusal !== undefined && !isAwaited) return refusal;
-    const problem = !isClients(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
+    const problem = !isKeyMutation(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
     if (problem !== undefined) return { status: "invalid", reason: problem };
     const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
     const deadlineMs = ports.timers.now() + waitMs;
@@ -285,7 +285,7 @@ export class WritePath {
     const { slots } = this.#context.store.shardMetadata;
     for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
       const { mutation } = write;
-      if (isClients(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
+      if (isKeyMutation(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
       else this.#enqueueUnlocked([write]);
     }
   }
@@ -293,7 +293,7 @@ export class WritePath {
   #mustWait(mutation: Mutation): boolean {
     const { slots } = this.#context.store.shardMetadata;
     if (mutation.kind === "purge") return slots.hasFrozen;
-    if (!isClients(mutation)) return false;
+    if (!isKeyMutation(mutation)) return false;
     const refusal = slotsRefusal(this.#context.store.shardMetadata, mutation);
     return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
   }
@@ -419,7 +419,7 @@ export class WritePath {
     if (kind === "moving") this.#waitForMove(write);
     // Race: an earlier leader's intent was in the log, but not applied yet, when this write was queued.
     else if (kind === "conflict") write.settle(LOCKED);
-    else if (kind === "moved" && isClients(write.mutation))
+    else if (kind === "moved" && isKeyMutation(write.mutation))
       write.settle({ status: "moved", slot: write.mutation.slot });
     else write.settle(result);
   }
@@ -436,13 +436,9 @@ export class WritePath {
   }
 }
 
-function isClients(mutation: Mutation): mutation is KeyMutation {
-  return commandOf(mutation.kind) !== undefined;
-}
-
 function concerns(mutation: Mutation, slot: number): boolean {
   if (mutation.kind === "reclaim") return mutation.rows.some((row) => row.slot === slot);
-  if (isClients(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
-  const isSlotMetadata = mutation.kind === "move" || mutation.kind === "import";
-  return isSlotMetadata ? mutation.slot === slot : true;
+  if (isKeyMutation(mutation)) return targetsOf(mutation).some((target) => target.slot === slot);
+  const isOfSlots = mutation.kind === "move" || mutation.kind === "import";
+  return isOfSlots ? mutation.slot === slot : true;
 }

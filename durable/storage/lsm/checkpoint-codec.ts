@@ -7,23 +7,14 @@
 import { compareKeys } from "../../../common/keys/keyspace.ts";
 import {
   decodeMetadataRecord,
+  EXTRAS,
   encodeMetadataRecord,
-  extrasFromWire,
-  extrasToWire,
-  recordKindNumber,
+  IDEMPOTENCY_RECORD,
+  METADATA_RECORD,
 } from "../../store/codec/entry-codec.ts";
-import {
-  asArray,
-  asBytesCopy,
-  asCount,
-  asOptionalCount,
-  asString,
-  decodeFrame,
-  encodeFrame,
-  trimmed,
-} from "../../store/codec/framing.ts";
+import { bytes as binary, count, row as layoutOf, optional, string, unchecked } from "../../store/codec/fields.ts";
+import { decodeFrame, encodeFrame } from "../../store/codec/framing.ts";
 import { rowChecksum } from "../../store/codec/row-checksum.ts";
-import { recordFromWire, recordToWire } from "../../store/codec/row-codec.ts";
 import type {
   CheckpointRows,
   Entry,
@@ -58,6 +49,24 @@ const CONTENT_TYPES: readonly string[] = [
   "text/html; charset=utf-8",
 ];
 
+const [COUNT, BYTES] = [count(), binary()];
+
+/** An entry as the value of a tree row. Slot and key are in the row's key. */
+const STORED_ENTRY = layoutOf({
+  version: COUNT,
+  /** The bytes, or their number if the value has its own block. */
+  value: unchecked,
+  /** The content type, or its index in CONTENT_TYPES. */
+  type: unchecked,
+  createdMs: COUNT,
+  /** Absent: equal to `createdMs`. */
+  modifiedMs: optional(COUNT),
+  expiresMs: optional(COUNT),
+  extras: optional(EXTRAS),
+  /** Present if the value has its own block, so that the entry can be replaced without reading it. */
+  checksum: optional(COUNT),
+});
+
 const POSITION_BYTES = 3;
 
 /** Room in which most keys are encoded. Allocating it for each key would cost more than the encoding. */
@@ -81,7 +90,7 @@ export function recordKey(slot: number, key: string, id: string): Uint8Array {
 export function metadataKey({ kind, name }: Pick<MetadataRecord, "kind" | "name">): Uint8Array {
   const bytes = new Uint8Array(2 + BYTES_PER_UNIT_MAX * name.length);
   bytes[0] = MARKS;
-  bytes[1] = recordKindNumber(kind);
+  bytes[1] = METADATA_RECORD.numberOf(kind);
   return bytes.slice(0, writeUtf8(name, bytes, 2));
 }
 
@@ -90,7 +99,9 @@ export function compareRecords(
   left: Pick<MetadataRecord, "kind" | "name">,
   right: Pick<MetadataRecord, "kind" | "name">,
 ): number {
-  return recordKindNumber(left.kind) - recordKindNumber(right.kind) || compareKeys(left.name, right.name);
+  return (
+    METADATA_RECORD.numberOf(left.kind) - METADATA_RECORD.numberOf(right.kind) || compareKeys(left.name, right.name)
+  );
 }
 
 function writePosition(bytes: Uint8Array, table: number, slot: number): void {
@@ -123,13 +134,16 @@ export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): re
 }
 
 function entryToRow(entry: Entry, bodyBytes: number): Row {
-  const { slot, key, version, value, contentType, createdMs, modifiedMs, expiresMs, extras } = entry;
+  const { slot, key, value, contentType, createdMs, modifiedMs } = entry;
   const isApart = value.byteLength >= bodyBytes;
-  const laterMs = modifiedMs === createdMs ? undefined : modifiedMs;
   const knownType = CONTENT_TYPES.indexOf(contentType);
-  const type = knownType === -1 ? contentType : knownType;
-  const fields = [version, isApart ? value.byteLength : value, type, createdMs, laterMs, expiresMs];
-  const wire = trimmed([...fields, extras && extrasToWire(extras), isApart ? rowChecksum(entry) : undefined]);
+  const wire = STORED_ENTRY.toWire({
+    ...entry,
+    value: isApart ? value.byteLength : value,
+    type: knownType === -1 ? contentType : knownType,
+    modifiedMs: modifiedMs === createdMs ? undefined : modifiedMs,
+    checksum: isApart ? rowChecksum(entry) : undefined,
+  });
   return {
     key: slotKey(ENTRIES, slot, key),
     value: encodeFrame(VALUE_CODEC_VERSION, wire),
@@ -140,41 +154,29 @@ function entryToRow(entry: Entry, bodyBytes: number): Row {
 /** Decodes an entry. The result shares no memory with the row. */
 export function entryFromRow(row: Row): Entry {
   const { head, value } = fieldsOf(row);
-  return { ...head, value: row.body?.() ?? asBytesCopy("value", value) };
+  return { ...head, value: row.body?.() ?? BYTES.fromWire("value", value) };
 }
 
 /** Decodes an entry without its value. */
 export function headFromRow(row: Row): EntryHead {
   const { head, value } = fieldsOf(row);
-  return { ...head, size: value instanceof Uint8Array ? value.byteLength : asCount("size", value) };
+  return { ...head, size: value instanceof Uint8Array ? value.byteLength : COUNT.fromWire("size", value) };
 }
 
 /** Decodes an entry without reading a value that has a block of its own. */
 export function storedRowFromRow(row: Row): StoredRow {
   if (row.body === undefined) return entryFromRow(row);
   const { head, value, checksum } = fieldsOf(row);
-  return { ...head, size: asCount("size", value), checksum: asCount("checksum", checksum) };
+  return { ...head, size: COUNT.fromWire("size", value), checksum: COUNT.fromWire("checksum", checksum) };
 }
 
-function fieldsOf(row: Row): {
-  readonly head: Omit<Entry, "value">;
-  readonly value: unknown;
-  readonly checksum: unknown;
-} {
-  const fields = decodeFrame("entry", VALUE_CODEC_VERSION, row.value ?? NOTHING);
-  const [type, extras] = [fields[2], fields[6]];
-  const createdMs = asCount("createdMs", fields[3]);
-  const head = {
-    slot: slotOfRow(row),
-    key: readUtf8(row.key.subarray(POSITION_BYTES)),
-    version: asCount("version", fields[0]),
-    contentType: asString("contentType", typeof type === "number" ? CONTENT_TYPES[type] : type),
-    createdMs,
-    modifiedMs: asOptionalCount("modifiedMs", fields[4]) ?? createdMs,
-    expiresMs: asOptionalCount("expiresMs", fields[5]),
-    extras: extras === undefined || extras === null ? undefined : extrasFromWire(asArray("extras", extras)),
-  };
-  return { head, value: fields[1], checksum: fields[7] };
+function fieldsOf(row: Row) {
+  const stored = STORED_ENTRY.fromWire("entry", decodeFrame("entry", VALUE_CODEC_VERSION, row.value ?? NOTHING));
+  const { version, value, type, createdMs, modifiedMs = createdMs, expiresMs, extras, checksum } = stored;
+  const contentType = string.fromWire("contentType", typeof type === "number" ? CONTENT_TYPES[type] : type);
+  const key = readUtf8(row.key.subarray(POSITION_BYTES));
+  const head = { slot: slotOfRow(row), key, version, contentType, createdMs, modifiedMs, expiresMs, extras };
+  return { head, value, checksum };
 }
 
 const NOTHING = new Uint8Array(0);
@@ -182,12 +184,15 @@ const NOTHING = new Uint8Array(0);
 function recordToRow(record: IdempotencyRecord): Row {
   return {
     key: recordKey(record.slot, record.key, record.id),
-    value: encodeFrame(VALUE_CODEC_VERSION, recordToWire(record)),
+    value: encodeFrame(VALUE_CODEC_VERSION, IDEMPOTENCY_RECORD.toWire(record)),
   };
 }
 
 export function recordFromRow({ value }: Row): IdempotencyRecord {
-  return recordFromWire(decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING));
+  return IDEMPOTENCY_RECORD.fromWire(
+    "idempotency record",
+    decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING),
+  );
 }
 
 export function metadataFromRow({ value }: Row): MetadataRecord {

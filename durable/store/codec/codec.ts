@@ -9,13 +9,16 @@
 // - CODEC_VERSION changes only if the frame itself changes.
 
 import type { Batch } from "../command.ts";
-import { mutationFromWire, mutationToWire } from "../mutations.ts";
-import { asArray, asCount, decodeFrame, encodeFrame, refuseNewerFields, WIRE_ARRAY_LENGTH_MAX } from "./framing.ts";
+import { MUTATION } from "../commands/table.ts";
+import { count, listOf, Row } from "./fields.ts";
+import { decodeFrame, encodeFrame, WIRE_ARRAY_LENGTH_MAX } from "./framing.ts";
 
 export { MalformedBytesError, UnknownCodecVersionError } from "./framing.ts";
 
 /** Version of the format: the first byte of every encoded batch. */
 export const CODEC_VERSION = 1;
+
+const BATCH = new Row<Batch>({ stampMs: count(), mutations: listOf(MUTATION) });
 
 /** Encodes a batch. Its mutations must be valid (`mutationProblem`). */
 export function encodeBatch(batch: Batch): Uint8Array {
@@ -23,14 +26,12 @@ export function encodeBatch(batch: Batch): Uint8Array {
   if (mutations.length > WIRE_ARRAY_LENGTH_MAX) {
     throw new RangeError(`batch: expected at most ${WIRE_ARRAY_LENGTH_MAX} mutations, got ${mutations.length}`);
   }
-  return encodeFrame(CODEC_VERSION, [batch.stampMs, mutations.map(mutationToWire)]);
+  return encodeFrame(CODEC_VERSION, BATCH.toWire(batch));
 }
 
 /**
  * Decodes a batch. Throws UnknownCodecVersionError or MalformedBytesError. The result shares no memory with `bytes`.
  */
 export function decodeBatch(bytes: Uint8Array): Batch {
-  const wire = decodeFrame("batch", CODEC_VERSION, bytes);
-  refuseNewerFields("batch", wire, 2);
-  return { stampMs: asCount("stampMs", wire[0]), mutations: asArray("mutations", wire[1]).map(mutationFromWire) };
+  return BATCH.fromWire("batch", decodeFrame("batch", CODEC_VERSION, bytes));
 }

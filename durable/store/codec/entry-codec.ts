@@ -1,194 +1,137 @@
-// Pure. Encodes the extras of entries, and marks.
+// Pure. Encodes the rows of the store: entries, idempotency records and metadata records. Checkpoints, snapshots and
+// slot migrations use these encodings.
 
-import type { EntryExtras, MetadataRecord, PurgeKind } from "../entry.ts";
-import type { SlotState } from "../mutation.ts";
+import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
+import type { Entry, EntryExtras, IdempotencyRecord, MetadataRecord } from "../entry.ts";
+import { OUTCOME } from "../outcomes.ts";
 import { isSlotBitmap } from "../slots/slots.ts";
-import { RECORD_FIELDS } from "../transactions/record-fields.ts";
-import { optional } from "./fields.ts";
+import type { Attempt, Participant } from "../transactions/records.ts";
 import {
-  asArray,
-  asBytesCopy,
-  asCount,
-  asOptionalCount,
-  asOptionalString,
-  asString,
-  decodeFrame,
-  encodeFrame,
-  MalformedBytesError,
-  refuseNewerFields,
-  trimmed,
-  unknownKind,
-  type Wire,
-} from "./framing.ts";
-import { PARTS, TAGS } from "./header.ts";
+  boolean,
+  bytes,
+  count,
+  type Field,
+  flag,
+  listOf,
+  malformed,
+  optional,
+  Row,
+  type Schema,
+  string,
+  union,
+} from "./fields.ts";
+import { decodeFrame, encodeFrame } from "./framing.ts";
+import { owner, PAIR_BYTES, PARTS, requestId, slotState, storedKeyField, TAGS } from "./header.ts";
 
-/** First byte of encoded extras and marks. */
+/** First byte of encoded extras and metadata records. */
 const ENTRY_CODEC_VERSION = 1;
 
+export const EXTRAS = new Row<EntryExtras>({
+  staleMs: optional(count()),
+  staleWhileRevalidateMs: optional(count()),
+  staleIfErrorMs: optional(count()),
+  slidingMs: optional(count()),
+  metadata: optional(string),
+  tags: optional(TAGS),
+  sourceVersion: optional(count()),
+  parts: optional(PARTS),
+  purgedMs: optional(count()),
+  purgeRevision: optional(count()),
+});
+
+export const ENTRY = new Row<Entry>({
+  slot: count(),
+  key: string,
+  version: count(),
+  value: bytes(),
+  contentType: string,
+  createdMs: count(),
+  modifiedMs: count(),
+  expiresMs: optional(count()),
+  extras: optional(EXTRAS),
+});
+
+export const IDEMPOTENCY_RECORD = new Row<IdempotencyRecord>({
+  slot: count(),
+  key: string,
+  id: string,
+  fingerprint: string,
+  outcome: OUTCOME,
+  expiresMs: count(),
+  sequence: count(),
+  group: count(),
+  isShared: flag,
+});
+
+export const slotBitmapField: Field<Uint8Array> = {
+  ...bytes(),
+  fromWire: (name, wire) => (isSlotBitmap(wire) ? new Uint8Array(wire) : malformed(name, "a bitmap of all slots")),
+};
+
+export const ATTEMPT = new Row<Attempt>({ id: requestId, slot: count(), since: count() });
+const participant = new Row<Participant>({ slot: count(), stamp: count() });
+export const PARTICIPANTS = listOf(participant, TRANSACTION_SHARDS_MAX, PAIR_BYTES);
+
+/** A variant whose fields are checked against the type of the metadata record. */
+function record<Kind extends MetadataRecord["kind"]>(
+  name: Kind,
+  fields: Schema<Omit<MetadataRecord & { kind: Kind }, "kind">>,
+) {
+  return { name, layout: new Row(fields) };
+}
+
+const TOMBSTONE = { name: string, hardRevision: count(), softRevision: count(), softMs: count(), owner };
+const COMMIT = record("record", { name: requestId, slot: count(), succeeded: boolean, participants: PARTICIPANTS });
+
+/** The metadata records by their stored number. Numbers are never reused. */
+const RECORDS = {
+  0: record("tag", TOMBSTONE),
+  1: record("prefix", TOMBSTONE),
+  2: record("namespace", TOMBSTONE),
+  3: record("bootstrap", { name: string, slots: slotBitmapField }),
+  4: record("slot", {
+    name: string,
+    slot: count(),
+    state: slotState,
+    since: count(),
+    move: count(),
+    attempt: count(),
+    peer: count(),
+    base: count(),
+    chunks: count(),
+    rows: count(),
+    digest: count(),
+    revision: count(),
+  }),
+  5: record("past", { name: string, shard: count(), index: count(), move: count() }),
+  6: record("intent", {
+    name: requestId,
+    attempt: ATTEMPT,
+    slot: count(),
+    stamp: count(),
+    preparedMs: count(),
+    keys: listOf(storedKeyField, TRANSACTION_KEYS_MAX),
+    onSuccess: optional(bytes(INTENT_BYTES_MAX)),
+    onFailure: optional(bytes(INTENT_BYTES_MAX)),
+    owner,
+  }),
+  7: COMMIT,
+  8: record("aborts", { name: string, revision: count() }),
+};
+
+export const METADATA_RECORD = union("kind", RECORDS);
+/** A commit record in the log of a shard that takes over its slot. */
+export const COMMIT_RECORD = union("kind", { 0: COMMIT });
+
 export function encodeExtras(extras: EntryExtras): Uint8Array {
-  return encodeFrame(ENTRY_CODEC_VERSION, extrasToWire(extras));
-}
-
-export function extrasToWire(extras: EntryExtras): Wire {
-  const { staleMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = extras;
-  const { metadata, tags, sourceVersion, parts, purgedMs, purgeRevision } = extras;
-  return trimmed([
-    staleMs,
-    staleWhileRevalidateMs,
-    staleIfErrorMs,
-    slidingMs,
-    metadata,
-    tags,
-    sourceVersion,
-    parts && PARTS.toWire(parts),
-    purgedMs,
-    purgeRevision,
-  ]);
-}
-
-export function extrasFromWire(row: Wire): EntryExtras {
-  refuseNewerFields("extras", row, 10);
-  return {
-    staleMs: asOptionalCount("staleMs", row[0]),
-    staleWhileRevalidateMs: asOptionalCount("staleWhileRevalidateMs", row[1]),
-    staleIfErrorMs: asOptionalCount("staleIfErrorMs", row[2]),
-    slidingMs: asOptionalCount("slidingMs", row[3]),
-    metadata: asOptionalString("metadata", row[4]),
-    tags: optional(TAGS).fromWire("tags", row[5] ?? undefined),
-    sourceVersion: asOptionalCount("sourceVersion", row[6]),
-    parts: optional(PARTS).fromWire("parts", row[7] ?? undefined),
-    purgedMs: asOptionalCount("purgedMs", row[8]),
-    purgeRevision: asOptionalCount("purgeRevision", row[9]),
-  };
-}
-
-/** All kinds of marks. The index of a kind is its number in stored bytes, so only append to this list. */
-const RECORD_KINDS: readonly MetadataRecord["kind"][] = [
-  "tag",
-  "prefix",
-  "namespace",
-  "bootstrap",
-  "slot",
-  "past",
-  "intent",
-  "record",
-  "aborts",
-];
-
-export function recordKindNumber(kind: MetadataRecord["kind"]): number {
-  return RECORD_KINDS.indexOf(kind);
+  return encodeFrame(ENTRY_CODEC_VERSION, EXTRAS.toWire(extras));
 }
 
 export function encodeMetadataRecord(metadataRecord: MetadataRecord): Uint8Array {
-  return encodeFrame(ENTRY_CODEC_VERSION, metadataToWire(metadataRecord));
+  return encodeFrame(ENTRY_CODEC_VERSION, METADATA_RECORD.toWire(metadataRecord));
 }
 
-/** Decodes a mark. Throws UnknownCodecVersionError or MalformedBytesError. */
-export function decodeMetadataRecord(bytes: Uint8Array): MetadataRecord {
-  return metadataFromWire(decodeFrame("metadataRecord", ENTRY_CODEC_VERSION, bytes));
-}
-
-export function metadataToWire(metadataRecord: MetadataRecord): Wire {
-  const start = [recordKindNumber(metadataRecord.kind), metadataRecord.name];
-  switch (metadataRecord.kind) {
-    case "intent":
-      return [...start, RECORD_FIELDS.intent.toWire(metadataRecord)];
-    case "record":
-      return [...start, RECORD_FIELDS.record.toWire(metadataRecord)];
-    case "aborts":
-      return [...start, RECORD_FIELDS.aborts.toWire(metadataRecord)];
-    case "bootstrap":
-      return [...start, metadataRecord.slots];
-    case "past":
-      return [...start, metadataRecord.shard, metadataRecord.index, metadataRecord.move];
-    case "slot": {
-      const { slot, state, since, move, attempt, peer, base, chunks, rows, digest, revision } = metadataRecord;
-      const fields = [since, move, attempt, peer, base, chunks, rows, digest, revision];
-      return [...start, slot, slotStateToWire(state), ...fields];
-    }
-    default:
-      return trimmed([
-        ...start,
-        metadataRecord.hardRevision,
-        metadataRecord.softRevision,
-        metadataRecord.softMs,
-        metadataRecord.owner,
-      ]);
-  }
-}
-
-export function metadataFromWire(wire: unknown): MetadataRecord {
-  const row = asArray("metadataRecord", wire);
-  const kind = typeof row[0] === "number" ? RECORD_KINDS[row[0]] : undefined;
-  if (kind === undefined) throw unknownKind("metadataRecord", row[0]);
-  const name = asString("name", row[1]);
-  switch (kind) {
-    case "intent":
-    case "record":
-    case "aborts":
-      refuseNewerFields("metadataRecord", row, 3);
-      return RECORD_FIELDS[kind].fromWire(kind, row[2]);
-    case "slot":
-      return slotFromWire(name, row);
-    case "bootstrap":
-      refuseNewerFields("metadataRecord", row, 3);
-      return { kind, name, slots: asSlotBitmap(row[2]) };
-    case "past": {
-      refuseNewerFields("metadataRecord", row, 5);
-      const [shard, index, move] = [asCount("shard", row[2]), asCount("index", row[3]), asCount("move", row[4])];
-      return { kind, name, shard, index, move };
-    }
-    default:
-      return purgeFromWire(kind, name, row);
-  }
-}
-
-/** All states of slots. The index of a state is its number in stored bytes, so only append to this list. */
-const SLOT_STATES: readonly SlotState[] = ["owned", "copying", "frozen", "moved", "importing", "sealed", "dropped"];
-
-export function slotStateToWire(state: SlotState): number {
-  return SLOT_STATES.indexOf(state);
-}
-
-export function slotStateFromWire(wire: unknown): SlotState {
-  const state = typeof wire === "number" ? SLOT_STATES[wire] : undefined;
-  if (state === undefined) throw unknownKind("state", wire);
-  return state;
-}
-
-export function asSlotBitmap(wire: unknown): Uint8Array {
-  const slots = asBytesCopy("slots", wire);
-  if (isSlotBitmap(slots)) return slots;
-  throw new MalformedBytesError("slots: expected a bitmap of all slots");
-}
-
-function slotFromWire(name: string, row: Wire): MetadataRecord {
-  refuseNewerFields("metadataRecord", row, 13);
-  return {
-    kind: "slot",
-    name,
-    slot: asCount("slot", row[2]),
-    state: slotStateFromWire(row[3]),
-    since: asCount("since", row[4]),
-    move: asCount("move", row[5]),
-    attempt: asCount("attempt", row[6]),
-    peer: asCount("peer", row[7]),
-    base: asCount("base", row[8]),
-    chunks: asCount("chunks", row[9]),
-    rows: asCount("rows", row[10]),
-    digest: asCount("digest", row[11]),
-    revision: asCount("revision", row[12]),
-  };
-}
-
-function purgeFromWire(kind: PurgeKind, name: string, row: Wire): MetadataRecord {
-  refuseNewerFields("metadataRecord", row, 6);
-  return {
-    kind,
-    name,
-    hardRevision: asCount("hardRevision", row[2]),
-    softRevision: asCount("softRevision", row[3]),
-    softMs: asCount("softMs", row[4]),
-    owner: asOptionalString("owner", row[5]),
-  };
+/** Decodes a metadata record. Throws UnknownCodecVersionError or MalformedBytesError. */
+export function decodeMetadataRecord(encoded: Uint8Array): MetadataRecord {
+  return METADATA_RECORD.fromWire("metadata record", decodeFrame("metadata record", ENTRY_CODEC_VERSION, encoded));
 }

@@ -37,7 +37,7 @@ export class MalformedBytesError extends Error {
 /** An encoded object: its fields by position. */
 export type Wire = readonly unknown[];
 
-/** MessagePack extension type of a string that the type `str` would alter. The payload is WTF-8 (tree/utf8.ts). */
+/** MessagePack extension type of a string that the type `str` would alter. The payload is WTF-8 (storage/lsm/utf8.ts). */
 const EXACT_STRING_TYPE = 0;
 const BYTE_ORDER_MARK = 0xfeff;
 
@@ -96,16 +96,6 @@ export function decodeFrame(what: string, version: number, frame: Uint8Array): r
   return asArray(what, wire);
 }
 
-/**
- * Refuses a row with more than `known` fields, because a newer release wrote it. Writers leave out absent fields at the
- * end, so each additional field has a value. A replica that ignored this value would get another state than the others.
- */
-export function refuseNewerFields(what: string, row: readonly unknown[], known: number): void {
-  if (row.length > known) {
-    throw new UnknownCodecVersionError(`${what}: expected at most ${known} fields, got ${row.length}`);
-  }
-}
-
 /** Removes absent fields at the end. */
 export function trimmed(fields: Wire): Wire {
   let length = fields.length;
@@ -118,44 +108,7 @@ export function asArray(what: string, wire: unknown): readonly unknown[] {
   throw new MalformedBytesError(`${what}: expected an array`);
 }
 
-/** Whether `value` is a whole, exact number from 0. -0 is refused, because decoding would turn it into 0. */
+/** Whether `value` is a non-negative safe integer. -0 is rejected, because decoding would turn it into 0. */
 export function isCount(value: unknown): value is number {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0);
-}
-
-/** Decodes a counter, time or version. */
-export function asCount(what: string, wire: unknown): number {
-  if (isCount(wire)) return wire;
-  throw new MalformedBytesError(`${what}: expected a whole number from 0`);
-}
-
-export function asOptionalCount(what: string, wire: unknown): number | undefined {
-  return wire === undefined || wire === null ? undefined : asCount(what, wire);
-}
-
-export function asOptionalString(what: string, wire: unknown): string | undefined {
-  return wire === undefined || wire === null ? undefined : asString(what, wire);
-}
-
-export function asString(what: string, wire: unknown): string {
-  if (typeof wire === "string") return wire;
-  throw new MalformedBytesError(`${what}: expected a string`);
-}
-
-export function asBoolean(what: string, wire: unknown): boolean {
-  if (typeof wire === "boolean") return wire;
-  throw new MalformedBytesError(`${what}: expected a boolean`);
-}
-
-/** Copies bytes into a new buffer. A view would keep the whole frame in memory as long as the value is cached. */
-export function asBytesCopy(what: string, wire: unknown): Uint8Array {
-  // `slice()` would return a view if this is a Node Buffer.
-  if (wire instanceof Uint8Array) return new Uint8Array(wire);
-  throw new MalformedBytesError(`${what}: expected bytes`);
-}
-
-/** The error for an unknown kind. A newer release may have written a number; anything else is damage. */
-export function unknownKind(what: string, kind: unknown): Error {
-  if (typeof kind === "number") return new UnknownCodecVersionError(`${what}: unknown kind ${kind}`);
-  return new MalformedBytesError(`${what}: expected a kind number`);
 }

@@ -1,4 +1,4 @@
-// Pure. Definitions of the fields that all mutations of keys have, and of those that several kinds share.
+// Pure. The header of key mutations, and fields that several mutations, outcomes and records share.
 
 import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
 import { parseKey } from "../../../common/keys/keyspace.ts";
@@ -19,7 +19,7 @@ import {
   TTL_MS_MAX,
   UPLOAD_CHARS_MAX,
 } from "../../../common/keys/limits.ts";
-import type { MutationHeader, Parts } from "../mutation.ts";
+import type { MutationHeader, Parts, ShardPosition, SlotState } from "../mutation.ts";
 import {
   bytes,
   count,
@@ -28,13 +28,14 @@ import {
   isText,
   keyText,
   listOf,
+  oneOf,
   optional,
   Row,
   type Schema,
   text,
   utf8Length,
 } from "./fields.ts";
-import { asArray, asCount, isCount } from "./framing.ts";
+import { isCount } from "./framing.ts";
 
 /** Maximum number of bytes of an encoded version. */
 const VERSION_BYTES = 9;
@@ -42,7 +43,7 @@ const VERSION_BYTES = 9;
 /** A condition on versions. `any` is encoded as true. */
 const versions: Field<VersionMatch> = {
   toWire: (match) => (match === "any" ? true : match),
-  fromWire: (name, wire) => (wire === true ? "any" : asArray(name, wire).map((version) => asCount(name, version))),
+  fromWire: (name, wire) => (wire === true ? "any" : listOf(count()).fromWire(name, wire)),
   problemOf(name, match) {
     if (match === "any") return undefined;
     if (!Array.isArray(match) || ![...match].every(isCount)) return `${name}: expected "any" or a list of versions`;
@@ -60,6 +61,22 @@ export const CONDITIONS: Schema<Conditions> = {
   sourceVersion: optional(count()),
 };
 
+/** A stored key. Error messages refer to the user's key, without the namespace prefix. */
+export const storedKeyField = keyText((name, stored) => {
+  if (!isText(stored)) return `${name}: expected well-formed Unicode text`;
+  const key = parseKey(stored)?.key;
+  return key === undefined ? `${name}: expected a namespace between its separators` : keyLengthProblem(name, key, 1);
+});
+
+export function keyLengthProblem(name: string, key: string, least: number): string | undefined {
+  const length = utf8Length(key);
+  if (length >= least && length <= KEY_BYTES_MAX) return undefined;
+  return `${name}: expected ${least} to ${KEY_BYTES_MAX} bytes of UTF-8, got ${length}`;
+}
+
+/** The position of a row. */
+export const TARGET = { slot: count(), key: storedKeyField };
+
 export const owner = optional(fieldValue(1, OWNER_CHARS_MAX));
 export const requestId = fieldValue(1, IDEMPOTENCY_KEY_BYTES_MAX);
 
@@ -70,19 +87,6 @@ export const HEADER = new Row<Omit<MutationHeader, "slot" | "key">>({
   owner,
 });
 
-/** A stored key. Error texts name the user's part of the key, not the namespace and its marks. */
-export const storedKeyField = keyText((name, stored) => {
-  if (!isText(stored)) return `${name}: expected well-formed Unicode text`;
-  const key = parseKey(stored)?.key;
-  return key === undefined ? `${name}: expected a namespace between its marks` : keyLengthProblem(name, key, 1);
-});
-
-export function keyLengthProblem(name: string, key: string, least: number): string | undefined {
-  const length = utf8Length(key);
-  if (length >= least && length <= KEY_BYTES_MAX) return undefined;
-  return `${name}: expected ${least} to ${KEY_BYTES_MAX} bytes of UTF-8, got ${length}`;
-}
-
 export const LIFETIME: Schema<Lifetime> = {
   ttlMs: optional(count(0, TTL_MS_MAX)),
   expiresAtMs: optional(count(0, TIME_MS_MAX)),
@@ -91,7 +95,7 @@ export const LIFETIME: Schema<Lifetime> = {
   slidingMs: optional(count(1, TTL_MS_MAX)),
 };
 
-/** Checks how the fields of a lifetime fit together. */
+/** Validates the combination of lifetime fields. */
 export function lifetimeProblem(lifetime: Lifetime): string | undefined {
   const { ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = lifetime;
   const hasWindows = staleWhileRevalidateMs !== undefined || staleIfErrorMs !== undefined;
@@ -124,3 +128,10 @@ export const tagField = text(
 const TAG_OVERHEAD_BYTES = 3;
 
 export const TAGS = listOf(tagField, TAGS_MAX, TAG_OVERHEAD_BYTES);
+
+/** Maximum encoded size in bytes of a row of two numbers. */
+export const PAIR_BYTES = 20;
+
+export const POSITIONS = listOf(new Row<ShardPosition>({ shard: count(), index: count() }), undefined, PAIR_BYTES);
+
+export const slotState = oneOf<SlotState>("owned", "copying", "frozen", "moved", "importing", "sealed", "dropped");

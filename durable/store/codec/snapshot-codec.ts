@@ -2,20 +2,9 @@
 // which are the same in all chunks. The sender's storage decides which rows are in a chunk.
 
 import type { Entry, IdempotencyRecord, MetadataRecord, OutcomeQueue, StoreState, Usage } from "../entry.ts";
-import { metadataFromWire, metadataToWire } from "./entry-codec.ts";
-import {
-  asArray,
-  asCount,
-  asOptionalString,
-  asString,
-  decodeFrame,
-  encodeFrame,
-  MalformedBytesError,
-  refuseNewerFields,
-  trimmed,
-  type Wire,
-} from "./framing.ts";
-import { entryFromWire, entryToWire, recordFromWire, recordToWire } from "./row-codec.ts";
+import { ENTRY, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-codec.ts";
+import { count, type Field, listOf, malformed, optional, Row, string } from "./fields.ts";
+import { decodeFrame, encodeFrame, MalformedBytesError } from "./framing.ts";
 
 /** Version of the format: the first byte of every chunk. */
 export const SNAPSHOT_CODEC_VERSION = 1;
@@ -43,14 +32,49 @@ export interface SnapshotChunk {
   readonly shardMetadata: readonly MetadataRecord[];
 }
 
+const numbers = listOf(count());
+const pair: Field<readonly [number, number]> = {
+  ...numbers,
+  fromWire(name, wire) {
+    const found = numbers.fromWire(name, wire);
+    return found.length === 2 ? (found as [number, number]) : malformed(name, "two numbers");
+  },
+};
+
+const QUEUE = new Row<OutcomeQueue>({
+  group: count(),
+  end: count(),
+  forgotten: count(),
+  expiries: listOf(pair),
+  namespace: optional(string),
+});
+const USAGE = new Row<Usage>({
+  namespace: string,
+  keys: count(),
+  bytes: count(),
+  pinnedBytes: count(),
+  owner: optional(string),
+});
+const CHUNK = new Row<SnapshotChunk>({
+  state: new Row<SnapshotState>({
+    revision: count(),
+    clockMs: count(),
+    keys: count(),
+    bytes: count(),
+    expiring: count(),
+    outcomes: listOf(QUEUE),
+    usage: listOf(USAGE),
+    forgottenPurge: count(),
+    changes: numbers,
+  }),
+  entries: listOf(ENTRY),
+  idempotency: listOf(IDEMPOTENCY_RECORD),
+  shardMetadata: listOf(METADATA_RECORD),
+});
+
 /** Encodes a chunk. Throws RangeError if the chunk is larger than receivers accept. */
 export function encodeSnapshotChunk(chunk: SnapshotChunk): Uint8Array {
-  const bytes = encodeFrame(SNAPSHOT_CODEC_VERSION, [
-    stateToWire(chunk.state),
-    chunk.entries.map(entryToWire),
-    chunk.idempotency.map(recordToWire),
-    chunk.shardMetadata.map(metadataToWire),
-  ]);
+  const bytes = encodeFrame(SNAPSHOT_CODEC_VERSION, CHUNK.toWire(chunk));
   if (bytes.byteLength > SNAPSHOT_CHUNK_BYTES_MAX) throw new RangeError(oversized(bytes));
   return bytes;
 }
@@ -60,79 +84,9 @@ export function encodeSnapshotChunk(chunk: SnapshotChunk): Uint8Array {
  */
 export function decodeSnapshotChunk(bytes: Uint8Array): SnapshotChunk {
   if (bytes.byteLength > SNAPSHOT_CHUNK_BYTES_MAX) throw new MalformedBytesError(oversized(bytes));
-  const wire = decodeFrame("snapshot chunk", SNAPSHOT_CODEC_VERSION, bytes);
-  refuseNewerFields("snapshot chunk", wire, 4);
-  return {
-    state: stateFromWire(asArray("state", wire[0])),
-    entries: asArray("entries", wire[1]).map(entryFromWire),
-    idempotency: asArray("idempotency records", wire[2]).map(recordFromWire),
-    shardMetadata: asArray("shardMetadata", wire[3]).map(metadataFromWire),
-  };
+  return CHUNK.fromWire("snapshot chunk", decodeFrame("snapshot chunk", SNAPSHOT_CODEC_VERSION, bytes));
 }
 
 function oversized(bytes: Uint8Array): string {
   return `snapshot chunk: expected at most ${SNAPSHOT_CHUNK_BYTES_MAX} bytes, got ${bytes.byteLength}`;
-}
-
-function stateToWire(state: SnapshotState): Wire {
-  const { revision, clockMs, keys, bytes, expiring, outcomes, usage, forgottenPurge, changes } = state;
-  return [
-    revision,
-    clockMs,
-    keys,
-    bytes,
-    expiring,
-    outcomes.map(queueToWire),
-    usage.map(usageToWire),
-    forgottenPurge,
-    changes,
-  ];
-}
-
-function stateFromWire(row: Wire): SnapshotState {
-  refuseNewerFields("state", row, 9);
-  return {
-    revision: asCount("revision", row[0]),
-    clockMs: asCount("clockMs", row[1]),
-    keys: asCount("keys", row[2]),
-    bytes: asCount("bytes", row[3]),
-    expiring: asCount("expiring", row[4]),
-    outcomes: asArray("outcomes", row[5]).map(queueFromWire),
-    usage: asArray("usage", row[6]).map(usageFromWire),
-    forgottenPurge: asCount("forgottenPurge", row[7]),
-    changes: asArray("changes", row[8]).map((revision) => asCount("changes", revision)),
-  };
-}
-
-function queueToWire({ group, end, forgotten, expiries, namespace }: OutcomeQueue): Wire {
-  return trimmed([group, end, forgotten, expiries, namespace]);
-}
-
-function queueFromWire(wire: unknown): OutcomeQueue {
-  const row = asArray("queue of outcomes", wire);
-  refuseNewerFields("queue of outcomes", row, 5);
-  const expiries = asArray("expiries", row[3]).map((one) => asArray("expiry", one));
-  return {
-    namespace: asOptionalString("namespace", row[4]),
-    group: asCount("group", row[0]),
-    end: asCount("end", row[1]),
-    forgotten: asCount("forgotten", row[2]),
-    expiries: expiries.map(([atMs, position]) => [asCount("atMs", atMs), asCount("position", position)]),
-  };
-}
-
-function usageToWire({ namespace, keys, bytes, pinnedBytes, owner }: Usage): Wire {
-  return trimmed([namespace, keys, bytes, pinnedBytes, owner]);
-}
-
-function usageFromWire(wire: unknown): Usage {
-  const row = asArray("usage", wire);
-  refuseNewerFields("usage", row, 5);
-  return {
-    namespace: asString("namespace", row[0]),
-    keys: asCount("keys", row[1]),
-    bytes: asCount("bytes", row[2]),
-    pinnedBytes: asCount("pinnedBytes", row[3]),
-    owner: asOptionalString("owner", row[4]),
-  };
 }

@@ -1,28 +1,29 @@
 // Pure. Appends bytes to a value.
 
-import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
-import { bytes, Row } from "../codec/fields.ts";
+import { bytes } from "../codec/fields.ts";
 import { contentType, LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
+import { type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
 import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
 
-export interface AppendMutation extends MutationHeader, Lifetime {
-  readonly kind: "append";
-  readonly value: Uint8Array;
+const fields = {
+  value: bytes(VALUE_BYTES_MAX),
   /** Content type of a new entry. Ignored if the entry exists. */
-  readonly contentType: string;
-}
+  contentType,
+  ...LIFETIME,
+};
 
-export const append: Command<AppendMutation> = {
-  number: 4,
-  fields: new Row({ value: bytes(VALUE_BYTES_MAX), contentType, ...LIFETIME }),
+export type AppendMutation = KeyedMutation<"append", typeof fields>;
+
+export const append: Command<AppendMutation, "stored"> = {
+  kind: "append",
+  fields,
+  outcome: "stored",
   keys: ["value"],
-  heedsConditions: true,
+  checksConditions: true,
   problemOf: lifetimeProblem,
   growthsOf({ slot, key, value, contentType: type }) {
     const row = { key, value, contentType: type } as Entry;
@@ -31,10 +32,11 @@ export const append: Command<AppendMutation> = {
   wakes: ITS_KEY,
   // The command copies the existing value to append to it.
   reads: ITS_ROW,
+  returnsValues: NEVER,
   apply,
 };
 
-function apply(work: Workspace, mutation: AppendMutation): Outcome {
+function apply(work: Workspace, mutation: AppendMutation): Result<"stored"> {
   const { present, current } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;

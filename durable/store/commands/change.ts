@@ -1,4 +1,4 @@
-// Pure. What the store checks around every command: that its slots are here, and that its keys are not locked.
+// Pure. The checks before every command: this shard owns its slots, and its keys are not locked.
 
 import type { Mutation, Outcome } from "../command.ts";
 import type { ShardMetadata } from "../shard-metadata.ts";
@@ -26,9 +26,7 @@ export function change(work: Workspace, mutation: KeyMutation, step: PartStep | 
   const isReport = step?.kind === "decide" && step.votes?.holds === false && step.transaction.onFailure.length === 0;
   if (locks.size > 0 && !isReport && targetsOf(mutation).some(({ key }) => locks.has(key))) return { kind: "conflict" };
   if (step !== undefined) return step.kind === "prepare" ? prepare(work, step) : decide(work, step);
-  const command = commandOf(mutation.kind);
-  if (command === undefined) throw new Error(`halo: cannot apply a mutation of unknown kind ${mutation.kind}`);
-  return command.apply(work, mutation);
+  return commandOf(mutation).apply(work, mutation);
 }
 
 /** Id of the caller for whom the mutation is applied: see shares.ts. Undefined: an administrator. */
@@ -36,13 +34,4 @@ export function callerOf({ transactions }: ShardMetadata, mutation: Mutation): s
   if (mutation.kind === "finish") return transactions.intents.get(mutation.id)?.owner;
   if ("transaction" in mutation) return mutation.transaction.owner;
   return "owner" in mutation ? mutation.owner : undefined;
-}
-
-/**
- * Whether the outcome asks the caller to try again. Such an outcome is not remembered. Otherwise every retry would get
- * it again.
- */
-export function isRetryable(outcome: Outcome): boolean {
-  if (outcome.kind === "transaction_failed") return isRetryable(outcome.outcome);
-  return outcome.kind === "table_full" || outcome.kind === "incomplete_upload" || outcome.kind === "conflict";
 }

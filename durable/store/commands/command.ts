@@ -1,21 +1,28 @@
-// Pure. Defines a command: everything that the shard must know about one kind of mutation. table.ts lists all commands.
+// Pure. A command declares everything that the shard and the edge need to know about one kind of key mutation.
+// registry.ts lists the commands.
 
 import { type KeyName, parseKey } from "../../../common/keys/keyspace.ts";
-import { count, Row, shown } from "../codec/fields.ts";
-import { trimmed, type Wire } from "../codec/framing.ts";
-import { HEADER, storedKeyField } from "../codec/header.ts";
+import { type Layout, Row, row, type Schema, type Shape, type Tagged, type Variant } from "../codec/fields.ts";
+import { asArray, trimmed } from "../codec/framing.ts";
+import { CONDITIONS, HEADER, TARGET } from "../codec/header.ts";
 import type { RowPosition } from "../entry.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
+import type { MutationHeader } from "../mutation.ts";
+import type { Failure, Success } from "../outcomes.ts";
 import type { Workspace } from "../workspace.ts";
 
-/** Fields of every mutation of a key. */
-export interface KeyedMutation extends MutationHeader {
-  readonly kind: string;
-}
+/** A mutation of a key: its kind, the header, and the fields `F`. */
+export type KeyedMutation<Kind extends string = string, F = unknown> = MutationHeader & {
+  readonly kind: Kind;
+} & Shape<F>;
+
+/** A mutation that only replicas propose. It has no header. */
+export type InternalMutation<V> = Tagged<"kind", V> & { readonly idempotency?: undefined };
+
+/** What a command returns: its own outcome, or a failure that changed nothing. */
+export type Result<S extends Success["kind"]> = Extract<Success, { readonly kind: S }> | Failure;
 
 /**
- * A row that a mutation may write, with the size of its value. Decides whether the mutation fits into budgets and
- * quotas.
+ * A row that a mutation may write, with the size of its value. Admission checks it against budgets and quotas.
  */
 export interface Growth {
   readonly slot: number;
@@ -29,93 +36,88 @@ export interface Growth {
   readonly isAppended?: boolean | undefined;
 }
 
-export interface Command<M extends KeyedMutation> {
-  /** Number that stands for the kind of mutation in the log. Never reused. */
-  readonly number: number;
+export interface Command<M extends KeyedMutation, S extends Success["kind"] = Success["kind"]> {
+  readonly kind: M["kind"];
   /** The mutation's fields, without kind and header. */
-  readonly fields: Row<Omit<M, "kind" | keyof MutationHeader>>;
-  /** Kinds of keys that the mutation may change. */
+  readonly fields: Schema<Omit<M, "kind" | keyof MutationHeader>>;
+  /** The kind of outcome with which the command succeeds. */
+  readonly outcome: S;
+  /** The kinds of keys that the command may change. */
   readonly keys: readonly KeyName["kind"][];
-  /**
-   * Whether the command checks the conditions in the mutation's header. If it does not, a mutation with conditions is
-   * refused.
-   */
-  readonly heedsConditions: boolean;
-  /** Says which fields do not fit together. Undefined: the mutation may be proposed. */
-  problemOf(mutation: M): string | undefined;
-  /** Rows that the mutation may add or enlarge. Empty if it only deletes, or changes times. */
+  /** Whether `apply` checks the conditions in the header. If not, a mutation with conditions is invalid. */
+  readonly checksConditions: boolean;
+  /** Whether a hot key is exempt from write throttling. Default: false. */
+  readonly allowsHotKeys?: boolean;
+  /** Validates the combination of fields. Returns an error message, or undefined if it is valid. */
+  problemOf?(mutation: M): string | undefined;
+  /** Rows that the mutation may add or enlarge. Empty if it only deletes rows or changes their lifetime. */
   growthsOf(mutation: M): readonly Growth[];
-  /** Keys whose waiting readers must look again after the mutation. */
+  /** Keys whose waiting readers must check again after the mutation. */
   wakes(mutation: M): readonly string[];
   /**
    * Rows whose values `apply` may load, once for each load. The leader sizes log entries by them. A comparison with
    * `ifValue` is not listed: it loads no more bytes than the mutation has.
    */
   reads(mutation: M): readonly RowPosition[];
-  apply(work: Workspace, mutation: M): Outcome;
+  /** Whether the outcome may contain stored values. The caller then needs read permission, and memory is reserved. */
+  returnsValues(mutation: M): boolean;
+  /** Whether read permission is enough for this mutation. Default: false. */
+  needsOnlyRead?(mutation: M): boolean;
+  /** Whether the edge may retry the mutation without an idempotency key. Default: false. */
+  isIdempotent?(mutation: M): boolean;
+  /** Applies the mutation. Every replica runs it, so it must depend on its arguments alone. */
+  apply(work: Workspace, mutation: M): Result<S>;
 }
 
-export type MutationOf<C> = C extends Command<infer M> ? M : never;
+export type MutationOf<C> = C extends { apply(work: Workspace, mutation: infer M): unknown } ? M : never;
 
-export const NO_PROBLEM = (): undefined => undefined;
+export const NEVER = (): boolean => false;
 export const NONE = (): readonly never[] => [];
 export const ITS_ROW = (mutation: KeyedMutation): readonly RowPosition[] => [mutation];
 export const ITS_KEY = ({ key }: KeyedMutation): readonly string[] => [key];
 
-/** Position of the first field of the command itself, after number, slot, key and header. */
-const OWN_FIELDS_AT = 4;
-const TARGET = new Row<{ readonly slot: number; readonly key: string }>({ slot: count(), key: storedKeyField });
+const target = row(TARGET);
+const CONDITION_NAMES = Object.keys(CONDITIONS) as (keyof typeof CONDITIONS)[];
 
-export function keyedToWire<M extends KeyedMutation>({ number, fields }: Command<M>, mutation: M): Wire {
-  const [slot, key] = TARGET.toWire(mutation);
-  const header = HEADER.toWire(mutation);
-  return trimmed([number, slot, key, header.length === 0 ? undefined : header, ...fields.toWire(mutation)]);
+/** The encoding of a command's mutations: `[slot, key, header, …fields]`. An empty header is nil. */
+export function variantOf<M extends KeyedMutation>(command: Command<M>): Variant<M["kind"], M> {
+  const fields = new Row(command.fields);
+  const layout: Layout<M> = {
+    toWire(mutation) {
+      const header = HEADER.toWire(mutation);
+      return trimmed([
+        mutation.slot,
+        mutation.key,
+        header.length === 0 ? undefined : header,
+        ...fields.toWire(mutation),
+      ]);
+    },
+    fromWire(name, wire) {
+      const [slot, key, header, ...own] = asArray(name, wire);
+      return {
+        ...target.fromWire(name, [slot, key]),
+        ...HEADER.fromWire("header", header ?? []),
+        ...fields.fromWire(name, own),
+      } as M;
+    },
+    problemOf: (name, given) =>
+      target.problemOf(name, given) ??
+      HEADER.problemOf(name, given) ??
+      headerProblem(command, given as M) ??
+      fields.problemOf(name, given) ??
+      command.problemOf?.(given as M),
+    bytesOf: (mutation) => target.bytesOf(mutation) + HEADER.bytesOf(mutation) + fields.bytesOf(mutation),
+  };
+  return { name: command.kind, layout };
 }
 
-/** Decodes a mutation. Throws UnknownCodecVersionError or MalformedBytesError. */
-export function keyedFromWire<M extends KeyedMutation>(kind: string, { fields }: Command<M>, row: Wire): M {
-  const header = row[3] ?? undefined;
-  return {
-    kind,
-    ...TARGET.fromWire(kind, row.slice(1, 3)),
-    ...(header === undefined ? {} : HEADER.fromWire("header", header)),
-    ...fields.fromWire(kind, row.slice(OWN_FIELDS_AT)),
-  } as unknown as M;
-}
-
-export function keyedProblem<M extends KeyedMutation>(command: Command<M>, mutation: M): string | undefined {
-  return (
-    TARGET.problemOf("", mutation) ??
-    HEADER.problemOf("", mutation) ??
-    keyKindProblem(command, mutation) ??
-    (command.heedsConditions ? undefined : conditionProblem(mutation)) ??
-    command.fields.problemOf("", mutation) ??
-    command.problemOf(mutation)
-  );
-}
-
-/**
- * Says whether the mutation may change this kind of key. For example, only `limit` may write a limit's counter, because
- * its value has a format of its own.
- */
-function keyKindProblem({ keys }: Pick<Command<never>, "keys">, { kind, key }: KeyedMutation): string | undefined {
-  const found = parseKey(key)?.kind;
-  if (found !== undefined && keys.includes(found)) return undefined;
-  return `key: expected one of kind ${keys.join(", ")} for ${kind}`;
-}
-
-function conditionProblem(mutation: KeyedMutation): string | undefined {
-  const { kind, ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifValue, sourceVersion } = mutation;
-  const conditions = [ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifValue, sourceVersion];
-  return conditions.some((one) => one !== undefined) ? `${kind}: expected no conditions` : undefined;
-}
-
-/** Upper bound of the mutation's size in a log entry, not counting MUTATION_OVERHEAD_BYTES. */
-export function keyedBytes<M extends KeyedMutation>({ fields }: Pick<Command<M>, "fields">, mutation: M): number {
-  return TARGET.bytesOf(mutation) + HEADER.bytesOf(mutation) + fields.bytesOf(mutation);
-}
-
-/** The error text for a kind without a command. */
-export function unknownKindProblem(kind: unknown): string {
-  return `kind: expected one that this replica knows, got ${shown(kind)}`;
+/** Checks key and conditions. For example, only `limit` may write a rate limit's row, because it has its own format. */
+function headerProblem<M extends KeyedMutation>(
+  { kind, keys, checksConditions }: Command<M>,
+  mutation: M,
+): string | undefined {
+  const found = parseKey(mutation.key)?.kind;
+  if (found === undefined || !keys.includes(found)) return `key: expected one of kind ${keys.join(", ")} for ${kind}`;
+  const isValid = checksConditions || CONDITION_NAMES.every((name) => mutation[name] === undefined);
+  return isValid ? undefined : `${kind}: expected no conditions`;
 }

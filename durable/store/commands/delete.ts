@@ -1,29 +1,28 @@
 // Pure. Deletes an entry.
 
-import { flag, Row } from "../codec/fields.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
+import { flag } from "../codec/fields.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY, NO_PROBLEM, NONE } from "./command.ts";
+import { type Command, ITS_KEY, type KeyedMutation, NONE, type Result } from "./command.ts";
 import { bytesOf, refusalOf, returned, targetOf } from "./target.ts";
 
-export interface DeleteMutation extends MutationHeader {
-  readonly kind: "delete";
-  readonly returnPrevious?: boolean | undefined;
-}
+const fields = { returnPrevious: flag };
 
-export const remove: Command<DeleteMutation> = {
-  number: 1,
-  fields: new Row({ returnPrevious: flag }),
+export type DeleteMutation = KeyedMutation<"delete", typeof fields>;
+
+export const remove: Command<DeleteMutation, "deleted"> = {
+  kind: "delete",
+  fields,
+  outcome: "deleted",
   keys: ["value", "lock", "limit", "audit", "quota"],
-  heedsConditions: true,
-  problemOf: NO_PROBLEM,
+  checksConditions: true,
   growthsOf: NONE,
   wakes: ITS_KEY,
   reads: (mutation) => (mutation.returnPrevious === true ? [mutation] : []),
+  returnsValues: ({ returnPrevious }) => returnPrevious === true,
   apply,
 };
 
-function apply(work: Workspace, mutation: DeleteMutation): Outcome {
+function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
   const { present, current } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;

@@ -1,29 +1,13 @@
 // Pure. Adds to a number that is stored as decimal text. The number is an exact 64-bit integer, or an IEEE double in
 // JavaScript's shortest form. A value that is not such a number stays unchanged.
 
-import type { Lifetime } from "../../../common/keys/lifetime.ts";
-import { flag, optional, Row, text } from "../codec/fields.ts";
+import { flag, optional, text } from "../codec/fields.ts";
 import { LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY, ITS_ROW } from "./command.ts";
+import { type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
 import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
-
-/** Adds `by` to the value. The lifetime is used only if the entry does not exist yet. */
-export interface IncrementMutation extends MutationHeader, Lifetime {
-  readonly kind: "increment";
-  /** The number to add, as decimal text: a 64-bit integer, or with `isFloat` any finite number. */
-  readonly by: string;
-  readonly isFloat?: boolean | undefined;
-  /** The value from which a new entry starts, before `by` is added. Default: "0". */
-  readonly initial?: string | undefined;
-  readonly min?: string | undefined;
-  readonly max?: string | undefined;
-  /** Whether a result outside `min` and `max` becomes the nearest bound. Absent: the mutation is refused. */
-  readonly clamps?: boolean | undefined;
-}
 
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
@@ -45,19 +29,28 @@ const decimal = text(
  */
 const NUMBER_ROW = { key: "", value: new Uint8Array(32), contentType: CONTENT_TYPE } as Entry;
 
-export const increment: Command<IncrementMutation> = {
-  number: 3,
-  fields: new Row({
-    by: decimal,
-    isFloat: flag,
-    initial: optional(decimal),
-    min: optional(decimal),
-    max: optional(decimal),
-    clamps: flag,
-    ...LIFETIME,
-  }),
+const fields = {
+  /** The number to add, as decimal text: a 64-bit integer, or with `isFloat` any finite number. */
+  by: decimal,
+  isFloat: flag,
+  /** The value from which a new entry starts, before `by` is added. Default: "0". */
+  initial: optional(decimal),
+  min: optional(decimal),
+  max: optional(decimal),
+  /** Whether a result outside `min` and `max` becomes the nearest bound. Absent: the mutation fails. */
+  clamps: flag,
+  ...LIFETIME,
+};
+
+/** Adds `by` to the value. The lifetime is used only if the entry does not exist yet. */
+export type IncrementMutation = KeyedMutation<"increment", typeof fields>;
+
+export const increment: Command<IncrementMutation, "number"> = {
+  kind: "increment",
+  fields,
+  outcome: "number",
   keys: ["value", "audit"],
-  heedsConditions: true,
+  checksConditions: true,
   problemOf(mutation) {
     const { by, initial, min, max } = mutation;
     const isFloat = mutation.isFloat === true;
@@ -71,6 +64,9 @@ export const increment: Command<IncrementMutation> = {
   growthsOf: ({ slot, key }) => [{ slot, key, rowBytes: accountedBytes({ ...NUMBER_ROW, key }), valueBytes: 0 }],
   wakes: ITS_KEY,
   reads: ITS_ROW,
+  returnsValues: NEVER,
+  // Many increments of one key share a log entry and a row.
+  allowsHotKeys: true,
   apply,
 };
 
@@ -78,7 +74,7 @@ function isAbove(left: string, right: string, isFloat: boolean): boolean {
   return isFloat ? Number(left) > Number(right) : BigInt(left) > BigInt(right);
 }
 
-function apply(work: Workspace, mutation: IncrementMutation): Outcome {
+function apply(work: Workspace, mutation: IncrementMutation): Result<"number"> {
   const { present, current: row } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, row);
   if (refusal !== undefined) return refusal;

@@ -19,38 +19,12 @@
 
 import { isPinnedKey, limitKey } from "../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
-import { bytes, count, oneOf, optional, Row } from "../codec/fields.ts";
+import { bytes, count, oneOf, optional, row } from "../codec/fields.ts";
 import type { Entry, EntryHead } from "../entry.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, NO_PROBLEM, NONE } from "./command.ts";
+import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 import { capacityRefusal, targetOf } from "./target.ts";
-
-export type LimitAlgorithm = "fixed_window" | "sliding_window";
-
-/** Takes `cost` from a budget of `limit` per window, if enough is left. */
-export interface LimitMutation extends MutationHeader {
-  readonly kind: "limit";
-  readonly limit: number;
-  readonly windowMs: number;
-  readonly cost: number;
-  readonly algorithm: LimitAlgorithm;
-  /** How much more the leader wants to allow within ALLOWANCE_MS without a log entry. Absent: nothing. */
-  readonly ahead?: number | undefined;
-  /**
-   * Settles the allowance in the row, even if the request is refused or costs nothing. Absent, or for another version of
-   * the row: the whole allowance counts as taken.
-   */
-  readonly spent?: Spent | undefined;
-}
-
-export interface Spent {
-  /** Version of the row that has the allowance. */
-  readonly version: number;
-  /** Everything that the leader has taken from the allowance, as `encodeTakes` returns it. */
-  readonly takes: Uint8Array;
-}
 
 /** How long a leader may take from an allowance. */
 export const ALLOWANCE_MS = 1_000;
@@ -96,19 +70,30 @@ const TAKE_BYTES = 8;
 /** One take for each grain of the window, and two that are cut by its ends. */
 const SPENT_BYTES_MAX = START_BYTES + TAKE_BYTES * (GRAINS_MAX + 2);
 
-export const limit: Command<LimitMutation> = {
-  number: 7,
-  fields: new Row({
-    limit: count(1, LIMIT_MAX),
-    windowMs: count(1, LIMIT_WINDOW_MS_MAX),
-    cost: count(0, LIMIT_MAX),
-    algorithm: oneOf("fixed_window", "sliding_window"),
-    ahead: optional(count(1, LIMIT_MAX)),
-    spent: optional(new Row<Spent>({ version: count(), takes: bytes(SPENT_BYTES_MAX) })),
-  }),
+const fields = {
+  limit: count(1, LIMIT_MAX),
+  windowMs: count(1, LIMIT_WINDOW_MS_MAX),
+  cost: count(0, LIMIT_MAX),
+  algorithm: oneOf("fixed_window", "sliding_window"),
+  /** The allowance that the leader requests: what it may grant within ALLOWANCE_MS without a log entry. */
+  ahead: optional(count(1, LIMIT_MAX)),
+  /**
+   * Settles the allowance in the row with this `version`, even if the request is denied or costs nothing. `takes`: what
+   * the leader has granted from it (`encodeTakes`). Absent, or for another version: the whole allowance counts as used.
+   */
+  spent: optional(row({ version: count(), takes: bytes(SPENT_BYTES_MAX) })),
+};
+
+/** Takes `cost` from a budget of `limit` per window, if enough is left. */
+export type LimitMutation = KeyedMutation<"limit", typeof fields>;
+export type LimitAlgorithm = LimitMutation["algorithm"];
+
+export const limit: Command<LimitMutation, "limited"> = {
+  kind: "limit",
+  fields,
+  outcome: "limited",
   keys: ["limit", "quota"],
-  heedsConditions: false,
-  problemOf: NO_PROBLEM,
+  checksConditions: false,
   growthsOf(mutation) {
     const { slot, key, cost } = mutation;
     // A token's quota must be counted even if the shard is full.
@@ -119,17 +104,18 @@ export const limit: Command<LimitMutation> = {
   },
   wakes: NONE,
   reads: (mutation) => [{ slot: mutation.slot, key: limitKey(mutation) }],
+  returnsValues: NEVER,
   apply,
 };
 
-function apply(work: Workspace, mutation: LimitMutation): Outcome {
+function apply(work: Workspace, mutation: LimitMutation): Result<"limited"> {
   const { slot, limit, cost, spent } = mutation;
   const key = limitKey(mutation);
   const { present, current } = targetOf(work, { slot, key });
   const nowMs = work.clockMs;
   const taken = spent !== undefined && spent.version === current?.version ? decodeTakes(spent.takes).takes : undefined;
   const { isAllowed, remaining, resetMs, takes } = decideLimit(mutation, current && work.load(current), nowMs, taken);
-  const outcome: Outcome = { kind: "limited", isAllowed, remaining, resetMs };
+  const outcome: Result<"limited"> = { kind: "limited", isAllowed, remaining, resetMs };
   const hasTaken = isAllowed && cost > 0;
   if (!hasTaken && taken === undefined) return outcome;
   const noCapacity = capacityRefusal(work, key, present);
@@ -153,8 +139,8 @@ function apply(work: Workspace, mutation: LimitMutation): Outcome {
 }
 
 /** Whether the row of a limit has an allowance that is not settled. */
-export function hasAllowance(row: Entry): boolean {
-  return decodeTakes(row.value).ahead > 0;
+export function hasAllowance(entry: Entry): boolean {
+  return decodeTakes(entry.value).ahead > 0;
 }
 
 /** First millisecond at which the leader may not take from an allowance any more: it ends with a fixed window. */

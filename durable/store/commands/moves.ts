@@ -5,7 +5,7 @@ import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
 import type { Entry, IdempotencyRecord, StoredRow } from "../entry.ts";
-import type { Outcome } from "../mutation.ts";
+import type { Outcome } from "../outcomes.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../slots/slot-mutation.ts";
 import type { SlotRecord } from "../slots/slots.ts";
 import type { Workspace } from "../workspace.ts";

@@ -1,62 +1,48 @@
 // Pure. Stores a value under a key.
 
 import { partKey } from "../../../common/keys/keyspace.ts";
-import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { metadataField } from "../../../common/keys/metadata.ts";
-import { bytes, count, flag, isText, optional, Row, text } from "../codec/fields.ts";
+import { bytes, count, flag, isText, optional, text } from "../codec/fields.ts";
 import { contentType, LIFETIME, lifetimeProblem, PARTS, TAGS } from "../codec/header.ts";
 import type { Entry, StoredRow } from "../entry.ts";
 import { fillRevision } from "../fill-token.ts";
 import { extrasOf, timesFrom } from "../lifetime.ts";
-import type { MutationHeader, Outcome, Parts } from "../mutation.ts";
+import type { Failure } from "../outcomes.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_KEY } from "./command.ts";
+import { type Command, ITS_KEY, type KeyedMutation, type Result } from "./command.ts";
 import { bytesOf, capacityRefusal, refusalOf, returned, targetOf } from "./target.ts";
-
-export interface PutMutation extends MutationHeader, Lifetime {
-  readonly kind: "put";
-  /** The value to store. Empty if the value is in `parts`. */
-  readonly value: Uint8Array;
-  readonly contentType: string;
-  readonly parts?: Parts | undefined;
-  /** Text of the user's choice, returned with the value. */
-  readonly metadata?: string | undefined;
-  readonly tags?: readonly string[] | undefined;
-  /**
-   * Token of the fill lease under which the value was loaded (fill-token.ts). The put is refused if the key has changed
-   * since. Absent: the value was not loaded for a fill.
-   */
-  readonly fillToken?: number | undefined;
-  /**
-   * Tags of the value that the loaded one replaces. The leader that granted the lease adds them. Absent: another leader
-   * granted it.
-   */
-  readonly replacedTags?: readonly string[] | undefined;
-  readonly returnPrevious?: boolean | undefined;
-}
 
 const metadata = text(
   (value) => isText(value) && value.length <= METADATA_BYTES_MAX && metadataField(value).length <= METADATA_BYTES_MAX,
   `at most ${METADATA_BYTES_MAX} characters of well-formed text, in the form that its header has`,
 );
 
-export const put: Command<PutMutation> = {
-  number: 0,
-  fields: new Row({
-    value: bytes(VALUE_BYTES_MAX),
-    contentType,
-    ...LIFETIME,
-    parts: optional(PARTS),
-    metadata: optional(metadata),
-    tags: optional(TAGS),
-    fillToken: optional(count(1)),
-    returnPrevious: flag,
-    replacedTags: optional(TAGS),
-  }),
+const fields = {
+  /** The value to store. Empty if the value is in `parts`. */
+  value: bytes(VALUE_BYTES_MAX),
+  contentType,
+  ...LIFETIME,
+  parts: optional(PARTS),
+  /** User-defined text that is returned with the value. */
+  metadata: optional(metadata),
+  tags: optional(TAGS),
+  /** Token of the fill lease under which the value was loaded. The put fails if the key has changed since the grant. */
+  fillToken: optional(count(1)),
+  returnPrevious: flag,
+  /** Tags of the value that the fill replaces. The leader that granted the lease adds them. Absent: another leader did. */
+  replacedTags: optional(TAGS),
+};
+
+export type PutMutation = KeyedMutation<"put", typeof fields>;
+
+export const put: Command<PutMutation, "stored"> = {
+  kind: "put",
+  fields,
+  outcome: "stored",
   keys: ["value", "lock", "audit"],
-  heedsConditions: true,
+  checksConditions: true,
   problemOf(mutation) {
     if (mutation.parts !== undefined && mutation.value.byteLength > 0) return "value: expected none beside parts";
     return lifetimeProblem(mutation);
@@ -67,10 +53,11 @@ export const put: Command<PutMutation> = {
   },
   wakes: ITS_KEY,
   reads: (mutation) => (mutation.returnPrevious === true ? [mutation] : []),
+  returnsValues: ({ returnPrevious }) => returnPrevious === true,
   apply,
 };
 
-function apply(work: Workspace, mutation: PutMutation): Outcome {
+function apply(work: Workspace, mutation: PutMutation): Result<"stored"> {
   const { slot, key, value, contentType, metadata, tags, sourceVersion, parts } = mutation;
   const { present, current } = targetOf(work, mutation);
   const refusal =
@@ -99,18 +86,18 @@ function apply(work: Workspace, mutation: PutMutation): Outcome {
   return { kind: "stored", version: entry.version, created: current === undefined, expiresMs, previous };
 }
 
-/** Refuses a loaded value if its key was written, deleted or purged since its fill lease was granted. */
-function fillRefusal(work: Workspace, mutation: PutMutation, current: StoredRow | undefined): Outcome | undefined {
+/** Rejects a fill if its key was written, deleted or purged since the fill lease was granted. */
+function fillRefusal(work: Workspace, mutation: PutMutation, current: StoredRow | undefined): Failure | undefined {
   const { tags = [], fillToken, replacedTags } = mutation;
   if (fillToken === undefined) return undefined;
-  // Counts purges by tags of the old value, too: for the caller of the purge, they have purged this key.
+  // A purge of one of the old value's tags counts too, because its caller expects this key to be purged.
   const allTags = replacedTags === undefined ? undefined : [...tags, ...replacedTags];
   if (work.shardMetadata.isFillValid(mutation, allTags, fillRevision(fillToken, work.revision))) return undefined;
   return { kind: "fill_refused", version: current?.version };
 }
 
 /** Checks that all parts of the upload are stored, and that their sizes add up. */
-function partsRefusal(work: Workspace, { slot, key, parts }: PutMutation): Outcome | undefined {
+function partsRefusal(work: Workspace, { slot, key, parts }: PutMutation): Failure | undefined {
   if (parts === undefined) return undefined;
   let bytes = 0;
   for (let part = 0; part < parts.count; part++) {

@@ -1,28 +1,34 @@
 // Pure. Deletes rows that the leader found dead or worth evicting. Also writes the effect of soft purges into rows.
 
 import { parsePartKey } from "../../../common/keys/keyspace.ts";
+import { RECLAIM_ROWS_MAX } from "../../../common/keys/limits.ts";
+import { count, flag, listOf, optional, row, string, variant } from "../codec/fields.ts";
 import type { StoredRow } from "../entry.ts";
-import type { Outcome } from "../mutation.ts";
+import type { Outcome } from "../outcomes.ts";
 import type { Workspace } from "../workspace.ts";
+import type { InternalMutation } from "./command.ts";
 import { aliveAt } from "./target.ts";
+
+/** Number of bytes for a row's slot and version, and for length fields. */
+const ROW_OVERHEAD_BYTES = 24;
 
 /**
  * Deletes dead rows that the leader found. A row is deleted only if it still has the given version and is still dead.
- * Race: a touch that was under way while the leader looked may have extended the lifetime without a new version. The
- * parts of an upload are dead while no entry refers to them.
+ * Race: a concurrent touch may have extended the lifetime without a new version. The parts of an upload are dead while
+ * no entry refers to them.
  */
-export interface ReclaimMutation {
-  readonly kind: "reclaim";
-  /** Deletes living rows too, to evict them. Parts are still deleted only if no entry refers to them. */
-  readonly evicts?: boolean | undefined;
-  /**
-   * Deletes nothing. Instead, writes the effect of soft purges into the rows, so that the shard can forget these
-   * purges.
-   */
-  readonly softens?: boolean | undefined;
-  readonly rows: readonly { readonly slot: number; readonly key: string; readonly version: number }[];
-  readonly idempotency?: undefined;
-}
+export const RECLAIM = variant("reclaim", {
+  rows: listOf(row({ slot: count(), key: string, version: count() }), RECLAIM_ROWS_MAX, ROW_OVERHEAD_BYTES),
+  /** Also deletes live rows, to evict them. Parts are still deleted only if no entry refers to them. */
+  evicts: flag,
+  /** Deletes nothing, but writes the effect of soft purges into the rows, so that their tombstones can be dropped. */
+  softens: flag,
+});
+export type ReclaimMutation = InternalMutation<typeof RECLAIM>;
+
+/** Drops idempotency records until at most `bytesMax` are left in `namespace`, or without one in the whole shard. */
+export const FORGET_OUTCOMES = variant("forget_outcomes", { bytesMax: count(), namespace: optional(string) });
+export type ForgetOutcomesMutation = InternalMutation<typeof FORGET_OUTCOMES>;
 
 /**
  * Deletes the rows or softens them. Does not increase the revision, so that versions do not depend on how many dead

@@ -1,31 +1,30 @@
-// Pure. Releases a fill lease before it expires. The leader forgets the lease (fill-leases.ts). This mutation reaches
-// the log only if its outcome must be remembered, and it changes nothing.
+// Pure. Releases a fill lease before it expires. The leader keeps leases in memory (fill-leases.ts), so this mutation
+// changes nothing. It reaches the log only if it has an idempotency key, so that its outcome is stored.
 
-import { count, Row } from "../codec/fields.ts";
+import { count } from "../codec/fields.ts";
 import { fillRevision } from "../fill-token.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, NO_PROBLEM, NONE } from "./command.ts";
+import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 
-/** Ends the fill lease with this token early, so that another caller can load the value. */
-export interface ReleaseFillMutation extends MutationHeader {
-  readonly kind: "release_fill";
-  readonly token: number;
-}
+const fields = { token: count(1) };
 
-export const releaseFill: Command<ReleaseFillMutation> = {
-  number: 13,
-  fields: new Row({ token: count(1) }),
+/** Ends the fill lease with this token, so that another caller can load the value. */
+export type ReleaseFillMutation = KeyedMutation<"release_fill", typeof fields>;
+
+export const releaseFill: Command<ReleaseFillMutation, "fill_released"> = {
+  kind: "release_fill",
+  fields,
+  outcome: "fill_released",
   keys: ["value"],
-  heedsConditions: false,
-  problemOf: NO_PROBLEM,
+  checksConditions: false,
   growthsOf: NONE,
   wakes: NONE,
   reads: NONE,
+  returnsValues: NEVER,
   apply,
 };
 
-function apply({ shardMetadata, revision }: Workspace, mutation: ReleaseFillMutation): Outcome {
+function apply({ shardMetadata, revision }: Workspace, mutation: ReleaseFillMutation): Result<"fill_released"> {
   const since = fillRevision(mutation.token, revision);
   return { kind: "fill_released", existed: shardMetadata.isFillValid(mutation, undefined, since) };
 }

@@ -2,32 +2,25 @@
 
 import { partKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX, PARTS_MAX } from "../../../common/keys/limits.ts";
-import { bytes, count, Row } from "../codec/fields.ts";
+import { bytes, count } from "../codec/fields.ts";
 import { uploadId } from "../codec/header.ts";
 import type { Entry } from "../entry.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, NO_PROBLEM, NONE } from "./command.ts";
+import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 import { capacityRefusal } from "./target.ts";
 
-/**
- * Stores one part of a large value under a key of its own. A put that names the upload then makes the value visible.
- * `key`: the key of the value.
- */
-export interface StageMutation extends MutationHeader {
-  readonly kind: "stage";
-  readonly upload: string;
-  readonly part: number;
-  readonly value: Uint8Array;
-}
+const fields = { upload: uploadId, part: count(0, PARTS_MAX - 1), value: bytes(PART_BYTES_MAX) };
 
-export const stage: Command<StageMutation> = {
-  number: 5,
-  fields: new Row({ upload: uploadId, part: count(0, PARTS_MAX - 1), value: bytes(PART_BYTES_MAX) }),
+/** Stores the part in its own row. A later put of `key` that names the upload makes the value visible. */
+export type StageMutation = KeyedMutation<"stage", typeof fields>;
+
+export const stage: Command<StageMutation, "staged"> = {
+  kind: "stage",
+  fields,
+  outcome: "staged",
   keys: ["value"],
-  heedsConditions: false,
-  problemOf: NO_PROBLEM,
+  checksConditions: false,
   growthsOf({ slot, key, upload, value, part }) {
     // Smallest possible size of the whole value. All earlier parts have PART_BYTES_MAX. This is checked early, because
     // the put may come much later.
@@ -38,10 +31,13 @@ export const stage: Command<StageMutation> = {
   },
   wakes: NONE,
   reads: NONE,
+  returnsValues: NEVER,
+  // A part never changes once it is stored.
+  isIdempotent: () => true,
   apply,
 };
 
-function apply(work: Workspace, { slot, key, upload, part, value }: StageMutation): Outcome {
+function apply(work: Workspace, { slot, key, upload, part, value }: StageMutation): Result<"staged"> {
   const stored = partKey(key, upload, part);
   const nowMs = work.clockMs;
   // The part was sent and stored before.

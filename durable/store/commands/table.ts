@@ -1,27 +1,41 @@
-// Pure. Lists all commands on keys. Code that needs a fact about a mutation asks this table. If a command lacks the
-// fact, that is a type error.
+// Pure. Combines the commands of registry.ts with transactions and with the mutations that only replicas propose. Code
+// that needs a property of a command looks it up here, instead of switching on the kind.
 
-import type { Command, MutationOf } from "./command.ts";
-import { limit } from "./limit.ts";
-import { OPERATIONS } from "./operations.ts";
-import { releaseFill } from "./release-fill.ts";
-import { stage } from "./stage.ts";
+import { Union } from "../codec/fields.ts";
+import type { GetOperation } from "../mutation.ts";
+import type { Outcome, Success } from "../outcomes.ts";
+import { SLOT_MUTATIONS } from "../slots/slot-mutation.ts";
+import { TRANSACTION_STEPS } from "../transactions/steps.ts";
+import type { InternalMutation, MutationOf } from "./command.ts";
+import { FORGET_PURGES, PURGE } from "./purge.ts";
+import { FORGET_OUTCOMES, RECLAIM } from "./reclaim.ts";
+import { byKind, numbered, OPERATIONS, STANDALONE_COMMANDS } from "./registry.ts";
 import { transaction } from "./transaction.ts";
 
-export const COMMANDS = {
-  ...OPERATIONS,
-  stage,
-  release_fill: releaseFill,
-  limit,
-  transaction,
-};
+export const COMMANDS = [...OPERATIONS, ...STANDALONE_COMMANDS, transaction] as const;
+const INTERNAL = [PURGE, FORGET_PURGES, RECLAIM, FORGET_OUTCOMES, ...SLOT_MUTATIONS, ...TRANSACTION_STEPS] as const;
 
-/** Mutations that a client's request can cause. */
-export type KeyMutation = MutationOf<(typeof COMMANDS)[keyof typeof COMMANDS]>;
+/** The mutations that an edge sends. Each has a command. */
+export type KeyMutation = MutationOf<(typeof COMMANDS)[number]>;
+export type Mutation = KeyMutation | InternalMutation<(typeof INTERNAL)[number]>;
 
-/** Finds the command for a kind of mutation. Undefined: the kind is unknown, or is not a mutation of a key. */
-export function commandOf(kind: unknown): Command<KeyMutation> | undefined {
-  if (typeof kind !== "string" || !Object.hasOwn(COMMANDS, kind)) return undefined;
-  // The cast is safe: each command is found by the kind of mutation that it takes.
-  return COMMANDS[kind as keyof typeof COMMANDS] as unknown as Command<KeyMutation>;
+/** The outcome with which the mutation `M` succeeds. */
+export type SuccessOf<M extends KeyMutation> = Extract<
+  Success,
+  { readonly kind: Extract<(typeof COMMANDS)[number], { readonly kind: M["kind"] }>["outcome"] }
+>;
+
+const commands = byKind<KeyMutation>(COMMANDS);
+export const { commandOf, hasCommand: isKeyMutation } = commands;
+
+/** Encodes, decodes, validates and measures every mutation. */
+export const MUTATION = new Union<Mutation>("kind", numbered([...commands.variants, ...INTERNAL]));
+
+export function isSuccessOf<M extends KeyMutation>(mutation: M, outcome: Outcome): outcome is SuccessOf<M> {
+  return commandOf(mutation).outcome === outcome.kind;
+}
+
+/** Whether the outcome may contain stored values. */
+export function returnsValues(operation: KeyMutation | GetOperation): boolean {
+  return operation.kind === "get" || commandOf(operation).returnsValues(operation);
 }

@@ -5,7 +5,8 @@ import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { conditionsHold } from "../conditions.ts";
 import type { Entry, StoredRow } from "../entry.ts";
 import { exists, extrasOf, timesFrom, withoutPurgeRevision } from "../lifetime.ts";
-import type { MutationHeader, Outcome, ReturnedValue } from "../mutation.ts";
+import type { MutationHeader } from "../mutation.ts";
+import type { Failure, Outcome, ReturnedValue } from "../outcomes.ts";
 import { valueSize } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 
@@ -32,18 +33,18 @@ export function aliveAt<T extends Omit<Entry, "value">>(
   return exists(entry, nowMs) ? shardMetadata.survivor(entry) : undefined;
 }
 
-/** The outcome if the conditions do not hold. Undefined: they hold. */
+/** Returns the failure if the conditions do not hold. */
 export function refusalOf(
   work: Workspace,
   conditions: Conditions,
   current: StoredRow | undefined,
-): Outcome | undefined {
+): Failure | undefined {
   if (conditionsHold(conditions, current, (row) => work.load(row))) return undefined;
   return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
 }
 
-/** The outcome if there is no capacity for a new row. `present`: the row that the new one replaces. */
-export function capacityRefusal(work: Workspace, key: string, present: StoredRow | undefined): Outcome | undefined {
+/** Returns the failure if a new row would exceed the limit of namespaces. `present`: the row that the new one replaces. */
+export function capacityRefusal(work: Workspace, key: string, present: StoredRow | undefined): Failure | undefined {
   return present !== undefined || work.hasCapacityFor(key) ? undefined : { kind: "table_full" };
 }
 
@@ -91,9 +92,9 @@ export function returnedValue({ version, value, contentType }: Entry): ReturnedV
 /** The field `previous` of an outcome. Undefined: it was not requested, or the entry does not exist. */
 export function returned(
   work: Workspace,
-  isWanted: boolean | undefined,
+  isRequested: boolean | undefined,
   current: StoredRow | undefined,
 ): ReturnedValue | "too_large" | undefined {
-  if (isWanted !== true || current === undefined) return undefined;
+  if (isRequested !== true || current === undefined) return undefined;
   return current.extras?.parts === undefined ? returnedValue(work.load(current)) : "too_large";
 }

@@ -1,39 +1,33 @@
 // Pure. Changes the lifetime of an entry, or marks it stale.
 
-import type { Lifetime } from "../../../common/keys/lifetime.ts";
-import { flag, Row } from "../codec/fields.ts";
+import { flag } from "../codec/fields.ts";
 import { LIFETIME, lifetimeProblem } from "../codec/header.ts";
 import type { StoredRow } from "../entry.ts";
 import { isAccessDue, softened, timesFrom, withTimes } from "../lifetime.ts";
-import type { MutationHeader, Outcome } from "../mutation.ts";
 import type { Workspace } from "../workspace.ts";
-import { type Command, ITS_ROW, NONE } from "./command.ts";
+import { type Command, ITS_ROW, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 import { refusalOf, type Target, targetOf } from "./target.ts";
 
-/**
- * Changes the lifetime of an entry. Without any time, the entry never expires. Value and version stay the same. An
- * entry that was purged softly stays stale. `sourceVersion` is only a condition here. It is not stored, because the
- * value is not new.
- */
-export interface TouchMutation extends MutationHeader, Lifetime {
-  readonly kind: "touch";
-  /**
-   * Records a read of an entry with a sliding lifetime, which then starts again. Has no effect on other entries. Cannot
-   * be combined with a new lifetime.
-   */
-  readonly isAccess?: boolean | undefined;
-  /**
-   * Marks the entry stale without changing its lifetime. Values that were loaded before are refused. Cannot be combined with a new
-   * lifetime.
-   */
-  readonly softens?: boolean | undefined;
-}
+const fields = {
+  ...LIFETIME,
+  /** Records a read, which restarts a sliding lifetime. Has no effect on other entries. Excludes a new lifetime. */
+  isAccess: flag,
+  /** Marks the entry stale and invalidates open fill leases, without changing its lifetime. Excludes a new lifetime. */
+  softens: flag,
+};
 
-export const touch: Command<TouchMutation> = {
-  number: 2,
-  fields: new Row({ ...LIFETIME, isAccess: flag, softens: flag }),
+/**
+ * Changes the lifetime of an entry. Without a lifetime, the entry never expires. Value and version stay the same, and a
+ * soft-purged entry stays stale. `sourceVersion` is only checked, not stored, because the value is not new.
+ */
+export type TouchMutation = KeyedMutation<"touch", typeof fields>;
+
+export const touch: Command<TouchMutation, "touched"> = {
+  kind: "touch",
+  fields,
+  outcome: "touched",
   keys: ["value", "lock"],
-  heedsConditions: true,
+  checksConditions: true,
   problemOf(mutation) {
     const { isAccess, softens, ttlMs, expiresAtMs, slidingMs } = mutation;
     const isTimed = [ttlMs, expiresAtMs, slidingMs].some((one) => one !== undefined);
@@ -45,10 +39,14 @@ export const touch: Command<TouchMutation> = {
   wakes: ({ key, softens }) => (softens === true ? [key] : []),
   // The row is written again, with its value.
   reads: ITS_ROW,
+  returnsValues: NEVER,
+  // The edge sends an access after each read that extends a sliding lifetime, on behalf of the reader.
+  needsOnlyRead: ({ isAccess }) => isAccess === true,
+  isIdempotent: ({ isAccess }) => isAccess === true,
   apply,
 };
 
-function apply(work: Workspace, mutation: TouchMutation): Outcome {
+function apply(work: Workspace, mutation: TouchMutation): Result<"touched"> {
   const { present, current } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
@@ -69,7 +67,10 @@ function apply(work: Workspace, mutation: TouchMutation): Outcome {
   return { kind: "touched", version, expiresMs };
 }
 
-function soften(work: Workspace, { present, current }: { present: Target["present"]; current: StoredRow }): Outcome {
+function soften(
+  work: Workspace,
+  { present, current }: { present: Target["present"]; current: StoredRow },
+): Result<"touched"> {
   const { version, expiresMs, extras } = current;
   if (extras?.purgedMs === undefined)
     work.put({ ...work.load(current), extras: softened(extras, work.clockMs) }, present);

@@ -8,66 +8,33 @@ import {
   TRANSACTION_READ_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../../../common/keys/limits.ts";
-import { count, type Field, isObject, listOf, Row, shown } from "../codec/fields.ts";
-import { asArray, MalformedBytesError, UnknownCodecVersionError, type Wire } from "../codec/framing.ts";
-import { CONDITIONS, storedKeyField } from "../codec/header.ts";
+import { listOf, Row, Union, variant } from "../codec/fields.ts";
+import { CONDITIONS, TARGET } from "../codec/header.ts";
 import type { RowPosition } from "../entry.ts";
-import type { Comparison, GetOperation, MutationHeader, Outcome } from "../mutation.ts";
+import type { Comparison, GetOperation } from "../mutation.ts";
+import { isFailure, type Outcome } from "../outcomes.ts";
 import { bytesReturned, MUTATION_OVERHEAD_BYTES } from "../sizes.ts";
 import { Draft, type Workspace } from "../workspace.ts";
-import { type Command, type KeyedMutation, keyedBytes, keyedFromWire, keyedProblem, keyedToWire } from "./command.ts";
-import { OPERATIONS, type OperationMutation } from "./operations.ts";
+import { type Command, type Growth, type KeyedMutation, type Result, variantOf } from "./command.ts";
+import { byKind, numbered, OPERATIONS, type OperationMutation } from "./registry.ts";
 import { refusalOf, returnedValue, targetOf } from "./target.ts";
 
 export type TransactionOperation = GetOperation | OperationMutation;
 
-/** Applies `onSuccess` if all comparisons hold, and `onFailure` otherwise. `key` is its first key. */
-export interface TransactionMutation extends MutationHeader {
-  readonly kind: "transaction";
-  readonly compare: readonly Comparison[];
-  readonly onSuccess: readonly TransactionOperation[];
-  readonly onFailure: readonly TransactionOperation[];
-}
-
-const TARGET = { slot: count(), key: storedKeyField };
+const { commandOf, variants } = byKind<OperationMutation>(OPERATIONS);
+// Transactions cannot be nested, so corrupt bytes cannot cause unbounded recursion.
+const operation = new Union<TransactionOperation>("kind", numbered([variant("get", TARGET), ...variants]));
+const operations = listOf(operation, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES);
 const comparison = new Row<Comparison>({ ...TARGET, ...CONDITIONS });
-const GET_NUMBER = 12;
-const get = new Row<Omit<GetOperation, "kind">>(TARGET);
 
-/** Finds the command of an operation. There is none for `get`. */
-function commandOf({ kind }: OperationMutation): Command<OperationMutation> {
-  // The cast is safe: each command is found by the kind of mutation that it takes.
-  return OPERATIONS[kind] as unknown as Command<OperationMutation>;
-}
-
-const operation: Field<TransactionOperation> = {
-  toWire(one) {
-    return one.kind === "get" ? [GET_NUMBER, ...get.toWire(one)] : keyedToWire(commandOf(one), one);
-  },
-  fromWire(name, wire) {
-    const row: Wire = asArray(name, wire);
-    if (row[0] === GET_NUMBER) return { kind: "get", ...get.fromWire("get", row.slice(1)) };
-    for (const [kind, command] of Object.entries(OPERATIONS)) {
-      if (command.number === row[0]) return keyedFromWire(kind, command as unknown as Command<OperationMutation>, row);
-    }
-    // Refuses nested transactions: damaged bytes could otherwise cause unbounded recursion.
-    if (typeof row[0] !== "number") throw new MalformedBytesError(`${name}: expected a kind number`);
-    throw new UnknownCodecVersionError(`${name}: expected none of kind ${row[0]}`);
-  },
-  problemOf(_name, given) {
-    if (!isObject(given)) return "transaction: expected objects in its lists";
-    if (given.kind === "get") return get.problemOf("get", given);
-    if (typeof given.kind !== "string" || !Object.hasOwn(OPERATIONS, given.kind))
-      return `transaction: expected no ${shown(given.kind)} in it`;
-    const one = given as unknown as OperationMutation;
-    if (one.idempotency !== undefined) return "transaction: expected an idempotency key for the whole only";
-    if (one.kind === "put" && one.fillToken !== undefined) return "transaction: expected no fill in it";
-    return keyedProblem(commandOf(one), one);
-  },
-  bytesOf: (one) => (one.kind === "get" ? get.bytesOf(one) : keyedBytes(commandOf(one), one)),
+const fields = {
+  compare: listOf(comparison, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES),
+  onSuccess: operations,
+  onFailure: operations,
 };
 
-const operations = listOf(operation, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES);
+/** Applies `onSuccess` if all comparisons hold, and `onFailure` otherwise. `key` is its first key. */
+export type TransactionMutation = KeyedMutation<"transaction", typeof fields>;
 
 /** The operations of both branches. */
 export function operationsOf({ onSuccess, onFailure }: TransactionMutation): readonly TransactionOperation[] {
@@ -93,40 +60,42 @@ function isTransaction(mutation: KeyedMutation): mutation is TransactionMutation
   return mutation.kind === "transaction";
 }
 
-/** Names the first wanted comparison or operation as the client wrote it, such as `then[3]`. Undefined: there is none. */
+/** Names the first matching comparison or operation as the client wrote it, such as `then[3]`. Undefined: there is none. */
 export function placeOf(
   { compare, onSuccess, onFailure }: TransactionMutation,
-  isWanted: (target: RowPosition, at: number, list: readonly RowPosition[]) => boolean,
+  matches: (target: RowPosition, at: number, list: readonly RowPosition[]) => boolean,
 ): string | undefined {
   for (const [name, list] of [
     ["compare", compare],
     ["then", onSuccess],
     ["else", onFailure],
   ] as const) {
-    const at = list.findIndex(isWanted);
+    const at = list.findIndex(matches);
     if (at >= 0) return `${name}[${at}]`;
   }
   return undefined;
 }
 
 /** Rows that the operation may add or enlarge: see `Command.growthsOf`. */
-export function operationGrowths(one: TransactionOperation): ReturnType<Command<never>["growthsOf"]> {
+export function operationGrowths(one: TransactionOperation): readonly Growth[] {
   return one.kind === "get" ? [] : commandOf(one).growthsOf(one);
 }
 
-export const transaction: Command<TransactionMutation> = {
-  number: 8,
-  fields: new Row({
-    compare: listOf(comparison, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES),
-    onSuccess: operations,
-    onFailure: operations,
-  }),
+export const transaction: Command<TransactionMutation, "transaction"> = {
+  kind: "transaction",
+  fields,
+  outcome: "transaction",
   keys: ["value", "lock", "limit", "audit", "quota"],
-  heedsConditions: false,
-  problemOf(mutation) {
+  checksConditions: false,
+  problemOf(mutation): string | undefined {
+    for (const one of operationsOf(mutation)) {
+      if (one.kind === "get") continue;
+      if (one.idempotency !== undefined) return "transaction: expected an idempotency key for the whole only";
+      if (one.kind === "put" && one.fillToken !== undefined) return "transaction: expected no fill in it";
+    }
     if (keysOf(mutation).length > TRANSACTION_KEYS_MAX)
       return `transaction: expected at most ${TRANSACTION_KEYS_MAX} keys`;
-    const bytes = MUTATION_OVERHEAD_BYTES + keyedBytes(transaction, mutation);
+    const bytes = MUTATION_OVERHEAD_BYTES + TRANSACTION.layout.bytesOf(mutation);
     return bytes <= TRANSACTION_BYTES_MAX
       ? undefined
       : `transaction: expected at most ${TRANSACTION_BYTES_MAX} bytes, got about ${bytes}`;
@@ -136,27 +105,13 @@ export const transaction: Command<TransactionMutation> = {
   wakes: (mutation) => operationsOf(mutation).flatMap((one) => (one.kind === "get" ? [] : commandOf(one).wakes(one))),
   reads: (mutation) =>
     operationsOf(mutation).flatMap((one) => (one.kind === "get" ? [one] : commandOf(one).reads(one))),
+  returnsValues: (mutation) =>
+    operationsOf(mutation).some((one) => one.kind === "get" || commandOf(one).returnsValues(one)),
+  isIdempotent: isReadOnly,
   apply: (work, mutation) => commitBranch(work, mutation, comparisonsHold(work, mutation)),
 };
 
-/**
- * Outcomes that mean that an operation has failed. One of them ends the transaction, and none of its operations is
- * applied.
- */
-const FAILURES: ReadonlySet<Outcome["kind"]> = new Set([
-  "precondition_failed",
-  "not_found",
-  "not_a_number",
-  "out_of_range",
-  "too_large",
-  "fill_refused",
-  "incomplete_upload",
-  "table_full",
-]);
-
-export function isFailure({ kind }: Outcome): boolean {
-  return FAILURES.has(kind);
-}
+export const TRANSACTION = variantOf(transaction);
 
 /** The result of an operation in another shard, with its position in the whole branch. */
 export interface PlacedOutcome {
@@ -174,7 +129,7 @@ export function commitBranch(
   { onSuccess, onFailure }: TransactionMutation,
   succeeded: boolean,
   others: readonly PlacedOutcome[] = [],
-): Outcome {
+): Result<"transaction"> {
   const draft = new Draft(work);
   const results = runBranch(draft, succeeded ? onSuccess : onFailure, others);
   const outcome = results.find(isFailure);

@@ -1,75 +1,66 @@
 // Pure. The mutations that move slots from shard to shard. Only replicas propose them.
 
-import type { Entry, IdempotencyRecord } from "../entry.ts";
-import type { ShardPosition } from "../mutation.ts";
-import type { CommitRecord } from "../transactions/records.ts";
+import { COMMIT_RECORDS_MAX } from "../../../common/keys/limits.ts";
+import { COMMIT_RECORD, ENTRY, IDEMPOTENCY_RECORD, slotBitmapField } from "../codec/entry-codec.ts";
+import { count, listOf, optional, type Shape, sized, string, union, type ValueOf, variant } from "../codec/fields.ts";
+import { PAIR_BYTES, POSITIONS } from "../codec/header.ts";
+import type { InternalMutation } from "../commands/command.ts";
+import { entryBytes, idempotencyRecordBytes, removalBytes } from "../sizes.ts";
 
-/** Records the slots that the shard owns before its first move. Only the first such mutation has an effect. */
-export interface BootstrapSlotsMutation {
-  readonly kind: "bootstrap_slots";
-  /** The slots, as a bitmap: see slots.ts. */
-  readonly slots: Uint8Array;
-  readonly idempotency?: undefined;
-}
-
+/** `move`: the epoch of the topology that planned the move. */
+const MOVE = { slot: count(), move: count() };
+/** `attempt`: the number that the source's log gave the attempt. */
+const MOVE_ID = { ...MOVE, attempt: count() };
 /** Identifies one attempt to move a slot. */
-export interface MoveId {
-  readonly slot: number;
-  /** Epoch of the topology that planned the move. */
-  readonly move: number;
-  /** Number of the attempt, given by the source's log. */
-  readonly attempt: number;
-}
+export type MoveId = Shape<typeof MOVE_ID>;
 
-/**
- * One step of a move, in the log of the source or of the target. When it is applied, slots.ts decides whether the
- * slot's state allows it.
- */
-export type MoveStep =
-  /** Source: starts an attempt. The outcome contains its number. */
-  | { readonly step: "begin"; readonly slot: number; readonly move: number; readonly to: number }
-  /** Source: stops all changes of the slot. */
-  | ({ readonly step: "freeze" } & MoveId)
-  /** Source: allows changes again. The move may begin again later. */
-  | ({ readonly step: "thaw" } & MoveId)
-  /** Source: gives the slot away. This step decides the move. */
-  | ({ readonly step: "out" } & MoveId)
-  /** Source: cancels the move for good, unless it was already decided. */
-  | { readonly step: "call_off"; readonly slot: number; readonly move: number }
-  /** Target: discards what it still has of the slot, and starts to accept rows. */
-  | ({ readonly step: "import"; readonly from: number } & MoveId)
-  /**
-   * Target: confirms that all rows have arrived. Refused if the target counts other numbers of chunks or rows, or has
-   * another digest.
-   */
-  | ({ readonly step: "seal"; readonly chunks: number; readonly rows: number; readonly digest: number } & MoveId)
-  /**
-   * Target: takes the slot over. New versions continue after the source's `revision`. The target's clock does not
-   * advance to the source's clock, because entries of the target would then expire early. `past`: positions in the logs
-   * of all earlier owners. `records`: the commit records of the slot; absent: it has none.
-   */
-  | ({
-      readonly step: "own";
-      readonly revision: number;
-      readonly past: readonly ShardPosition[];
-      readonly records?: readonly CommitRecord[] | undefined;
-    } & MoveId)
-  /** Target: rejects this move, and deletes what has arrived. */
-  | { readonly step: "drop"; readonly slot: number; readonly move: number };
+/** The steps of a move by their stored number. commands/moves.ts decides whether the slot's state allows a step. */
+const STEP = union("step", {
+  // Source: starts an attempt. The outcome contains its number.
+  0: variant("begin", { ...MOVE, to: count() }),
+  // Source: stops all changes to the slot.
+  1: variant("freeze", MOVE_ID),
+  // Source: allows changes again. The move may begin again later.
+  2: variant("thaw", MOVE_ID),
+  // Source: gives up ownership. This step commits the move.
+  3: variant("out", MOVE_ID),
+  // Source: cancels the move permanently, unless it is already committed.
+  4: variant("call_off", MOVE),
+  // Target: discards what it still has of the slot, and starts to accept rows.
+  5: variant("import", { ...MOVE_ID, from: count() }),
+  // Target: confirms that all rows have arrived. Rejected if the target's own counts or digest differ.
+  6: variant("seal", { ...MOVE_ID, chunks: count(), rows: count(), digest: count() }),
+  // Target: takes ownership. Its clock does not advance to the source's, or its own entries would expire early.
+  7: variant("own", {
+    ...MOVE_ID,
+    /** The source's revision. New versions continue after it. */
+    revision: count(),
+    /** Positions in the logs of all earlier owners. */
+    past: POSITIONS,
+    /** The slot's commit records. Absent: it has none. */
+    records: optional(listOf(COMMIT_RECORD, COMMIT_RECORDS_MAX, PAIR_BYTES)),
+  }),
+  // Target: rejects this move, and deletes what has arrived.
+  8: variant("drop", MOVE),
+});
+export type MoveStep = ValueOf<typeof STEP>;
 
-export type MoveMutation = MoveStep & { readonly kind: "move"; readonly idempotency?: undefined };
+export const SLOT_MUTATIONS = [
+  // Records the slots that the shard owns before its first move. Only the first such mutation has an effect.
+  variant("bootstrap_slots", { slots: slotBitmapField }),
+  { name: "move", layout: STEP },
+  // A chunk of a slot's rows and idempotency records. Their sizes are memory estimates, never far below the encoded size.
+  variant("import", {
+    ...MOVE_ID,
+    /** Number of the chunk in its attempt, from 1. Chunks are applied in order, and each only once. */
+    chunk: count(),
+    rows: listOf(sized(ENTRY, entryBytes)),
+    /** Keys of rows that an earlier chunk contained, and that the source has deleted since. */
+    removals: listOf(sized(string, removalBytes)),
+    records: listOf(sized(IDEMPOTENCY_RECORD, idempotencyRecordBytes)),
+  }),
+] as const;
 
-/** A chunk of a slot's rows on the way from source to target, with the remembered outcomes of its mutations. */
-export interface ImportMutation extends MoveId {
-  readonly kind: "import";
-  /** Number of the chunk in its attempt, from 1. Chunks are applied in order, and each only once. */
-  readonly chunk: number;
-  readonly rows: readonly Entry[];
-  /** Keys of rows that an earlier chunk contained, and that the source has deleted since. */
-  readonly removals: readonly string[];
-  readonly records: readonly IdempotencyRecord[];
-  readonly idempotency?: undefined;
-}
-
-/** Mutations that move slots. */
-export type SlotMutation = BootstrapSlotsMutation | MoveMutation | ImportMutation;
+export type SlotMutation = InternalMutation<(typeof SLOT_MUTATIONS)[number]>;
+export type MoveMutation = Extract<SlotMutation, { kind: "move" }>;
+export type ImportMutation = Extract<SlotMutation, { kind: "import" }>;

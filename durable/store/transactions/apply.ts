@@ -6,18 +6,17 @@
 import { INTENT_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
-import { utf8Length } from "../codec/fields.ts";
-import { asArray, asString, decodeFrame, encodeFrame } from "../codec/framing.ts";
-import { entryFromWire, entryToWire } from "../codec/row-codec.ts";
+import { ENTRY } from "../codec/entry-codec.ts";
+import { listOf, Row, string, utf8Length } from "../codec/fields.ts";
+import { decodeFrame, encodeFrame } from "../codec/framing.ts";
 import {
   commitBranch,
   comparisonsHold,
-  isFailure,
   keysOf,
   runBranch,
   type TransactionOperation,
 } from "../commands/transaction.ts";
-import type { Outcome } from "../mutation.ts";
+import { isFailure, type Outcome } from "../outcomes.ts";
 import { intentBytes } from "../sizes.ts";
 import { type Changes, Draft, type Workspace } from "../workspace.ts";
 import type { Intent } from "./records.ts";
@@ -25,6 +24,7 @@ import type { AbortMutation, DecideMutation, FinishMutation, ForgetMutation, Pre
 
 /** First byte of encoded changes. */
 const CHANGES_CODEC_VERSION = 1;
+const CHANGES = new Row<Changes>({ rows: listOf(ENTRY), removed: listOf(string), noted: listOf(string) });
 
 const NO_CHANGES: Changes = { rows: [], removed: [], noted: [] };
 export const CONFLICT: Outcome = { kind: "conflict" };
@@ -142,12 +142,10 @@ export function forget({ shardMetadata }: Workspace, { ids }: ForgetMutation): O
   return { kind: "finished", keys: [] };
 }
 
-function encodeChanges({ rows, removed, noted }: Changes): Uint8Array {
-  return encodeFrame(CHANGES_CODEC_VERSION, [rows.map(entryToWire), removed, noted]);
+function encodeChanges(changes: Changes): Uint8Array {
+  return encodeFrame(CHANGES_CODEC_VERSION, CHANGES.toWire(changes));
 }
 
 function decodeChanges(bytes: Uint8Array): Changes {
-  const [rows, removed, noted] = decodeFrame("changes", CHANGES_CODEC_VERSION, bytes);
-  const keys = (wire: unknown) => asArray("keys", wire).map((key) => asString("key", key));
-  return { rows: asArray("rows", rows).map(entryFromWire), removed: keys(removed), noted: keys(noted) };
+  return CHANGES.fromWire("changes", decodeFrame("changes", CHANGES_CODEC_VERSION, bytes));
 }

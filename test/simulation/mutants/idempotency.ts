@@ -21,8 +21,8 @@ export const IDEMPOTENCY: readonly Mutant[] = [
     name: "snapshot-without-idempotency",
     mistake: "a snapshot omits the idempotency records",
     file: "durable/store/codec/snapshot-codec.ts",
-    find: "chunk.idempotency.map(recordToWire),",
-    replace: "[],",
+    find: "CHUNK.toWire(chunk)",
+    replace: "CHUNK.toWire({ ...chunk, idempotency: [] })",
   },
   {
     name: "unknown-reported-as-failed",

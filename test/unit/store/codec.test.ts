@@ -9,12 +9,12 @@ import {
   UnknownCodecVersionError,
 } from "../../../durable/store/codec/codec.ts";
 import { decodeFrame, encodeFrame } from "../../../durable/store/codec/framing.ts";
-import { outcomeFromWire, outcomeToWire } from "../../../durable/store/codec/outcome-codec.ts";
 import type { Batch, Outcome } from "../../../durable/store/command.ts";
+import { OUTCOME } from "../../../durable/store/outcomes.ts";
 import { anyMutations, logOf, strangeMutations } from "./arbitraries.ts";
 
-const encodeOutcome = (outcome: Outcome) => encodeFrame(CODEC_VERSION, outcomeToWire(outcome));
-const decodeOutcome = (bytes: Uint8Array) => outcomeFromWire(decodeFrame("outcome", CODEC_VERSION, bytes));
+const encodeOutcome = (outcome: Outcome) => encodeFrame(CODEC_VERSION, OUTCOME.toWire(outcome));
+const decodeOutcome = (bytes: Uint8Array) => OUTCOME.fromWire("outcome", decodeFrame("outcome", CODEC_VERSION, bytes));
 
 // Seconds of work, beside whatever else the machine does.
 vi.setConfig({ testTimeout: 60_000 });

@@ -54,7 +54,7 @@ it("every command reads and copies no more stored bytes than it declares", () =>
     }),
     { numRuns: 60 },
   );
-  expect([...seen]).toEqual(expect.arrayContaining(Object.keys(COMMANDS)));
+  expect([...seen]).toEqual(expect.arrayContaining(COMMANDS.map(({ kind }) => kind)));
 });
 
 it("replacing, deleting, evicting and comparing large values reads none of them", () => {

@@ -4,14 +4,14 @@ import { describe, expect, it } from "vitest";
 import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
 import {
   decodeMetadataRecord,
+  EXTRAS,
   encodeExtras,
   encodeMetadataRecord,
-  extrasFromWire,
 } from "../../../durable/store/codec/entry-codec.ts";
 import { decodeFrame } from "../../../durable/store/codec/framing.ts";
 import type { EntryExtras, MetadataRecord } from "../../../durable/store/entry.ts";
 
-const decodeExtras = (bytes: Uint8Array) => extrasFromWire(decodeFrame("extras", 1, bytes));
+const decodeExtras = (bytes: Uint8Array) => EXTRAS.fromWire("extras", decodeFrame("extras", 1, bytes));
 
 function frameOf(wire: unknown, version = 1): Uint8Array {
   return Uint8Array.from([version, ...encode(wire)]);
@@ -118,6 +118,6 @@ describe("shardMetadata", () => {
   });
 
   it("of an unknown kind are refused as newer", () => {
-    expect(() => decodeMetadataRecord(frameOf([6, "x", 1, 2, 3]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeMetadataRecord(frameOf([99, "x", 1, 2, 3]))).toThrow(UnknownCodecVersionError);
   });
 });

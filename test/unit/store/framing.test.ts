@@ -1,15 +1,12 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { bytes as binary, count, optional, row, string } from "../../../durable/store/codec/fields.ts";
 import {
-  asBytesCopy,
-  asOptionalCount,
-  asOptionalString,
   decodeFrame,
   encodeFrame,
   isCount,
   MalformedBytesError,
-  refuseNewerFields,
   trimmed,
   UnknownCodecVersionError,
   WIRE_ARRAY_LENGTH_MAX,
@@ -51,8 +48,8 @@ describe("a frame", () => {
 
 describe("fields", () => {
   it("that are unknown make a row newer", () => {
-    expect(() => refuseNewerFields("thing", [1, 2], 2)).not.toThrow();
-    expect(() => refuseNewerFields("thing", [1, 2, 3], 2)).toThrow(UnknownCodecVersionError);
+    expect(() => row({ a: count(), b: count() }).fromWire("thing", [1, 2])).not.toThrow();
+    expect(() => row({ a: count(), b: count() }).fromWire("thing", [1, 2, 3])).toThrow(UnknownCodecVersionError);
   });
 
   it("that are absent at the end are left out", () => {
@@ -61,24 +58,20 @@ describe("fields", () => {
   });
 
   it("that are absent are undefined, and others are checked", () => {
-    expect([asOptionalCount("n", null), asOptionalCount("n", undefined), asOptionalCount("n", 3)]).toEqual([
-      undefined,
-      undefined,
-      3,
-    ]);
-    expect([asOptionalString("s", null), asOptionalString("s", "")]).toEqual([undefined, ""]);
+    const fields = row({ n: optional(count()), s: optional(string) });
+    expect([[null, null], [], [3, ""]].map((wire) => fields.fromWire("row", wire))).toEqual([{}, {}, { n: 3, s: "" }]);
     for (const wrong of [-1, 0.5, "1", Number.NaN, 2 ** 53, -0]) {
-      expect(() => asOptionalCount("n", wrong)).toThrow(MalformedBytesError);
+      expect(() => fields.fromWire("row", [wrong])).toThrow(MalformedBytesError);
     }
-    expect(() => asOptionalString("s", 1)).toThrow(MalformedBytesError);
+    expect(() => fields.fromWire("row", [1, 1])).toThrow(MalformedBytesError);
   });
 
   it("that are bytes are copied", () => {
     const bytes = Uint8Array.of(1, 2);
-    const copy = asBytesCopy("b", bytes.subarray(1));
+    const copy = binary().fromWire("b", bytes.subarray(1));
     bytes.fill(0);
     expect([copy, copy.buffer.byteLength]).toEqual([Uint8Array.of(2), 1]);
-    expect(() => asBytesCopy("b", "text")).toThrow(MalformedBytesError);
+    expect(() => binary().fromWire("b", "text")).toThrow(MalformedBytesError);
   });
 });
 

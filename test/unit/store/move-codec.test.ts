@@ -1,9 +1,9 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
-import { metadataFromWire, metadataToWire } from "../../../durable/store/codec/entry-codec.ts";
+import { METADATA_RECORD } from "../../../durable/store/codec/entry-codec.ts";
 import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
-import { slotMutationFromWire, slotMutationToWire } from "../../../durable/store/codec/move-codec.ts";
+import { MUTATION } from "../../../durable/store/commands/table.ts";
 import type { MetadataRecord } from "../../../durable/store/entry.ts";
 import type { MoveMutation, MoveStep, SlotMutation } from "../../../durable/store/slots/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/slots/slots.ts";
@@ -45,7 +45,19 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   [
     "an owning",
     step({ step: "own", ...ID, revision: 6, past: PAST, records: [] }),
-    [15, 7, 5, 2, 3, 6, [0, 70, 4, 11], []],
+    [
+      15,
+      7,
+      5,
+      2,
+      3,
+      6,
+      [
+        [0, 70],
+        [4, 11],
+      ],
+      [],
+    ],
   ],
   ["a drop", step({ step: "drop", slot: 5, move: 2 }), [15, 8, 5, 2]],
   [
@@ -66,31 +78,37 @@ function errorOf(read: () => unknown): unknown {
 
 describe.each(GOLDEN)("%s", (_what, mutation, wire) => {
   it("has a fixed encoding, and is decoded as it was encoded", () => {
-    expect(decode(encodeFrame(1, slotMutationToWire(mutation)).subarray(1))).toEqual(wire);
-    expect(slotMutationFromWire(wire)).toEqual(mutation);
+    expect(decode(encodeFrame(1, MUTATION.toWire(mutation)).subarray(1))).toEqual(wire);
+    expect(MUTATION.fromWire("mutation", wire)).toEqual(mutation);
     const batch = { stampMs: 1, mutations: [mutation] };
     expect(decodeBatch(encodeBatch(batch))).toEqual(batch);
   });
 
   it("is refused as newer with an unknown field", () => {
-    expect(errorOf(() => slotMutationFromWire([...wire, "new"]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => MUTATION.fromWire("mutation", [...wire, "new"]))).toBeInstanceOf(UnknownCodecVersionError);
   });
 
-  it("is refused as malformed without its last field", () => {
-    expect(errorOf(() => slotMutationFromWire(wire.slice(0, -1)))).toBeInstanceOf(MalformedBytesError);
+  it("is refused as malformed without its last required field", () => {
+    // The commit records of `own` are optional.
+    const isOwn = mutation.kind === "move" && mutation.step === "own";
+    expect(errorOf(() => MUTATION.fromWire("mutation", wire.slice(0, isOwn ? -2 : -1)))).toBeInstanceOf(
+      MalformedBytesError,
+    );
   });
 });
 
 describe("bytes of a newer release", () => {
   it("are refused if they have an unknown step or state", () => {
-    expect(errorOf(() => slotMutationFromWire([15, 9, 5, 2]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => MUTATION.fromWire("mutation", [15, 9, 5, 2]))).toBeInstanceOf(UnknownCodecVersionError);
     const mark = [4, "5", 5, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    expect(errorOf(() => metadataFromWire(mark))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => METADATA_RECORD.fromWire("record", mark))).toBeInstanceOf(UnknownCodecVersionError);
   });
 
   it("are malformed if a bitmap has the wrong length", () => {
-    expect(errorOf(() => slotMutationFromWire([14, BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
-    expect(errorOf(() => metadataFromWire([3, "", BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
+    expect(errorOf(() => MUTATION.fromWire("mutation", [14, BITMAP.subarray(1)]))).toBeInstanceOf(MalformedBytesError);
+    expect(errorOf(() => METADATA_RECORD.fromWire("record", [3, "", BITMAP.subarray(1)]))).toBeInstanceOf(
+      MalformedBytesError,
+    );
   });
 });
 
@@ -116,8 +134,8 @@ describe("marks of slots", () => {
     [{ kind: "past", name: "0", shard: 3, index: 70, move: 2 }, [5, "0", 3, 70, 2]],
     [record, [4, "5", 5, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9]],
   ])("have a fixed encoding", (mark, wire) => {
-    expect(metadataToWire(mark)).toEqual(wire);
-    expect(metadataFromWire(wire)).toEqual(mark);
-    expect(errorOf(() => metadataFromWire([...wire, 1]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(METADATA_RECORD.toWire(mark)).toEqual(wire);
+    expect(METADATA_RECORD.fromWire("record", wire)).toEqual(mark);
+    expect(errorOf(() => METADATA_RECORD.fromWire("record", [...wire, 1]))).toBeInstanceOf(UnknownCodecVersionError);
   });
 });

@@ -6,8 +6,7 @@ import {
   UnknownCodecVersionError,
 } from "../../../durable/store/codec/framing.ts";
 import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
-import { COMMANDS } from "../../../durable/store/commands/table.ts";
-import { mutationFromWire, mutationToWire } from "../../../durable/store/mutations.ts";
+import { COMMANDS, MUTATION } from "../../../durable/store/commands/table.ts";
 import { prefix, purge, put, tag, transaction } from "./one-shard.ts";
 
 const K = { slot: 5, key: "k" };
@@ -85,7 +84,7 @@ function throughBytes(wire: readonly unknown[]): unknown {
 
 function errorOf(wire: unknown): unknown {
   try {
-    mutationFromWire(wire);
+    MUTATION.fromWire("mutation", wire);
     return undefined;
   } catch (error) {
     return error;
@@ -93,12 +92,12 @@ function errorOf(wire: unknown): unknown {
 }
 
 function wireOf(mutation: Mutation): readonly unknown[] {
-  return throughBytes(mutationToWire(mutation)) as readonly unknown[];
+  return throughBytes(MUTATION.toWire(mutation)) as readonly unknown[];
 }
 
 describe.each(MUTATIONS)("%s", (_what, mutation) => {
   it("is decoded as it was encoded", () => {
-    expect(mutationFromWire(wireOf(mutation))).toEqual(mutation);
+    expect(MUTATION.fromWire("mutation", wireOf(mutation))).toEqual(mutation);
   });
 
   it("is refused as newer with an unknown field", () => {
@@ -118,18 +117,18 @@ describe.each(MUTATIONS)("%s", (_what, mutation) => {
 
 describe("every command", () => {
   it("has its own number in the log, and is tested here", () => {
-    const numbers = Object.values(COMMANDS).map(({ number }) => number);
+    const numbers = COMMANDS.map(({ kind }) => MUTATION.numberOf(kind));
     expect(new Set(numbers).size).toBe(numbers.length);
     const tried = new Set(MUTATIONS.map(([, { kind }]) => kind));
-    expect(Object.keys(COMMANDS).filter((kind) => !tried.has(kind as Mutation["kind"]))).toEqual([]);
+    expect(COMMANDS.map(({ kind }) => kind).filter((kind) => !tried.has(kind))).toEqual([]);
   });
 });
 
 describe("flags that are false", () => {
   it("are encoded as absent, so that leader and followers read the same", () => {
     const told = { ...PUT, returnPrevious: false };
-    expect(mutationToWire(told)).toEqual(mutationToWire(PUT));
-    expect(mutationToWire({ ...put("k", "1"), returnPrevious: false })).toEqual(mutationToWire(put("k", "1")));
+    expect(MUTATION.toWire(told)).toEqual(MUTATION.toWire(PUT));
+    expect(MUTATION.toWire({ ...put("k", "1"), returnPrevious: false })).toEqual(MUTATION.toWire(put("k", "1")));
   });
 });
 
@@ -173,7 +172,7 @@ describe("a long key", () => {
     });
     const rows: Mutation = { kind: "reclaim", rows: [{ slot: 1, key, version: 1 }] };
     for (const mutation of [operations, rows, purge(prefix(key))]) {
-      expect(mutationFromWire(throughBytes(mutationToWire(mutation)))).toEqual(mutation);
+      expect(MUTATION.fromWire("mutation", throughBytes(MUTATION.toWire(mutation)))).toEqual(mutation);
     }
   });
 });

@@ -1,8 +1,8 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
 import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
-import { outcomeFromWire, outcomeToWire } from "../../../durable/store/codec/outcome-codec.ts";
 import type { Outcome } from "../../../durable/store/command.ts";
+import { OUTCOME } from "../../../durable/store/outcomes.ts";
 
 const VALUE = { version: 3, value: Uint8Array.of(9), contentType: "a/b" };
 const VALUE_WIRE = [3, Uint8Array.of(9), "a/b"];
@@ -60,11 +60,12 @@ const GOLDEN: readonly (readonly [Outcome, readonly unknown[]])[] = [
   [{ kind: "slots_bootstrapped" }, [26]],
   [{ kind: "move", isDone: true, state: "sealed", move: 1, attempt: 2 }, [27, true, 5, 1, 2]],
   [{ kind: "move", isDone: false, move: 0, attempt: 0 }, [27, false, null, 0, 0]],
+  [{ kind: "conflict" }, [28]],
 ];
 
 function errorOf(wire: readonly unknown[]): unknown {
   try {
-    outcomeFromWire(wire);
+    OUTCOME.fromWire("outcome", wire);
     return undefined;
   } catch (error) {
     return error;
@@ -73,8 +74,8 @@ function errorOf(wire: readonly unknown[]): unknown {
 
 describe.each(GOLDEN)("$0.kind", (outcome, wire) => {
   it("has a fixed encoding, and is decoded as it was encoded", () => {
-    expect(decode(encodeFrame(1, outcomeToWire(outcome)).subarray(1))).toEqual(wire);
-    expect(outcomeFromWire(wire)).toEqual(outcome);
+    expect(decode(encodeFrame(1, OUTCOME.toWire(outcome)).subarray(1))).toEqual(wire);
+    expect(OUTCOME.fromWire("outcome", wire)).toEqual(outcome);
   });
 
   it("is newer with an unknown field, and malformed if a field has the wrong type", () => {
@@ -91,13 +92,13 @@ describe.each(GOLDEN)("$0.kind", (outcome, wire) => {
 
 describe("outcomes", () => {
   it("are all listed above, every kind of them", () => {
-    expect(new Set(GOLDEN.map(([, wire]) => wire[0])).size).toBe(25);
-    expect(errorOf([28])).toBeInstanceOf(UnknownCodecVersionError);
+    expect(new Set(GOLDEN.map(([, wire]) => wire[0])).size).toBe(26);
+    expect(errorOf([99])).toBeInstanceOf(UnknownCodecVersionError);
   });
 
   it("are refused if transactions are nested, at any depth", () => {
     let wire: readonly unknown[] = [13];
     for (let depth = 0; depth < 50_000; depth++) wire = depth % 2 === 0 ? [8, true, [wire]] : [22, 0, wire];
-    expect(errorOf(wire)).toBeInstanceOf(MalformedBytesError);
+    expect(errorOf(wire)).toBeInstanceOf(UnknownCodecVersionError);
   });
 });

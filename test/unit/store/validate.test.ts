@@ -122,8 +122,8 @@ describe("mutationProblem", () => {
   });
 
   it.each<[string, Mutation, Fields, string]>([
-    ["an unknown kind", PUT, { kind: "intent" }, 'kind: expected one that this replica knows, got "intent"'],
-    ["a kind that is an object", PUT, { kind: {} }, "kind: expected one that this replica knows, got object"],
+    ["an unknown kind", PUT, { kind: "intent" }, 'kind: expected one that is supported here, got "intent"'],
+    ["a kind that is an object", PUT, { kind: {} }, "kind: expected one that is supported here, got object"],
     ["a negative slot", PUT, { slot: -1 }, "slot: expected a whole number"],
     ["a slot of minus zero", PUT, { slot: -0 }, "slot: expected a whole number"],
     ["an empty key", PUT, { key: "" }, "key: expected 1 to 1024 bytes of UTF-8, got 0"],
@@ -137,14 +137,14 @@ describe("mutationProblem", () => {
     ],
     ["a lone surrogate in a key", PUT, { key: "a\ud800" }, "key: expected well-formed Unicode text"],
     ["a key that is bytes", PUT, { key: new Uint8Array(1) }, "key: expected well-formed Unicode text"],
-    ["half of a namespace", PUT, { key: "\u0001ns" }, "key: expected a namespace between its marks"],
+    ["half of a namespace", PUT, { key: "\u0001ns" }, "key: expected a namespace between its separators"],
     [
       "a put to a limit",
       PUT,
       { key: systemKey("limit", "", "l") },
       "key: expected one of kind value, lock, audit for put",
     ],
-    ["a put to a part", PUT, { key: partKey("k", "u", 0) }, "key: expected a namespace between its marks"],
+    ["a put to a part", PUT, { key: partKey("k", "u", 0) }, "key: expected a namespace between its separators"],
     ["a limit on a value", limit("l"), { key: "k" }, "key: expected one of kind limit, quota for limit"],
     [
       "an increment of a lock",
@@ -342,12 +342,7 @@ describe("mutationProblem", () => {
       "compare: expected a list of at most 128",
     ],
     ["operations that are no list", transaction(), { onSuccess: {} }, "onSuccess: expected a list"],
-    [
-      "operations with a hole",
-      transaction(),
-      { onSuccess: new Array(1) },
-      "transaction: expected objects in its lists",
-    ],
+    ["operations with a hole", transaction(), { onSuccess: new Array(1) }, "onSuccess: expected an object"],
     ["a comparison that is null", transaction(), { compare: [null] }, "compare: expected slot, key"],
     [
       "129 keys",
@@ -365,9 +360,9 @@ describe("mutationProblem", () => {
       "a transaction in a transaction",
       transaction(),
       { onSuccess: [transaction()] },
-      'expected no "transaction" in it',
+      'onSuccess.kind: expected one that is supported here, got "transaction"',
     ],
-    ["a limit in a transaction", transaction(), { onSuccess: [{ ...limit("l") }] }, 'expected no "limit" in it'],
+    ["a limit in a transaction", transaction(), { onSuccess: [{ ...limit("l") }] }, 'supported here, got "limit"'],
     [
       "a fill in a transaction",
       transaction({ onSuccess: [put("k", "1", { fillToken: 1 })] }),
@@ -396,7 +391,7 @@ describe("mutationProblem", () => {
       "a purge of an unknown scope",
       purge(tag("t")),
       { scope: { kind: "all" } },
-      'scope: expected one of kind "tag", "prefix" or "locks"',
+      'scope.kind: expected one that is supported here, got "all"',
     ],
     ["a purge of nothing", purge(tag("t")), { scope: null }, "scope: expected"],
     ["a purge of a bad namespace", purge(prefix("", "A B")), {}, "namespace: expected lower-case letters"],

@@ -3,7 +3,7 @@
 import { entityTag } from "../../../common/http/entity-tag.ts";
 import { type Problem, problem } from "../../../common/http/problem.ts";
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
-import type { Outcome } from "../../../durable/wire/commands.ts";
+import { type Failure, isFailure, type Outcome } from "../../../durable/wire/commands.ts";
 import { type ReplyHeaders, TABLE_RETRY_AFTER_SECONDS } from "../../router/replies.ts";
 
 export interface OutcomeProblem {
@@ -16,6 +16,10 @@ const UNCHANGED = "; nothing was changed";
 
 /** Returns the problem of an outcome, or undefined if the mutation was applied. */
 export function problemOfOutcome(outcome: Outcome): OutcomeProblem | undefined {
+  return isFailure(outcome) ? problemOfFailure(outcome) : undefined;
+}
+
+export function problemOfFailure(outcome: Failure): OutcomeProblem {
   switch (outcome.kind) {
     case "precondition_failed":
       return preconditionFailed(outcome.version, outcome.sourceVersion);
@@ -42,7 +46,7 @@ export function problemOfOutcome(outcome: Outcome): OutcomeProblem | undefined {
     case "fill_refused":
       return found(
         "fill-refused",
-        "the right to fill this key is over, or the key was written or purged since; nothing was changed",
+        "the fill lease has expired, or the key was written or purged since; nothing was changed",
         versionHeaders(outcome.version),
       );
     case "table_full":
@@ -61,8 +65,11 @@ export function problemOfOutcome(outcome: Outcome): OutcomeProblem | undefined {
       const detail = `operation ${outcome.at}: ${said}`;
       return found("transaction-failed", said.endsWith(UNCHANGED) ? detail : detail + UNCHANGED);
     }
-    default:
-      return undefined;
+    // The leader handles these itself, by waiting or by redirecting the caller.
+    case "conflict":
+    case "moving":
+    case "moved":
+      return found("unavailable", `the key is locked or its slot is moving${UNCHANGED}`);
   }
 }
 

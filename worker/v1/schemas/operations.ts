@@ -1,12 +1,12 @@
 // The operations of batches and transactions. For each operation, OPERATIONS has the fields that a client sends, and a
-// function that converts them to a mutation of the store. To add an operation, add an entry.
+// function that converts them to a mutation of the store. `resultOfSuccess` converts its outcome to JSON.
 
 import * as z from "zod";
 import { tagsOf } from "../../../common/http/tags.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { METADATA_BYTES_MAX, TAGS_MAX } from "../../../common/keys/limits.ts";
-import type { OperationMutation } from "../../../durable/wire/commands.ts";
+import type { OperationMutation, OperationSuccess, ReturnedValue } from "../../../durable/wire/commands.ts";
 import { NUMBER_CHARS_MAX } from "../../../durable/wire/commands.ts";
 import {
   type ApiConditions,
@@ -19,7 +19,7 @@ import {
   named,
   tag,
 } from "./schema-parts.ts";
-import { bytesOfValue, contentTypeOf, valueSchema } from "./values.ts";
+import { bytesOfValue, contentTypeOf, valueOfBytes, valueSchema } from "./values.ts";
 
 /** Slot, stored key and conditions of the mutation. */
 type Target = Conditions & { readonly slot: number; readonly key: string };
@@ -102,6 +102,33 @@ export const OPERATIONS = {
     }),
   }),
 };
+
+/** Converts the outcome of a successful operation. The switch has no default, so a new outcome is a type error. */
+export function resultOfSuccess(outcome: OperationSuccess) {
+  switch (outcome.kind) {
+    case "stored": {
+      const { version, created, expiresMs, previous } = outcome;
+      const status = previous !== undefined ? 200 : created ? 201 : 204;
+      return { status, version, created, expiresMs, ...previousOf(previous) };
+    }
+    case "deleted": {
+      const { existed, previous } = outcome;
+      return { status: previous === undefined ? 204 : 200, existed, ...previousOf(previous) };
+    }
+    case "touched":
+      return { status: 204, version: outcome.version, expiresMs: outcome.expiresMs };
+    case "number": {
+      const { value, version, created, expiresMs } = outcome;
+      return { status: 200, value, version, created, expiresMs };
+    }
+  }
+}
+
+function previousOf(previous: ReturnedValue | undefined) {
+  if (previous === undefined) return {};
+  const { version, value, contentType } = previous;
+  return { previous: { version, value: valueOfBytes(value), contentType } };
+}
 
 function lifetimeOf({ ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs }: Lifetime): Lifetime {
   return { ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs };

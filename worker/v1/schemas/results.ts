@@ -2,11 +2,12 @@
 // operation would have as a single request.
 
 import { PROBLEMS, type Problem, problem } from "../../../common/http/problem.ts";
-import type { Outcome, ReturnedValue } from "../../../durable/wire/commands.ts";
+import { isFailure, isOperationSuccess, type Outcome } from "../../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../../durable/wire/protocol.ts";
 import { problemOfInvalid, problemOfRefusal, UNKNOWN_DETAIL } from "../../router/replies.ts";
 import type { FinalRefusal } from "../../shards/operations.ts";
-import { problemOfOutcome } from "../kv/outcomes.ts";
+import { problemOfFailure } from "../kv/outcomes.ts";
+import { resultOfSuccess } from "./operations.ts";
 import type { ApiResult } from "./schemas.ts";
 import { valueOfBytes } from "./values.ts";
 
@@ -69,42 +70,14 @@ function resultOfEntry({
 }
 
 export function resultOfOutcome(outcome: Outcome): ApiResult {
-  switch (outcome.kind) {
-    case "stored": {
-      const { version, created, expiresMs, previous } = outcome;
-      const status = previous !== undefined ? 200 : created ? 201 : 204;
-      return { status, version, created, expiresMs, ...previousOf(previous) };
-    }
-    case "deleted": {
-      const { existed, previous } = outcome;
-      return { status: previous === undefined ? 204 : 200, existed, ...previousOf(previous) };
-    }
-    case "touched":
-      return { status: 204, version: outcome.version, expiresMs: outcome.expiresMs };
-    case "number": {
-      const { value, version, created, expiresMs } = outcome;
-      return { status: 200, value, version, created, expiresMs };
-    }
-    case "value": {
-      if (outcome.found === undefined) return NOT_FOUND;
-      const { version, value, contentType } = outcome.found;
-      return { status: 200, version, value: valueOfBytes(value), size: value.byteLength, contentType };
-    }
-    default:
-      return resultOfFailure(outcome);
+  if (isOperationSuccess(outcome)) return resultOfSuccess(outcome);
+  if (outcome.kind === "value") {
+    if (outcome.found === undefined) return NOT_FOUND;
+    const { version, value, contentType } = outcome.found;
+    return { status: 200, version, value: valueOfBytes(value), size: value.byteLength, contentType };
   }
-}
-
-function resultOfFailure(outcome: Outcome): ApiResult {
-  const found = problemOfOutcome(outcome);
-  if (found === undefined) return resultOfProblem(problem("internal", `the shard answered with ${outcome.kind}`));
+  if (!isFailure(outcome)) throw new Error(`halo: no operation has the outcome ${outcome.kind}`);
   const version = "version" in outcome && outcome.version !== 0 ? outcome.version : undefined;
   const sourceVersion = "sourceVersion" in outcome ? outcome.sourceVersion : undefined;
-  return resultOfProblem(found.problem, { version, sourceVersion });
-}
-
-function previousOf(previous: ReturnedValue | undefined): Pick<ApiResult, "previous"> {
-  if (previous === undefined) return {};
-  const { version, value, contentType } = previous;
-  return { previous: { version, value: valueOfBytes(value), contentType } };
+  return resultOfProblem(problemOfFailure(outcome).problem, { version, sourceVersion });
 }

@@ -1,0 +1,36 @@
+// Pure. The mutations that add and drop range tombstones. The store applies them.
+
+import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../../common/keys/keyspace.ts";
+import { boolean, count, type Field, isText, keyText, optional, Row, text, union, variant } from "../codec/fields.ts";
+import { keyLengthProblem, owner, requestId, tagField } from "../codec/header.ts";
+import type { PurgeAttempt, PurgeScope } from "../mutation.ts";
+import type { InternalMutation } from "./command.ts";
+
+const namespace = text(
+  (value) => value === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(value),
+  "lower-case letters, digits, dots, underscores and hyphens, up to 64",
+);
+const prefix = keyText((name, value) =>
+  isText(value) ? keyLengthProblem(name, value, 0) : `${name}: expected well-formed Unicode text`,
+);
+
+export const SCOPE: Field<PurgeScope> = union("kind", {
+  0: variant("tag", { namespace, tag: tagField }),
+  1: variant("prefix", { namespace, prefix }),
+  2: variant("locks", { namespace }),
+});
+
+/** Deletes all entries in the scope that this shard has written earlier. Costs one log entry for any number of them. */
+export const PURGE = variant("purge", {
+  scope: SCOPE,
+  /** Whether the entries are marked stale instead of deleted. */
+  isSoft: boolean,
+  /** Id of the caller's token, whose share of the tombstone table this uses (shares.ts). Absent: an administrator. */
+  owner,
+  /** Lets the shard recognize retries. Absent: the purge is applied each time. */
+  attempt: optional(new Row<PurgeAttempt>({ id: requestId, round: count() })),
+});
+export type PurgeMutation = InternalMutation<typeof PURGE>;
+
+/** Drops the tombstones up to this revision. The leader proposes it when they no longer cover any row. */
+export const FORGET_PURGES = variant("forget_purges", { revision: count() });
