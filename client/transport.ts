@@ -37,12 +37,6 @@ export interface HaloBinding {
   request(request: HaloRequest): Promise<HaloResponse>;
 }
 
-/**
- * The member of a binding that answers without RPC. The entrypoint of the client's own Worker has it
- * (worker/shortcut.ts).
- */
-export const SHORTCUT = Symbol.for("halo");
-
 /** Sends a request. Rejects if there is no response. Even then, the request may have been executed. */
 export type Transport = (request: HaloRequest, signal: AbortSignal) => Promise<HaloResponse>;
 
@@ -74,17 +68,14 @@ export function httpTransport(url: string, token: string, fetcher: Fetch = (at, 
  * Calls a service binding. RPC calls cannot be aborted, so a late response is discarded. `location` is the `cf` of the
  * caller's request. RPC clones its arguments, so only the two fields that Halo needs are sent.
  */
-export function bindingTransport(
-  binding: HaloBinding & { [SHORTCUT]?: HaloBinding },
-  location: ClientLocation | null | undefined,
-): Transport {
+export function bindingTransport(binding: HaloBinding, location: ClientLocation | null | undefined): Transport {
   const { latitude, longitude }: ClientLocation = Object(location);
   const cf = { latitude, longitude };
   return async (request, signal) => {
     const { body } = request;
     // A blob cannot cross RPC.
     const sent = { ...request, cf, body: body instanceof Blob ? byteStream(body.stream(), body.size) : body };
-    const response = await (binding[SHORTCUT] ?? binding).request(sent);
+    const response = await binding.request(sent);
     if (response.body instanceof ReadableStream && signal.aborted) response.body.cancel().catch(() => undefined);
     return response;
   };

@@ -2,7 +2,6 @@
 // invalid, the whole deployment refuses requests and names the setting.
 
 import { waitUntil } from "cloudflare:workers";
-import type { Hono } from "hono";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
@@ -19,12 +18,13 @@ import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
 import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
 import { readSettings, type Variables } from "../settings/read.ts";
-import type { TopologyAdmin } from "./admin/routes/topology.ts";
-import { type AppDeps, createApp } from "./app.ts";
+import type { EdgeApp } from "./app.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
+import type { EdgeServices, TopologyAdmin } from "./router/context.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
-import { replyAfterBody } from "./router/unread-body.ts";
+import { discardUnreadBody } from "./router/unread-body.ts";
+import { createServices } from "./services.ts";
 import type { Timers } from "./shards/ports.ts";
 import { RegionCheck } from "./shards/rpc/region-check.ts";
 import { createReplicaPort } from "./shards/rpc/replica-port.ts";
@@ -43,7 +43,8 @@ type Env = HaloEnv & {
  */
 const WAKE_INTERVAL_MS = 1_000;
 
-type Edge = Pick<Hono<{ Bindings: Env }>, "fetch">;
+/** The services of the isolate or, if its settings are invalid, the function that refuses every request. */
+type Edge = EdgeServices | ((request: Request) => Response);
 
 /**
  * Timers that are never cleared: a cancelled timer still fires, and does nothing. Clearing costs as much as arming, in
@@ -80,21 +81,8 @@ let region: Region | undefined;
 /** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
 let bootstrapped: BootstrapRegions | undefined;
 
-/** Loads the routes for operators. Undefined until a request comes through a handler that has them. */
-let operatorRoutes: AppDeps["operatorRoutes"];
-/** Loads the proxy. Undefined for as long. */
-let loadProxy: AppDeps["loadProxy"];
-
-/** `routes` and `proxy` load those parts. Absent: the request came through a binding, which does not reach them. */
-export function serve(
-  request: Request,
-  env: Env,
-  context: ExecutionContext,
-  routes?: AppDeps["operatorRoutes"],
-  proxy?: AppDeps["loadProxy"],
-): Response | Promise<Response> {
-  operatorRoutes ??= routes;
-  loadProxy ??= proxy;
+/** Answers a request with `app`, which gets the services of this isolate as its environment. */
+export async function serve(app: EdgeApp, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
   const found =
     region === undefined && request.cf !== undefined
       ? regionNear(request.cf as IncomingRequestCfProperties)
@@ -104,7 +92,10 @@ export function serve(
     region ??= found;
     edge = createEdge(env);
   }
-  return edge.fetch(request, env, context);
+  if (typeof edge !== "function") return app.fetch(request, edge, context);
+  const refusal = edge(request);
+  await discardUnreadBody(timers, request);
+  return refusal;
 }
 
 function createEdge(env: Env): Edge {
@@ -112,8 +103,7 @@ function createEdge(env: Env): Edge {
   const problems = [...missingClasses(env), ...(read.ok ? [] : read.problems)];
   if (!read.ok || problems.length > 0) {
     for (const problem of problems) console.error(`halo: ${problem}`);
-    const refuse = createClosedEdge(env, problems);
-    return { fetch: (request) => replyAfterBody(timers, request, refuse(request)) };
+    return createClosedEdge(env, problems);
   }
   const { settings } = read;
   const config = edgeConfigOf(settings, bootstrapped);
@@ -133,7 +123,7 @@ function createEdge(env: Env): Edge {
   });
   const port = createReplicaPort(env, platform, regionCheck);
   const directory = createDirectoryClient(env, config.cluster.cluster);
-  return createApp({
+  return createServices({
     config,
     budget: isolateBudget,
     port,
@@ -174,13 +164,6 @@ function createEdge(env: Env): Edge {
       background: (work) => waitUntil(work),
       fetch: fetchPlainly,
       analytics: env.HALO_ANALYTICS,
-    },
-    // A getter, because a request through a binding may create the edge before the first handler brings the routes.
-    get operatorRoutes() {
-      return operatorRoutes;
-    },
-    get loadProxy() {
-      return loadProxy;
     },
     onAuditRecord: (record) => console.log(JSON.stringify({ event: "audit", ...record })),
     onAuditUnwritten: (total) => console.error(JSON.stringify({ event: "audit_unwritten", total })),

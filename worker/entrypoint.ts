@@ -4,14 +4,15 @@
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.
 
 import { byteStream, type ClientLocation, type HaloRequest, type HaloResponse } from "../client/transport.ts";
-import { fromInside } from "./auth/binding-callers.ts";
-import { ORIGIN, PlainReply, plainRequest } from "./router/plain-request.ts";
+import { fromBinding } from "./auth/binding-callers.ts";
 
 /**
  * The most bytes of a reply inside the RPC message. Larger replies are streamed. The parts of large values have this
  * size.
  */
 const INLINE_BYTES_MAX = 1_048_576;
+/** Completes a path to a URL. Any host would do, because the edge only reads the path. */
+const ORIGIN = "https://halo.internal";
 const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "POST", "DELETE"]);
 
 /**
@@ -22,10 +23,10 @@ export async function answerBinding(
   handle: (request: Request) => Response | Promise<Response>,
   request: HaloRequest,
 ): Promise<HaloResponse> {
-  return await dataOf(await handle(fromInside(plainRequest(request) ?? platformRequest(request))));
+  return await dataOf(await handle(fromBinding(requestOf(request))));
 }
 
-function platformRequest({ method, path, headers, body, cf }: HaloRequest): Request {
+function requestOf({ method, path, headers, body, cf }: HaloRequest): Request {
   // The types do not protect this call: the caller is another Worker, which may be untyped.
   if (!METHODS.has(method) || typeof path !== "string" || !isDataPath(path)) {
     throw new TypeError("HaloEntrypoint.request: expected { method, path, headers, body } with a path under /v1/");
@@ -50,7 +51,6 @@ function isDataPath(path: string): boolean {
  * the header, and arrive as a stream.
  */
 async function dataOf(response: Response): Promise<HaloResponse> {
-  if (response instanceof PlainReply) return response.data;
   const { status, body } = response;
   const headers = Object.fromEntries(response.headers);
   const size = Number(headers["content-length"] ?? 0);

@@ -1,6 +1,10 @@
 // The handler of Halo's HTTP interface, for a Worker of its own or mounted below a path of another Worker.
 
-import { urlBelow } from "./router/base-path.ts";
+import { createHttpApp } from "./admin/app.ts";
+import consoleFiles from "./admin/console/dist/console.txt";
+import { serve } from "./edge.ts";
+import { runHealthCheck } from "./health-check/run.ts";
+import { mountedAt } from "./router/base-path.ts";
 
 export interface HandlerOptions {
   /** Path of the host Worker below which Halo answers, such as `/cache`. Default: the root. */
@@ -17,28 +21,9 @@ export interface HandlerContext {
   waitUntil(promise: Promise<unknown>): void;
 }
 
-type Edge = typeof import("./edge.ts");
-
 /**
- * The module edge.ts. The first request loads it, so that a Worker that only exports the classes starts without delay.
- */
-let edge: Edge | undefined;
-
-/** Serves the requests of bindings: the paths for clients. It needs no code for operators. */
-export const clientHandler = {
-  async fetch(request: Request, env: object, context: ExecutionContext): Promise<Response> {
-    edge ??= await import("./edge.ts");
-    return await edge.serve(request, env, context);
-  },
-};
-
-const CONSOLE_URL = /^\w+:\/\/[^/]*\/console(?:[/?]|$)/;
-
-const operatorRoutes = async () => (await import("./admin/operators.ts")).createOperatorRoutes;
-const proxy = () => import("./proxy/proxy.ts");
-
-/**
- * Creates the handler. `scheduled` runs the sweep that replaces dead replicas; it needs a cron trigger.
+ * Creates the handler. Call it at the top level of a module, so that its routes are built at start-up. `scheduled` runs
+ * the health check that replaces dead replicas; it needs a cron trigger.
  *
  * @example
  * const halo = createHandler({ basePath: "/cache" });
@@ -50,22 +35,16 @@ const proxy = () => import("./proxy/proxy.ts");
  */
 export function createHandler(options: HandlerOptions = {}) {
   const base = (options.basePath ?? "").replace(/\/+$/, "");
-  const hasConsole = options.console === true;
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
+  const app = createHttpApp(options.console === true ? consoleFiles : undefined);
+  const atRoot = (request: Request, env: object, context: ExecutionContext) => serve(app, request, env, context);
+  const respond = base === "" ? atRoot : mountedAt(base, atRoot).fetch;
   return {
     async fetch(request: Request, env: object, context: HandlerContext): Promise<Response> {
-      const url = base === "" ? request.url : urlBelow(base, request.url);
-      if (url === undefined) return new Response(`expected a path below ${base}/\n`, { status: 404 });
-      if (!hasConsole && CONSOLE_URL.test(url)) {
-        return new Response("the console is off; turn it on with createHandler({ console: true })\n", { status: 404 });
-      }
-      edge ??= await import("./edge.ts");
-      const below = base === "" ? request : new Request(url, request);
-      return await edge.serve(below, env, context as ExecutionContext, operatorRoutes, proxy);
+      return await respond(request, env, context as ExecutionContext);
     },
 
     async scheduled(_controller: ScheduledController, env: object, _context?: HandlerContext): Promise<void> {
-      const { runHealthCheck } = await import("./health-check/run.ts");
       await runHealthCheck(env);
     },
   };

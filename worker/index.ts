@@ -4,10 +4,12 @@
 import { type DurableObject, WorkerEntrypoint } from "cloudflare:workers";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
 import { CacheReplica, Directory } from "../durable/index.ts";
+import { createApp } from "./app.ts";
+import { serve } from "./edge.ts";
 import { answerBinding } from "./entrypoint.ts";
-import { createHandler, clientHandler as handler } from "./handler.ts";
+import { createHandler } from "./handler.ts";
 import { runHealthCheck } from "./health-check/run.ts";
-import { CALLER_CONTEXT, offerShortcut } from "./shortcut.ts";
+import { CLIENT_ROUTES } from "./v1/routes.ts";
 
 export { createHandler, type HandlerContext, type HandlerOptions } from "./handler.ts";
 
@@ -37,20 +39,12 @@ export function scheduled(_controller: ScheduledController, env: object, _contex
 /** The handler of a Worker that is only Halo, with the console. Within an application, use `createHandler`. */
 export default /* @__PURE__ */ createHandler({ console: true });
 
+/** Service bindings reach only the routes for clients. */
+const bindingApp = /* @__PURE__ */ createApp(CLIENT_ROUTES);
+
 /** For other Workers, or for the Worker that exports it: `new Halo({ binding: ctx.exports.HaloEntrypoint })`. */
 export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBinding {
   request(request: HaloRequest): Promise<HaloResponse> {
-    const { env } = this;
-    offerShortcut({ request: (direct) => answer(direct, env, CALLER_CONTEXT) });
-    return answer(request, env, this.ctx);
+    return answerBinding((sent) => serve(bindingApp, sent, this.env, this.ctx), request);
   }
-
-  /** Whether this is Halo's own class, and not one that extends it. */
-  async isUnchanged(): Promise<boolean> {
-    return this.constructor === HaloEntrypoint;
-  }
-}
-
-function answer(request: HaloRequest, env: object, context: ExecutionContext): Promise<HaloResponse> {
-  return answerBinding((sent) => handler.fetch(sent, env, context), request);
 }

@@ -2,7 +2,7 @@
 // deletion of a key that does not exist. On Cloudflare this would cost money with each request, and needs no token, so
 // only the container has it.
 
-import { fromInside } from "../../worker/auth/binding-callers.ts";
+import { fromBinding } from "../../worker/auth/binding-callers.ts";
 
 /** Sends a request to Halo's own HTTP interface. */
 export type Ask = (request: Request) => Promise<Response>;
@@ -45,7 +45,7 @@ async function problemOf(ask: Ask): Promise<string | undefined> {
 
 /** Makes a request like that of a binding: it needs no token, and the proxy never takes it. */
 function ownRequest(method: string, path: string, headers: Record<string, string>): Request {
-  return fromInside(new Request(`http://localhost${path}`, { method, headers }));
+  return fromBinding(new Request(`http://localhost${path}`, { method, headers }));
 }
 
 async function outcome(what: string, answer: Promise<Response>): Promise<string | undefined> {

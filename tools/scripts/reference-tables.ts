@@ -4,13 +4,15 @@
 
 import type { Command } from "commander";
 import { PROBLEMS } from "../../common/http/problem.ts";
-import { ROUTES } from "../../worker/admin/all-routes.ts";
 import { openApiDocument } from "../../worker/admin/openapi.ts";
-import { type Route, templateOf } from "../../worker/router/route.ts";
+import { ROUTES } from "../../worker/admin/routes.ts";
+import { type Operation, operationsOf } from "../../worker/router/route.ts";
 import { EVERY_REQUEST, HEADERS, type HeaderName } from "../../worker/router/route-headers.ts";
 import { METRICS } from "../../worker/telemetry/catalogue.ts";
 import { createProgram } from "../cli/program.ts";
 import { markdownTable } from "./markdown-table.ts";
+
+const OPERATIONS = ROUTES.flatMap(operationsOf);
 
 /** The functions that write the tables, by page, then by the name in the table's marks. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
@@ -34,13 +36,11 @@ export function withTables(page: string, text: string): string {
 }
 
 function routes(): string {
-  const rows = ROUTES.flatMap((route) =>
-    Object.entries(route.methods).map(([method, { scope, summary }]) => [
-      `\`${method} ${templateOf(route)}\``,
-      [scope].flat().join(", "),
-      summary,
-    ]),
-  );
+  const rows = OPERATIONS.map(({ method, path, scope, summary }) => [
+    `\`${method} ${path}\``,
+    [scope].flat().join(", "),
+    summary,
+  ]);
   return markdownTable(["request", "scope", "does"], rows);
 }
 
@@ -51,7 +51,9 @@ function headers(): string {
     `\`${name}\``,
     EVERY_REQUEST.includes(name as HeaderName)
       ? "all"
-      : ROUTES.flatMap((route) => takersOf(route, name as HeaderName)).join(", "),
+      : [...Map.groupBy(OPERATIONS, ({ path }) => path)]
+          .flatMap((route) => takersOf(route, name as HeaderName))
+          .join(", "),
     isInReplies(name) ? "yes" : "",
     meaning,
   ]);
@@ -61,10 +63,9 @@ function headers(): string {
 /**
  * Returns the route and its methods that read the header, such as `kv (GET, HEAD)`, or only `kv` if all its methods do.
  */
-function takersOf({ path, methods }: Route, header: HeaderName): string[] {
-  const all = Object.entries(methods);
-  const taking = all.filter(([, operation]) => operation.headers.includes(header)).map(([method]) => method);
-  const name = path.replace(/^\/|v1\/|\/$/g, "");
+function takersOf([path, all]: [string, Operation[]], header: HeaderName): string[] {
+  const taking = all.filter(({ headers }) => headers?.includes(header)).map(({ method }) => method);
+  const name = path.replace(/^\/|v1\/|\/\{\w+\}$/g, "");
   if (taking.length === 0) return [];
   return [taking.length === all.length ? name : `${name} (${taking.join(", ")})`];
 }

@@ -15,17 +15,19 @@ import { readSettings } from "../../settings/read.ts";
 import { createApp } from "../../worker/app.ts";
 import { edgeConfigOf } from "../../worker/config.ts";
 import { answerBinding } from "../../worker/entrypoint.ts";
+import { createServices } from "../../worker/services.ts";
 import type { ReplicaPort, Timers } from "../../worker/shards/ports.ts";
 import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
+import { CLIENT_ROUTES } from "../../worker/v1/routes.ts";
 import type { SkippingClock } from "./clock.ts";
 import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
 
-// Loads these modules in advance. They would be loaded at their first use, which takes real time, and a test with
-// fake timers would not wait for it.
-await import("../../worker/v1/other-routes.ts");
-
 /** The most bytes of log that the replica keeps in memory: more than it can have proposed and not applied yet. */
 const LOG_BYTES_MAX = 16 * 1_048_576;
+
+const app = createApp(CLIENT_ROUTES);
+/** Outside a Worker, promises continue without `waitUntil`. */
+const CONTEXT = { waitUntil() {}, passThroughOnException() {}, props: {} };
 
 export function createCluster(clock: SkippingClock): HaloBinding {
   const read = readSettings({ HALO_CLUSTER: "test", HALO_SHARDS: "1", HALO_REPLICAS: "1" });
@@ -33,7 +35,7 @@ export function createCluster(clock: SkippingClock): HaloBinding {
   const { settings } = read;
   const config = edgeConfigOf(settings);
   const topology = bootstrapTopologyOf(config.cluster);
-  const app = createApp({
+  const services = createServices({
     config,
     port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),
     topology: new TopologyHolder(new TopologyView(topology)),
@@ -46,7 +48,7 @@ export function createCluster(clock: SkippingClock): HaloBinding {
     replicas: { transferLeadership: unsupported, pauseBackground: unsupported },
     onInternalError: (name) => console.error(`halo: unexpected ${name} in the test Halo`),
   });
-  return { request: (request) => answerBinding((sent) => app.fetch(sent), request) };
+  return { request: (request) => answerBinding((sent) => app.fetch(sent, services, CONTEXT), request) };
 }
 
 /**

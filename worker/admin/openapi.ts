@@ -1,20 +1,19 @@
-// GET /openapi.json: the API's contract (OpenAPI 3.1), generated from the route table and the schemas that check
-// requests.
+// GET /openapi.json: the API's contract (OpenAPI 3.1), generated from the declarations of the routes.
 
 import * as z from "zod";
 import { PROBLEM_CONTENT_TYPE, PROBLEM_TYPE_PREFIX, PROBLEMS, type ProblemSlug } from "../../common/http/problem.ts";
 import { VERSION } from "../../common/version.ts";
 import {
   type Content,
-  type Method,
+  KEY_PARAMETER,
+  type Operation,
+  operationsOf,
   type Route,
-  type RouteOperation,
-  type RouteReply,
-  templateOf,
+  type RouteResponse,
 } from "../router/route.ts";
 import { EVERY_REPLY, EVERY_REQUEST, HEADERS, type HeaderName, NUMERIC_HEADERS } from "../router/route-headers.ts";
 import { components } from "../v1/schemas/schema-parts.ts";
-import { ROUTES } from "./all-routes.ts";
+import { ROUTES } from "./routes.ts";
 
 /** Problems that every request can have. */
 const COMMON_PROBLEMS: readonly ProblemSlug[] = [
@@ -25,26 +24,49 @@ const COMMON_PROBLEMS: readonly ProblemSlug[] = [
   "misconfigured",
   "internal",
 ];
-const VERSION_HEADERS = ["ETag", "Halo-Source-Version"] as const;
-const RETRY = ["Retry-After"] as const;
+const KEY_PROBLEMS = ["malformed-key", "key-too-long", "unexpected-query"] as const;
+const UPLOAD_PROBLEMS = ["incomplete-body", "request-timeout", "overloaded"] as const;
+const JSON_PROBLEMS = ["malformed-body", "body-too-large", ...UPLOAD_PROBLEMS] as const;
+const BYTES_PROBLEMS = [
+  "malformed-content-type",
+  "unsupported-encoding",
+  "partial-put",
+  "value-too-large",
+  ...UPLOAD_PROBLEMS,
+] as const;
+/** The problems that a request header can cause. */
+const HEADER_PROBLEMS: Readonly<Partial<Record<HeaderName, readonly ProblemSlug[]>>> = {
+  "Halo-Namespace": ["malformed-namespace"],
+  "Halo-Consistency": ["malformed-consistency"],
+  "Halo-Balance": ["malformed-balance"],
+  "Halo-Bookmark": ["malformed-bookmark", "foreign-bookmark"],
+  "If-Match": ["malformed-condition", "precondition-failed"],
+  "Idempotency-Key": ["malformed-idempotency-key"],
+  "Cache-Control": ["malformed-ttl"],
+  "Cache-Tag": ["malformed-tags"],
+  "Halo-Metadata": ["malformed-metadata"],
+  "Halo-Fill": ["malformed-fill"],
+  "Halo-Fill-Token": ["malformed-fill"],
+  Range: ["range-not-satisfiable"],
+};
+/** The response headers that come with a problem. */
 const PROBLEM_HEADERS: Readonly<Partial<Record<ProblemSlug, readonly HeaderName[]>>> = {
   unauthorized: ["WWW-Authenticate"],
   forbidden: ["WWW-Authenticate"],
   "rate-limited": ["Retry-After", "RateLimit", "RateLimit-Policy"],
   "method-not-allowed": ["Allow"],
-  "precondition-failed": VERSION_HEADERS,
+  "precondition-failed": ["ETag", "Halo-Source-Version"],
   "not-a-number": ["ETag"],
   "fill-refused": ["ETag"],
   "range-not-satisfiable": ["Content-Range"],
-  "lock-held": RETRY,
-  "purge-incomplete": RETRY,
-  "import-incomplete": RETRY,
-  "unknown-outcome": RETRY,
-  "too-many-streams": RETRY,
-  unavailable: RETRY,
-  overloaded: RETRY,
+  "lock-held": ["Retry-After"],
+  "purge-incomplete": ["Retry-After"],
+  "import-incomplete": ["Retry-After"],
+  "unknown-outcome": ["Retry-After"],
+  "too-many-streams": ["Retry-After"],
+  unavailable: ["Retry-After"],
+  overloaded: ["Retry-After"],
 };
-const SIGNED_URL_OPERATIONS: ReadonlySet<string> = new Set(["getValue", "headValue", "putValue"]);
 const REFERENCE = "#/components/schemas/";
 const IN_PATH = { in: "path", required: true } as const;
 const NUMBER = { type: "integer", minimum: 0 } as const;
@@ -65,7 +87,9 @@ export function openApiDocument(): object {
     },
     servers: [{ url: "/" }],
     security: [{ token: [] }],
-    paths: Object.fromEntries(ROUTES.map((route) => [templateOf(route), pathItem(route)])),
+    paths: Object.fromEntries(
+      [...Map.groupBy(ROUTES, ({ path }) => path)].map(([path, routes]) => [path, pathItem(path, routes)]),
+    ),
     components: {
       securitySchemes: {
         token: {
@@ -99,21 +123,23 @@ function schemas(): object {
   return Object.fromEntries(Object.entries(found).map(([id, { $schema: _, $id: __, ...schema }]) => [id, schema]));
 }
 
-function pathItem({ path, parameter, methods }: Route): object {
-  const operations = Object.entries(methods).map(([method, operation]) => [
-    method.toLowerCase(),
-    operationObject(method as Method, operation),
-  ]);
-  const numbers = [...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, ...IN_PATH, schema: NUMBER }));
-  const description = "Percent-encoded UTF-8, slashes as they are";
-  const named = parameter === undefined ? [] : [{ name: parameter, ...IN_PATH, schema: TEXT, description }];
-  const parameters = [...numbers, ...named];
-  if (parameters.length === 0) return Object.fromEntries(operations);
-  return { parameters, ...Object.fromEntries(operations) };
+function pathItem(path: string, routes: readonly Route[]): object {
+  const operations = routes.flatMap(operationsOf).map((each) => [each.method.toLowerCase(), operationObject(each)]);
+  const parameters = [...path.matchAll(/\{(\w+)\}/g)].map(([parameter, name]) =>
+    KEY_PARAMETER.test(parameter)
+      ? {
+          name,
+          ...IN_PATH,
+          schema: TEXT,
+          description: `The ${name}, as percent-encoded UTF-8. It may contain slashes.`,
+        }
+      : { name, ...IN_PATH, schema: NUMBER, description: `The number of the ${name}.` },
+  );
+  return { ...(parameters.length === 0 ? {} : { parameters }), ...Object.fromEntries(operations) };
 }
 
-function operationObject(method: Method, operation: RouteOperation): object {
-  const { id, summary, headers, query, body, replies, problems } = operation;
+function operationObject(operation: Operation): object {
+  const { id, summary, headers = [], query, body, responses } = operation;
   const parameters = [
     ...[...headers, ...EVERY_REQUEST].map((name) => ({
       name,
@@ -135,21 +161,21 @@ function operationObject(method: Method, operation: RouteOperation): object {
     ...(body === undefined
       ? {}
       : { requestBody: { required: body.isOptional !== true, content: requestContentOf(body.schema) } }),
-    responses: { ...mapValues(replies, (reply) => replyObject(method, reply)), ...problemReplies(problems) },
+    responses: { ...mapValues(responses, responseObject), ...problemResponses(problemsOf(operation)) },
   };
 }
 
 /** The ways to authenticate, one in each element. */
-function securityOf({ id, scope }: RouteOperation): readonly object[] {
+function securityOf({ scope, acceptsSignedUrl }: Operation): readonly object[] {
   const tokens = [scope].flat().map((one) => ({ token: [one] }));
-  return SIGNED_URL_OPERATIONS.has(id) ? [...tokens, { signedUrl: [] }] : tokens;
+  return acceptsSignedUrl ? [...tokens, { signedUrl: [] }] : tokens;
 }
 
-function replyObject(method: Method, { description, headers, body }: RouteReply): object {
+function responseObject({ description, headers, body }: RouteResponse): object {
   return {
     description,
     headers: headersObject(headers),
-    ...(body === undefined || method === "HEAD" ? {} : { content: contentOf(body) }),
+    ...(body === undefined ? {} : { content: contentOf(body) }),
   };
 }
 
@@ -195,10 +221,23 @@ function inlineSchema(schema: z.ZodType): object {
   return found;
 }
 
+/** Returns the problems that the route declares, and those that follow from the parts of its request. */
+function problemsOf({ path, headers = [], query, body, problems = [] }: Operation): readonly ProblemSlug[] {
+  const hasKey = KEY_PARAMETER.test(path);
+  return [
+    ...(hasKey ? KEY_PROBLEMS : []),
+    ...(hasKey && query === undefined ? [] : (["malformed-query"] as const)),
+    ...headers.flatMap((name) => HEADER_PROBLEMS[name] ?? []),
+    ...(body?.schema === "bytes" ? BYTES_PROBLEMS : []),
+    ...(typeof body?.schema === "object" ? JSON_PROBLEMS : []),
+    ...problems,
+    ...COMMON_PROBLEMS,
+  ];
+}
+
 /** Groups problems by status: OpenAPI allows one response for each. */
-function problemReplies(problems: readonly ProblemSlug[]): object {
-  const all = [...new Set([...problems, ...COMMON_PROBLEMS])];
-  const byStatus = Map.groupBy(all, (slug) => PROBLEMS[slug].status);
+function problemResponses(problems: readonly ProblemSlug[]): object {
+  const byStatus = Map.groupBy(new Set(problems), (slug) => PROBLEMS[slug].status);
   return Object.fromEntries(
     [...byStatus].map(([status, list]) => {
       const [only] = list;

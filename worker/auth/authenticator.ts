@@ -11,14 +11,14 @@ import { equalsInConstantTime } from "./constant-time.ts";
 import { findScopedToken, SCOPED_TOKEN, type ScopedToken } from "./scoped-tokens.ts";
 import { SIGNED_TOKEN, type VerifySignedToken } from "./signed-tokens.ts";
 
-export interface Visitor {
+export interface Caller {
   readonly principal: Principal;
   /** The sender's token, if it is one of HALO_TOKENS. Only these tokens can have limits of their own. */
   readonly token?: ScopedToken | undefined;
 }
 
 /** Recognises the sender by the Authorization header. Returns a promise only if the token is not a root token. */
-export type Authenticator = (authorization: string | null) => Parsed<Visitor> | Promise<Parsed<Visitor>>;
+export type Authenticator = (authorization: string | null) => Parsed<Caller> | Promise<Parsed<Caller>>;
 
 export interface OtherTokens {
   readonly scopedTokens: readonly ScopedToken[];
@@ -36,14 +36,14 @@ const SPACE = 0x20;
 const BEARER = /^bearer +/i;
 
 /** The result for every root token. Callers compare with this object. */
-export const WELCOME: Parsed<Visitor> = parsed({ principal: ROOT });
-const CLOSED: Parsed<Visitor> = refused(
+export const ROOT_CALLER: Parsed<Caller> = parsed({ principal: ROOT });
+const CLOSED: Parsed<Caller> = refused(
   "no-token-configured",
   "no token is set, so every data request is refused; set one with `npx wrangler secret put HALO_TOKEN`, " +
     "or for development with a line HALO_TOKEN=<token> in .dev.vars, which `wrangler dev` reads when it starts",
 );
-const MISSING: Parsed<Visitor> = refused("unauthorized", "expected the header Authorization: Bearer <token>");
-const UNKNOWN: Parsed<Visitor> = refused("unauthorized", "the token is not one of this deployment's");
+const MISSING: Parsed<Caller> = refused("unauthorized", "expected the header Authorization: Bearer <token>");
+const UNKNOWN: Parsed<Caller> = refused("unauthorized", "the token is not one of this deployment's");
 
 export function createAuthenticator(rootTokens: readonly string[], others?: OtherTokens): Authenticator {
   const hasOthers = others !== undefined && (others.scopedTokens.length > 0 || others.signedTokens !== undefined);
@@ -52,8 +52,8 @@ export function createAuthenticator(rootTokens: readonly string[], others?: Othe
     if (authorization === null) return MISSING;
     const presented = bearerToken(authorization);
     if (presented === undefined || authorization.length > AUTHORIZATION_CHARS_MAX) return MISSING;
-    if (isRootToken(rootTokens, presented)) return WELCOME;
-    return hasOthers ? otherVisitor(others, presented) : UNKNOWN;
+    if (isRootToken(rootTokens, presented)) return ROOT_CALLER;
+    return hasOthers ? otherCaller(others, presented) : UNKNOWN;
   };
 }
 
@@ -75,7 +75,7 @@ function isRootToken(tokens: readonly string[], presented: string): boolean {
   return isKnown;
 }
 
-async function otherVisitor(others: OtherTokens, presented: string): Promise<Parsed<Visitor>> {
+async function otherCaller(others: OtherTokens, presented: string): Promise<Parsed<Caller>> {
   const { scopedTokens, signedTokens, now } = others;
   if (SCOPED_TOKEN.test(presented) && scopedTokens.length > 0) {
     const found = await findScopedToken(scopedTokens, presented, now());

@@ -3,12 +3,12 @@
 
 const bindingCallers = new WeakSet<Request>();
 
-/** Marks a request that came through a binding. The gate then admits it with all rights. */
-export function fromInside(request: Request): Request {
+/** Marks a request that came through a binding. It needs no token, and has all permissions. */
+export function fromBinding(request: Request): Request {
   bindingCallers.add(request);
   return request;
 }
 
-export function isFromInside(request: Request): boolean {
+export function isFromBinding(request: Request): boolean {
   return bindingCallers.has(request);
 }

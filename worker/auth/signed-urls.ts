@@ -19,7 +19,7 @@ const PARAMETERS = ["halo-expires", "halo-signature", "halo-namespace"];
 const SIGNATURE = /^[A-Za-z0-9_-]{43}$/;
 const EXPIRES = /^[1-9][0-9]{0,11}$/;
 
-export interface SignedUrlVisit {
+export interface SignedRequest {
   readonly principal: Principal;
   /** The request as handlers expect it: without the query, and with the signed namespace as a header. */
   readonly request: Request;
@@ -30,7 +30,7 @@ export interface SignedUrlDeps {
   now(): number;
 }
 
-export type VerifySignedUrl = (request: Request) => Promise<Parsed<SignedUrlVisit>>;
+export type VerifySignedUrl = (request: Request) => Promise<Parsed<SignedRequest>>;
 
 /** Whether the URL has a signature. Callers ignore the signature if the request has an Authorization header. */
 export function isSignedUrl(url: string): boolean {

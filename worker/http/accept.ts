@@ -1,6 +1,8 @@
 // Pure. Whether a scraper prefers metrics as OpenMetrics or in the older Prometheus text (RFC 9110, section 12.5.1). A
 // browser, curl or a wildcard gets the older text, which every tool can read.
 
+import { parseAccept } from "hono/utils/accept";
+
 /** The longest Accept header that is parsed. No scraper sends a longer one. */
 const ACCEPT_CHARS_MAX = 2_048;
 
@@ -15,18 +17,6 @@ export function prefersOpenMetrics(accept: string | null): boolean {
  * not accept the type.
  */
 function weightOf(accept: string, wanted: string, version: string): number {
-  let weight = 0;
-  for (const range of accept.toLowerCase().split(",")) {
-    const [type, ...parameters] = range.split(";").map((part) => part.trim());
-    if (type !== wanted) continue;
-    const values = new Map(parameters.map((text) => [nameOf(text), text.slice(nameOf(text).length + 1)]));
-    if ((values.get("version") ?? version).replaceAll('"', "") !== version) continue;
-    const q = Number(values.get("q") ?? 1);
-    if (q <= 1) weight = Math.max(weight, q);
-  }
-  return weight;
-}
-
-function nameOf(parameter: string): string {
-  return parameter.split("=", 1)[0] ?? "";
+  const ranges = parseAccept(accept.toLowerCase());
+  return ranges.find(({ type, params }) => type === wanted && (params.version ?? version) === version)?.q ?? 0;
 }

@@ -50,11 +50,6 @@ export function encodeBookmark(tag: string, bookmark: Bookmark): string {
   return text;
 }
 
-/** Writes the bookmark of a single shard, without building a map. Most replies need no more. */
-export function encodeSingle(tag: string, shard: number, position: LogPosition): string {
-  return `${BOOKMARK_VERSION}.${tag}.${encodePosition(shard, position)}`;
-}
-
 export function decodeBookmark(tag: string, text: string): Parsed<Bookmark> {
   if (text.length > BOOKMARK_CHARS_MAX) return malformed(`it is longer than ${BOOKMARK_CHARS_MAX} characters`);
   const [version, cluster, ...positions] = text.split(".");

@@ -5,7 +5,6 @@
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 
-export const KEY_PATH = "/v1/kv/";
 /**
  * The longest key: enough for a URL, and too little for a value. Every version and every log record of an entry
  * contains its key.
@@ -15,14 +14,13 @@ export const KEY_BYTES_MAX = 1_024;
 /** Matches visible ASCII. A URL must percent-encode every other character (RFC 3986 section 2). */
 const URL_TEXT = /^[\x21-\x7e]*$/;
 
-/**
- * Returns the key in `url`, the absolute URL of the request. `path`: the prefix before the key. Clients must
- * percent-encode `?` and `#` in keys.
- */
-export function keyOf(url: string, path: string = KEY_PATH): Parsed<string> {
-  const start = url.indexOf(path, url.indexOf("://") + 3);
-  const raw = start === -1 ? "" : url.slice(start + path.length);
-  if (raw === "") return refused("malformed-key", `the key is empty; expected ${path}<key>`);
+/** Matches a URL up to its key: `/v1/kv/`, another route of that form, or `/admin/v1/keys/`. */
+const BEFORE_KEY = /^\w+:\/\/[^/]*(?:\/v1\/\w+|\/admin\/v1\/keys)\//;
+
+/** Returns the key in `url`, the absolute URL of the request. Clients must percent-encode `?` and `#` in keys. */
+export function keyOf(url: string): Parsed<string> {
+  const raw = url.slice(BEFORE_KEY.exec(url)?.[0].length ?? url.length);
+  if (raw === "") return refused("malformed-key", "the key is empty; expected it at the end of the path");
   const query = raw.indexOf("?");
   if (query !== -1) {
     return refused("unexpected-query", `unexpected query; write "?" in a key as %3F`);

@@ -96,20 +96,13 @@ export class BodyReader {
  * Runs a handler, and releases its memory: that of the body when the handler ends, and that of the reply when the peer
  * has taken it.
  */
-export function releasing(
-  memory: RequestMemory,
-  handle: () => Response | Promise<Response>,
-): Response | Promise<Response> {
-  const failed = (error: unknown): never => {
+export async function releasing(memory: RequestMemory, handle: () => Promise<Response>): Promise<Response> {
+  try {
+    return paced(memory, await handle());
+  } catch (error) {
     memory.settle("body", 0);
     memory.settle("reply", 0);
     throw error;
-  };
-  try {
-    const reply = handle();
-    return reply instanceof Promise ? reply.then((made) => paced(memory, made), failed) : paced(memory, reply);
-  } catch (error) {
-    return failed(error);
   }
 }
 

@@ -1,4 +1,4 @@
-// The caching reverse proxy in front of HALO_ORIGIN. An edge without this setting never loads it.
+// The caching reverse proxy in front of HALO_ORIGIN.
 //
 // Invariant: the origin's address comes from the setting alone. A request adds only its path and query, and the same text
 // is the key of the response. Redirects are passed on, never followed.
@@ -19,7 +19,6 @@ import { budgetedClient } from "../memory/budgeted-client.ts";
 import { RequestMemory } from "../memory/request-memory.ts";
 import { releasing } from "../memory/streams.ts";
 import { problemReply } from "../router/replies.ts";
-import { replyAfterBody } from "../router/unread-body.ts";
 import type { KvDeps, Shared, WaitUntil } from "../v1/kv/kv-context.ts";
 import { type Peer, setForwarded } from "./forwarded.ts";
 import { MissCounter } from "./miss-report.ts";
@@ -57,17 +56,16 @@ export class CachingProxy {
 
   /** Answers a request. Undefined: it is for Halo itself. */
   serve(request: Request, waitUntil: WaitUntil): Response | Promise<Response> | undefined {
-    const { client, settings, timers } = this.#deps;
+    const { client, settings } = this.#deps;
     // The bare runtime joins Host and target without checking them.
     const url = URL.parse(request.url);
-    if (url === null) return replyAfterBody(timers, request, ownReply(400, "detail=malformed"));
+    if (url === null) return ownReply(400, "detail=malformed");
     const owner = ownerOf(url.hostname, url.pathname, settings.HALO_ORIGIN_HOSTS);
     if (owner === "halo") return undefined;
-    if (owner === "closed") return replyAfterBody(timers, request, problemReply(NO_CONSOLE));
+    if (owner === "closed") return problemReply(NO_CONSOLE);
     const memory = new RequestMemory(this.#deps, RESPONSES_CALLER, MEMORY_TIMEOUTS);
     const store = new ShardStore({ ...this.#deps, memory, client: budgetedClient(client, memory) }, this.#seen);
-    const reply = releasing(memory, () => this.#answer(request, url, store, waitUntil));
-    return replyAfterBody(timers, request, reply);
+    return releasing(memory, () => this.#answer(request, url, store, waitUntil));
   }
 
   async #answer(request: Request, asked: URL, store: ShardStore, waitUntil: WaitUntil): Promise<Response> {

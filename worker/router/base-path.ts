@@ -1,13 +1,12 @@
-// Pure. The URL that Halo sees if it answers below a path of another Worker.
+// Serves Halo below a path of another Worker.
 
-/**
- * Removes `base`, such as `/cache`, from the beginning of the path. Undefined: the path is not below `base`, so it
- * belongs to the other Worker, or a malformed Host has made the URL invalid.
- */
-export function urlBelow(base: string, url: string): string | undefined {
-  const below = URL.parse(url);
-  if (below === null) return undefined;
-  if (below.pathname !== base && !below.pathname.startsWith(`${base}/`)) return undefined;
-  below.pathname = below.pathname.slice(base.length);
-  return below.href;
+import { Hono } from "hono";
+import { TrieRouter } from "hono/router/trie-router";
+
+/** Returns an application that removes `base`, such as `/cache`, from the path and passes the request to `fetch`. */
+export function mountedAt(base: string, fetch: Parameters<Hono["mount"]>[1]): Pick<Hono, "fetch"> {
+  // The URL parser resolves dot segments, which can lead out of `base`. A malformed Host makes the URL invalid.
+  return new Hono({ router: new TrieRouter(), getPath: ({ url }) => URL.parse(url)?.pathname ?? "/" })
+    .mount(base, fetch)
+    .notFound((c) => c.text(`expected a path below ${base}/\n`, 404));
 }

@@ -3,8 +3,8 @@
 
 import { problem } from "../../common/http/problem.ts";
 import { readSetting, textOf, type Variables } from "../../settings/read.ts";
-import { createAuthenticator, WELCOME } from "../auth/authenticator.ts";
-import { isFromInside } from "../auth/binding-callers.ts";
+import { createAuthenticator, ROOT_CALLER } from "../auth/authenticator.ts";
+import { isFromBinding } from "../auth/binding-callers.ts";
 import { problemReply } from "./replies.ts";
 
 const HIDDEN_PROBLEM =
@@ -20,7 +20,7 @@ export function createClosedEdge(variables: Variables, problems: readonly string
   // the token.
   const said = own.ok ? problems.join("; ") : own.problem;
   return (request) => {
-    const isRoot = isFromInside(request) || authenticate(request.headers.get("Authorization")) === WELCOME;
+    const isRoot = isFromBinding(request) || authenticate(request.headers.get("Authorization")) === ROOT_CALLER;
     return problemReply(problem("misconfigured", isRoot ? said : HIDDEN_PROBLEM));
   };
 }

@@ -1,6 +1,8 @@
 // Builds responses from results: problems, refusals and JSON, all with the same headers.
 
+import { HTTPException } from "hono/http-exception";
 import {
+  type Parsed,
   PROBLEM_CONTENT_TYPE,
   PROBLEMS,
   type Problem,
@@ -39,6 +41,26 @@ export function problemReply(found: Problem, extra?: ReplyHeaders, members?: obj
   if (found.slug === "unauthorized") headers["WWW-Authenticate"] ??= bearerChallenge();
   if (found.slug === "overloaded") headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
   return new Response(problemBody(found, members), { status: PROBLEMS[found.slug].status, headers });
+}
+
+/** Ends a request with a problem. The application's error handler sends the response. */
+export class ProblemError extends HTTPException {
+  readonly #problem: Problem;
+
+  constructor(found: Problem) {
+    super(PROBLEMS[found.slug].status, { message: found.slug });
+    this.#problem = found;
+  }
+
+  override getResponse(): Response {
+    return problemReply(this.#problem);
+  }
+}
+
+/** Returns the value that was parsed from a request, or throws its problem as a `ProblemError`. */
+export function orThrow<T>(result: Parsed<T>): T {
+  if (!result.ok) throw new ProblemError(result.problem);
+  return result.value;
 }
 
 /** Returns the WWW-Authenticate header (RFC 6750, section 3). `attributes`: what is wrong with the given token. */

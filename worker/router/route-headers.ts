@@ -71,7 +71,13 @@ export const EVERY_REQUEST: readonly HeaderName[] = ["traceparent"];
 /** Headers of every reply. */
 export const EVERY_REPLY: readonly HeaderName[] = ["Cache-Control", "Server-Timing"];
 export const NAMESPACE: readonly HeaderName[] = ["Halo-Namespace"];
-export const MANY: readonly HeaderName[] = ["Halo-Consistency", "Halo-Balance", "Priority", "Halo-Bookmark"];
+export const MANY: readonly HeaderName[] = [
+  ...NAMESPACE,
+  "Halo-Consistency",
+  "Halo-Balance",
+  "Priority",
+  "Halo-Bookmark",
+];
 export const READ: readonly HeaderName[] = [
   ...MANY,
   "If-Match",
@@ -83,7 +89,7 @@ export const READ: readonly HeaderName[] = [
   "If-Range",
 ];
 export const FILL: readonly HeaderName[] = ["Halo-Fill", "Halo-Fill-Wait", "Halo-Fill-Early", "Idempotency-Key"];
-export const WRITE: readonly HeaderName[] = ["Halo-Bookmark", "Idempotency-Key"];
+export const WRITE: readonly HeaderName[] = [...NAMESPACE, "Halo-Bookmark", "Idempotency-Key"];
 export const CONDITIONS: readonly HeaderName[] = [
   "If-Match",
   "If-None-Match",

@@ -1,36 +1,13 @@
-// What a route is: its handlers, and what the documentation says about them. route-table.ts lists the routes.
+// The declaration of a route. The application (app.ts), /openapi.json and the tables in the documentation all derive
+// from it.
 
+import type { Context, MiddlewareHandler } from "hono";
 import type { z } from "zod";
 import type { ProblemSlug } from "../../common/http/problem.ts";
 import type { RouteScope } from "../../settings/principal.ts";
-import type { BackgroundDeps } from "../admin/routes/background.ts";
-import type { EventsDeps } from "../admin/routes/events.ts";
-import type { KeyAdminDeps } from "../admin/routes/keys.ts";
-import type { MetricsDeps } from "../admin/routes/metrics.ts";
-import type { RegionsDeps } from "../admin/routes/regions.ts";
-import type { ShardAdminDeps } from "../admin/routes/shards.ts";
-import type { SlowLogDeps } from "../admin/routes/slow-log.ts";
-import type { StandbysDeps } from "../admin/routes/standbys.ts";
-import type { StatusDeps } from "../admin/routes/status.ts";
-import type { TopologyDeps } from "../admin/routes/topology.ts";
-import type { TransferDeps } from "../admin/routes/transfer.ts";
-import type { AccessDeps } from "../audit/audit.ts";
-import type { KvDeps, RequestNote, WaitUntil } from "../v1/kv/kv-context.ts";
+import type { EdgeEnv } from "./context.ts";
 import type { HeaderName } from "./route-headers.ts";
 
-export type EdgeDeps = KvDeps &
-  StatusDeps &
-  TopologyDeps &
-  EventsDeps &
-  ShardAdminDeps &
-  KeyAdminDeps &
-  TransferDeps &
-  BackgroundDeps &
-  AccessDeps &
-  MetricsDeps &
-  SlowLogDeps &
-  StandbysDeps &
-  RegionsDeps;
 export type Method = "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
 
 /**
@@ -39,45 +16,69 @@ export type Method = "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
  */
 export type Content = "bytes" | "events" | "lines" | "metrics";
 
-export interface RouteReply {
+export type EdgeContext = Context<EdgeEnv>;
+
+export interface RouteResponse {
   readonly description: string;
-  /** A schema for JSON, or another kind of content. Absent: the reply has no body. */
+  /** A schema for JSON, or another kind of content. Absent: the response has no body. */
   readonly body?: z.ZodType | Content;
   readonly headers?: readonly HeaderName[];
 }
 
-export interface RouteOperation {
-  handle(deps: EdgeDeps, request: Request, waitUntil: WaitUntil, note: RequestNote): Response | Promise<Response>;
+/** The request body. JSON is validated before the handler runs. The handler reads other content itself. */
+export interface RouteBody<Json> {
+  readonly schema: z.ZodType<Json> | Content;
+  /** Whether the body may be empty. An empty JSON body counts as `{}`. */
+  readonly isOptional?: boolean;
+  /** The largest JSON body. Default: 64 KiB. */
+  readonly bytesMax?: number;
+  /** Runs before JSON that fails validation is refused. */
+  onInvalid?(c: EdgeContext, json: unknown): Promise<unknown>;
+}
+
+export interface Route<Query = unknown, Json = unknown> {
+  readonly method: Exclude<Method, "HEAD">;
+  /** An OpenAPI path template. A final `{key}` or `{name}` matches the rest of the path, including slashes. */
+  readonly path: string;
+  /** The operation's name in OpenAPI, metrics and traces. */
   readonly id: string;
   readonly summary: string;
-  /** The scope that the token needs. The handler checks access to single keys. */
+  /** Lets a GET route answer HEAD too, as an operation with these fields. Absent: HEAD gets 405. */
+  readonly head?: Pick<Route, "id" | "summary" | "responses"> & Pick<Partial<Route>, "headers">;
+  /** The scope that the token needs. `c.var.deps.client` checks access to individual keys. */
   readonly scope: RouteScope;
+  /** Whether a signed URL may replace the token. */
+  readonly acceptsSignedUrl?: boolean;
   /**
    * Returns the action under which the audit log records a request that lacks the scope. Undefined: it is not recorded.
    * Default: `id` for paths below /admin/.
    */
   readonly auditAction?: (request: Request) => string | undefined;
-  readonly query?: z.ZodObject;
-  readonly headers: readonly HeaderName[];
-  readonly body?: { readonly schema: z.ZodType | Content; readonly isOptional?: boolean };
-  readonly replies: Readonly<Record<number, RouteReply>>;
-  /** Problems of this route, without those that every route can have. */
-  readonly problems: readonly ProblemSlug[];
+  /** The request headers that the route reads. */
+  readonly headers?: readonly HeaderName[];
+  /** The query parameters, as `c.req.valid("query")` returns them. Absent: any parameter is refused. */
+  readonly query?: z.ZodType<Query> & Pick<z.ZodObject, "shape">;
+  /** The body. `c.req.valid("json")` returns it if it is JSON. */
+  readonly body?: RouteBody<Json>;
+  readonly responses: Readonly<Record<number, RouteResponse>>;
+  /** The route's problems, apart from those that follow from its path, headers, query and body. */
+  readonly problems?: readonly ProblemSlug[];
+  /** Runs after the scope check, so it also sees a refusal by the token's rate limit. */
+  readonly middleware?: readonly MiddlewareHandler<EdgeEnv>[];
+  handler(c: Context<EdgeEnv, string, { out: { query: Query; json: Json } }>): Response | Promise<Response>;
 }
 
-export interface Route {
-  /**
-   * The path of the route. It ends in a slash if a key or a name follows. A segment `:shard` or `:replica` stands for a
-   * number.
-   */
-  readonly path: string;
-  /** What follows the path. Absent: nothing. */
-  readonly parameter?: "key" | "name";
-  readonly methods: Readonly<Partial<Record<Method, RouteOperation>>>;
+/** Declares a route, and infers the types of `c.req.valid()` from its schemas. */
+export function route<Query, Json>(declaration: Route<Query, Json>): Route {
+  return declaration;
 }
 
-/** Returns the path in the notation of OpenAPI: {shard} for `:shard`. */
-export function templateOf({ path, parameter }: Route): string {
-  const template = path.replaceAll(/:(\w+)/g, "{$1}");
-  return parameter === undefined ? template : `${template}{${parameter}}`;
+/** A route for one method. A GET route with `head` has two operations. */
+export type Operation = Omit<Route, "method"> & { readonly method: Method };
+
+export function operationsOf(declared: Route): readonly Operation[] {
+  return declared.head === undefined ? [declared] : [declared, { ...declared, ...declared.head, method: "HEAD" }];
 }
+
+/** Matches the end of a path template that stands for a key, or for the name of a lock or a rate limit. */
+export const KEY_PARAMETER = /\{(key|name)\}$/;

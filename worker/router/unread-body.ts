@@ -29,19 +29,12 @@ export const LARGE_BUFFERS_MAX = 16;
 const largeBuffers = new Map<symbol, number>();
 
 /**
- * Returns the reply as soon as the client can receive it. If a handler has read the body to its end, the body is locked
- * and the reply leaves at once. If the handler stopped early, the rest is read and discarded here.
+ * Resolves as soon as the client can receive a response. If a handler has read the body to its end, the body is locked
+ * and this resolves at once. Otherwise, the rest of the body is read and discarded.
  */
-export function replyAfterBody(
-  timers: Timers,
-  request: Request,
-  reply: Response | Promise<Response>,
-): Response | Promise<Response> {
+export async function discardUnreadBody(timers: Timers, request: Request): Promise<void> {
   const { body } = request;
-  if (body === null) return reply;
-  if (reply instanceof Promise) return reply.then((made) => replyAfterBody(timers, request, made));
-  if (body.locked || isWithheld(request)) return reply;
-  return discard(timers, body).then(() => reply);
+  if (body !== null && !body.locked && !isWithheld(request)) await discard(timers, body);
 }
 
 /**

@@ -32,7 +32,7 @@ const SECOND_MS = 1_000;
  */
 const UNTIMED: ReadonlySet<string> = new Set(["watchCluster", "metrics", "status"]);
 const ROLES: ReadonlySet<string> = new Set<ReplicaRole>(["leader", "follower", "candidate", "learner"]);
-/** The name under which the metrics count requests that the gate refused, in place of an operation. */
+/** The name under which the metrics count requests that were denied access, in place of an operation. */
 const DENIED = "denied";
 
 const SHARD_MEMBER = "shard=";
@@ -123,37 +123,24 @@ export class EdgeTelemetry {
    * Answers the request through `handle`, and observes it. `handle` writes into `note` what it knows about the answer.
    * `trace` is undefined if the request is not recorded.
    */
-  observe(
+  async observe(
     operation: string,
     request: Request,
-    handle: (note: RequestNote, trace: ActiveTrace | undefined) => Response | Promise<Response>,
-  ): Response | Promise<Response> {
+    handle: (note: RequestNote, trace: ActiveTrace | undefined) => Promise<Response>,
+  ): Promise<Response> {
     const startedMs = this.#deps.now();
     this.metrics.noteStart(startedMs);
     const trace = this.#deps.config.traceSample === undefined ? undefined : this.#traceOf(request);
     const seen: Observed = { operation, request, startedMs, trace, note: {} };
-    const failed = (error: unknown): never => {
-      this.#note(seen, FAILED_STATUS, null);
-      throw error;
-    };
-    let reply: Response | Promise<Response>;
-    try {
-      reply = handle(seen.note, trace);
-    } catch (error) {
-      return failed(error);
-    }
-    if (!(reply instanceof Promise)) return this.#answered(seen, reply);
-    return reply.then((response) => this.#answered(seen, response), failed);
+    // Hono has already turned an error of the handler into a response.
+    const response = await handle(seen.note, trace);
+    const ms = this.#note(seen, response.status, response);
+    return this.#deps.config.hasServerTiming ? timed(response, ms, trace, seen.note) : response;
   }
 
-  now(): number {
-    return this.#deps.now();
-  }
-
-  /** Counts a request that the gate refused. */
-  denied(reply: Response, startedMs: number): Response {
-    this.metrics.noteRequest(DENIED, "", "", reply.status, 0);
-    return this.unobserved(reply, startedMs);
+  /** Counts a request that the access checks refused. */
+  denied(status: number): void {
+    this.metrics.noteRequest(DENIED, "", "", status, 0);
   }
 
   /** Adds `Server-Timing` to a reply that belongs to no operation. */
@@ -169,13 +156,7 @@ export class EdgeTelemetry {
     return set.families;
   }
 
-  #answered(seen: Observed, response: Response): Response {
-    const { note, trace } = seen;
-    const ms = this.#note(seen, response.status, response);
-    return this.#deps.config.hasServerTiming ? timed(response, ms, trace, note) : response;
-  }
-
-  #note(seen: Observed, status: number, response: Response | null): number {
+  #note(seen: Observed, status: number, response: Response): number {
     const { operation, note, startedMs, trace } = seen;
     const nowMs = this.#deps.now();
     // The clock may have been set back.
@@ -303,8 +284,8 @@ function roleOf({ role }: RequestNote, status: number): string {
   return ROLES.has(role) ? role : "";
 }
 
-function shardOf(response: Response | null): number | null {
-  const served = response?.headers.get(SERVED_BY) ?? "";
+function shardOf(response: Response): number | null {
+  const served = response.headers.get(SERVED_BY) ?? "";
   const start = served.indexOf(SHARD_MEMBER);
   const shard = start === -1 ? Number.NaN : Number.parseInt(served.slice(start + SHARD_MEMBER.length), 10);
   return Number.isSafeInteger(shard) ? shard : null;

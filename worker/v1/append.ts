@@ -2,37 +2,49 @@
 
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
-import { problemReply } from "../router/replies.ts";
+import { orThrow } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { parseContentType } from "./kv/kv-write.ts";
 import { change } from "./kv/write-reply.ts";
 import { readBytes } from "./schemas/request-body.ts";
 
-export const APPEND_PATH = "/v1/append/";
-
-export async function handleAppend(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = readTarget(request, APPEND_PATH);
-  if (!target.ok) return problemReply(target.problem);
-  const conditions = readConditions(request.headers);
-  if (!conditions.ok) return problemReply(conditions.problem);
-  const lifetime = readLifetime(request.headers);
-  if (!lifetime.ok) return problemReply(lifetime.problem);
-  const contentType = parseContentType(request.headers);
-  if (!contentType.ok) return problemReply(contentType.problem);
-  const value = await readBytes(deps, request, VALUE_BYTES_MAX, "value-too-large");
-  if (!value.ok) return problemReply(value.problem);
-  const mutation = {
-    kind: "append",
-    ...target.value,
-    ...conditions.value,
-    ...lifetime.value,
-    value: value.value,
-    contentType: contentType.value,
-  } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind !== "stored") return undefined;
-    const status = outcome.created ? 201 : 204;
-    return new Response(null, { status, headers: { ...headers, ETag: entityTag(outcome.version) } });
-  });
-}
+export const appendRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/append/{key}",
+    id: "appendValue",
+    summary: "Appends bytes to a value. The result may have up to 1 MiB.",
+    scope: "write",
+    headers: [...WRITE, ...CONDITIONS, ...LIFETIME],
+    body: { schema: "bytes" },
+    responses: {
+      201: { description: "The key did not exist and was created.", headers: PROVENANCE },
+      204: { description: "The bytes were appended.", headers: PROVENANCE },
+    },
+    problems: WRITE_PROBLEMS,
+    async handler(c) {
+      const { deps } = c.var;
+      const target = orThrow(readTarget(c.req.raw));
+      const conditions = orThrow(readConditions(c.req.raw.headers));
+      const lifetime = orThrow(readLifetime(c.req.raw.headers));
+      const contentType = orThrow(parseContentType(c.req.raw.headers));
+      const value = orThrow(await readBytes(deps, c.req.raw, VALUE_BYTES_MAX, "value-too-large"));
+      const mutation = {
+        kind: "append",
+        ...target,
+        ...conditions,
+        ...lifetime,
+        value,
+        contentType,
+      } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind !== "stored") return undefined;
+        const status = outcome.created ? 201 : 204;
+        return new Response(null, { status, headers: { ...headers, ETag: entityTag(outcome.version) } });
+      });
+    },
+  }),
+];

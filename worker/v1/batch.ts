@@ -3,54 +3,75 @@
 
 import type { Problem } from "../../common/http/problem.ts";
 import type { BatchItem } from "../../durable/wire/protocol.ts";
-import { jsonListReply, problemReply, refusalReply } from "../router/replies.ts";
+import { jsonListReply, orThrow, refusalReply } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { MANY } from "../router/route-headers.ts";
+import { SHARD_PROBLEMS } from "../router/route-problems.ts";
 import type { BatchOperation, FinalRefusal } from "../shards/operations.ts";
 import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { endingFillsIn, endingRefusedFills } from "./kv/refused-fill.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { batchOperationOf } from "./schemas/mutations.ts";
-import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfItem, resultOfProblem } from "./schemas/results.ts";
-import { noQuerySchema } from "./schemas/schema-parts.ts";
-import { type ApiResult, batchSchema } from "./schemas/schemas.ts";
+import { type ApiResult, batchReplySchema, batchSchema } from "./schemas/schemas.ts";
 
-export async function handleBatch(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const many = readMany(deps, request.headers);
-  if (!many.ok) return problemReply(many.problem);
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(deps, request, batchSchema, JSON_BODY_BYTES_MAX);
-  const { namespace, wanted } = many.value;
-  if (!body.ok) {
-    await endingFillsIn(deps.client, namespace, body.given, waitUntil);
-    return problemReply(body.problem);
-  }
-  const read = await Promise.all(body.value.operations.map((operation) => batchOperationOf(namespace, operation)));
-  const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
-  const batch = deps.client.batch(operations, wanted);
-  waitUntil(batch);
-  const { items, from, level } = await batch;
-  const foreign = items.find(isForeign);
-  if (foreign !== undefined && from.length === 0) {
-    await endingFillsIn(deps.client, namespace, body.value, waitUntil);
-    return refusalReply(foreign);
-  }
-  extendAccessed(deps, operations, items, waitUntil);
-  let at = 0;
-  const list = read.map((one) => {
-    const item = one.ok ? items[at++] : one.problem;
-    if (item === undefined) throw new Error("halo: one item for each operation");
-    return item;
-  });
-  // Only writes have leases, and the results of reads are encoded later.
-  const statuses = list.map((item) => ({
-    status: "kind" in item && item.kind === "entry" ? 200 : resultOf(item).status,
-  }));
-  await endingRefusedFills(deps.client, namespace, body.value.operations, statuses, waitUntil);
-  const hasWritten = operations.some(({ kind }) => kind !== "get");
-  const headers = manyHeaders(deps, many.value, from, level, hasWritten);
-  return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);
-}
+export const batchRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/batch",
+    id: "batch",
+    summary: "Runs up to 1,000 independent operations.",
+    scope: ["read", "write"],
+    headers: MANY,
+    body: {
+      schema: batchSchema,
+      bytesMax: JSON_BODY_BYTES_MAX,
+      onInvalid(c, json) {
+        const { deps, waitUntil } = c.var;
+        return endingFillsIn(deps.client, orThrow(readMany(deps, c.req.raw.headers)).namespace, json, waitUntil);
+      },
+    },
+    responses: {
+      200: {
+        description: "The body contains one result for each operation, in request order.",
+        body: batchReplySchema,
+      },
+    },
+    problems: SHARD_PROBLEMS,
+    async handler(c) {
+      const { deps, waitUntil } = c.var;
+      const many = orThrow(readMany(deps, c.req.raw.headers));
+      const body = c.req.valid("json");
+      const { namespace, wanted } = many;
+      const read = await Promise.all(body.operations.map((operation) => batchOperationOf(namespace, operation)));
+      const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
+      const batch = deps.client.batch(operations, wanted);
+      waitUntil(batch);
+      const { items, from, level } = await batch;
+      const foreign = items.find(isForeign);
+      if (foreign !== undefined && from.length === 0) {
+        await endingFillsIn(deps.client, namespace, body, waitUntil);
+        return refusalReply(foreign);
+      }
+      extendAccessed(deps, operations, items, waitUntil);
+      let at = 0;
+      const list = read.map((one) => {
+        const item = one.ok ? items[at++] : one.problem;
+        if (item === undefined) throw new Error("halo: one item for each operation");
+        return item;
+      });
+      // Only writes have leases, and the results of reads are encoded later.
+      const statuses = list.map((item) => ({
+        status: "kind" in item && item.kind === "entry" ? 200 : resultOf(item).status,
+      }));
+      await endingRefusedFills(deps.client, namespace, body.operations, statuses, waitUntil);
+      const hasWritten = operations.some(({ kind }) => kind !== "get");
+      const headers = manyHeaders(deps, many, from, level, hasWritten);
+      return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);
+    },
+  }),
+];
 
 function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
   return "slug" in item ? resultOfProblem(item) : resultOfItem(item);

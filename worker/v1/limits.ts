@@ -1,31 +1,46 @@
 // POST /v1/limits/{name}: takes a cost out of a budget, or says when the budget will suffice, in one round trip.
 
-import { jsonReply, problemReply } from "../router/replies.ts";
+import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { change } from "./kv/write-reply.ts";
 import { mutationProblem } from "./schemas/mutations.ts";
-import { readJson, SMALL_BODY_BYTES_MAX } from "./schemas/request-body.ts";
-import { limitSchema } from "./schemas/schemas.ts";
+import { limitReplySchema, limitSchema } from "./schemas/schemas.ts";
 
-export const LIMITS_PATH = "/v1/limits/";
-
-export async function handleLimit(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = readSystemTarget(request, LIMITS_PATH, "limit");
-  if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(deps, request, limitSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { limit, windowMs, cost = 1, algorithm = "sliding_window" } = body.value;
-  const mutation = { kind: "limit", ...target.value, limit, windowMs, cost, algorithm } as const;
-  const refused = mutationProblem(mutation);
-  if (refused !== undefined) return problemReply(refused);
-  return change(deps, request, waitUntil, mutation, ({ outcome, clockMs }, headers) => {
-    if (outcome.kind !== "limited") return undefined;
-    const { isAllowed, remaining, resetMs } = outcome;
-    // Says when to try again. A cost above the whole limit never fits, so it gets no Retry-After.
-    if (!isAllowed && cost <= limit) {
-      headers["Retry-After"] = String(Math.max(1, Math.ceil((resetMs - clockMs) / 1_000)));
-    }
-    return jsonReply({ allowed: isAllowed, remaining, resetMs }, headers);
-  });
-}
+export const limitRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/limits/{name}",
+    id: "takeFromLimit",
+    summary: "Checks a rate limit, and consumes the cost if it is allowed.",
+    scope: "write",
+    headers: WRITE,
+    body: { schema: limitSchema },
+    responses: {
+      200: {
+        description: "The body says whether the request is within the limit.",
+        body: limitReplySchema,
+        headers: [...PROVENANCE, "Retry-After"],
+      },
+    },
+    problems: WRITE_PROBLEMS,
+    handler(c) {
+      const target = orThrow(readSystemTarget(c.req.raw, "limit"));
+      const { limit, windowMs, cost = 1, algorithm = "sliding_window" } = c.req.valid("json");
+      const mutation = { kind: "limit", ...target, limit, windowMs, cost, algorithm } as const;
+      const refused = mutationProblem(mutation);
+      if (refused !== undefined) return problemReply(refused);
+      return change(c, mutation, ({ outcome, clockMs }, headers) => {
+        if (outcome.kind !== "limited") return undefined;
+        const { isAllowed, remaining, resetMs } = outcome;
+        // Says when to try again. A cost above the whole limit never fits, so it gets no Retry-After.
+        if (!isAllowed && cost <= limit) {
+          headers["Retry-After"] = String(Math.max(1, Math.ceil((resetMs - clockMs) / 1_000)));
+        }
+        return jsonReply({ allowed: isAllowed, remaining, resetMs }, headers);
+      });
+    },
+  }),
+];

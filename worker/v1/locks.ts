@@ -3,15 +3,13 @@
 
 import { type Parsed, parsed, problem, refused } from "../../common/http/problem.ts";
 import type { Conditions } from "../../common/keys/conditions.ts";
-import type { KeyTarget } from "../http/key-target.ts";
-import { jsonReply, problemReply, refusalReply } from "../router/replies.ts";
+import { jsonReply, orThrow, problemReply, refusalReply } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { NAMESPACE, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { SHARD_PROBLEMS, WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { change } from "./kv/write-reply.ts";
-import { readJson, SMALL_BODY_BYTES_MAX } from "./schemas/request-body.ts";
-import { lockRenewalSchema, lockSchema } from "./schemas/schemas.ts";
-
-export const LOCKS_PATH = "/v1/locks/";
+import { lockRenewalSchema, lockReplySchema, lockSchema } from "./schemas/schemas.ts";
 
 /**
  * The seconds after which a caller may try again. Most holders release a lock before its time is over, so this is
@@ -21,70 +19,100 @@ const HELD_RETRY_AFTER_SECONDS = "1";
 const TOKEN = /^[1-9][0-9]{0,15}$/;
 const NOTHING = new Uint8Array(0);
 
-export async function handleLockAcquire(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = lockTarget(request);
-  if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(deps, request, lockSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const mutation = {
-    kind: "put",
-    ...target.value,
-    value: NOTHING,
-    contentType: "",
-    ttlMs: body.value.ttlMs,
-    ifNoneMatch: "any",
-  } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind === "stored") {
-      return jsonReply({ token: outcome.version, expiresMs: outcome.expiresMs }, headers, 201);
-    }
-    if (outcome.kind !== "precondition_failed") return undefined;
-    const held = problem("lock-held", "the lock has a holder whose time is not over");
-    return problemReply(held, { ...headers, "Retry-After": HELD_RETRY_AFTER_SECONDS });
-  });
-}
-
-export async function handleLockRenew(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = lockTarget(request);
-  if (!target.ok) return problemReply(target.problem);
-  const body = await readJson(deps, request, lockRenewalSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { token, ttlMs } = body.value;
-  const mutation = { kind: "touch", ...target.value, ...holding(token), ttlMs } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind === "touched") return jsonReply({ token, expiresMs: outcome.expiresMs }, headers);
-    return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
-  });
-}
-
-export async function handleLockRelease(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = lockTarget(request);
-  if (!target.ok) return problemReply(target.problem);
-  const token = parseToken(request.headers.get("Halo-Lock-Token"));
-  if (!token.ok) return problemReply(token.problem);
-  const mutation = { kind: "delete", ...target.value, ...holding(token.value) } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind === "deleted") return new Response(null, { status: 204, headers });
-    return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
-  });
-}
-
-export async function handleLockRead(deps: KvDeps, request: Request): Promise<Response> {
-  const target = lockTarget(request);
-  if (!target.ok) return problemReply(target.problem);
-  const { items } = await deps.client.batch([{ kind: "get", ...target.value }], { level: "strong" });
-  const [item] = items;
-  if (item === undefined || ("kind" in item && item.kind !== "entry")) throw new Error("halo: a get has an entry");
-  if ("status" in item) return refusalReply(item);
-  if (item.entry === undefined) return problemReply(problem("not-found", "the lock is free"));
-  return jsonReply({ token: item.entry.version, expiresMs: item.entry.expiresMs }, {});
-}
+export const lockRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/locks/{name}",
+    id: "acquireLock",
+    summary: "Acquires a lock. Each holder gets a higher fencing token than the previous one.",
+    scope: "write",
+    headers: WRITE,
+    body: { schema: lockSchema },
+    responses: { 201: { description: "The lock was acquired.", body: lockReplySchema, headers: PROVENANCE } },
+    problems: [...WRITE_PROBLEMS, "lock-held"],
+    handler(c) {
+      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const body = c.req.valid("json");
+      const mutation = {
+        kind: "put",
+        ...target,
+        value: NOTHING,
+        contentType: "",
+        ttlMs: body.ttlMs,
+        ifNoneMatch: "any",
+      } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind === "stored") {
+          return jsonReply({ token: outcome.version, expiresMs: outcome.expiresMs }, headers, 201);
+        }
+        if (outcome.kind !== "precondition_failed") return undefined;
+        const held = problem("lock-held", "the lock has a holder whose time is not over");
+        return problemReply(held, { ...headers, "Retry-After": HELD_RETRY_AFTER_SECONDS });
+      });
+    },
+  }),
+  route({
+    method: "PUT",
+    path: "/v1/locks/{name}",
+    id: "renewLock",
+    summary: "Extends the lease of a held lock.",
+    scope: "write",
+    headers: WRITE,
+    body: { schema: lockRenewalSchema },
+    responses: { 200: { description: "The lease was extended.", body: lockReplySchema, headers: PROVENANCE } },
+    problems: [...WRITE_PROBLEMS, "lock-lost"],
+    handler(c) {
+      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const { token, ttlMs } = c.req.valid("json");
+      const mutation = { kind: "touch", ...target, ...holding(token), ttlMs } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind === "touched") return jsonReply({ token, expiresMs: outcome.expiresMs }, headers);
+        return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
+      });
+    },
+  }),
+  route({
+    method: "DELETE",
+    path: "/v1/locks/{name}",
+    id: "releaseLock",
+    summary: "Releases a lock.",
+    scope: "write",
+    headers: [...WRITE, "Halo-Lock-Token"],
+    responses: { 204: { description: "The lock was released.", headers: PROVENANCE } },
+    problems: [...WRITE_PROBLEMS, "malformed-condition", "lock-lost"],
+    handler(c) {
+      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const token = orThrow(parseToken(c.req.raw.headers.get("Halo-Lock-Token")));
+      const mutation = { kind: "delete", ...target, ...holding(token) } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind === "deleted") return new Response(null, { status: 204, headers });
+        return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
+      });
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/v1/locks/{name}",
+    id: "readLock",
+    summary: "Returns the fencing token and the expiry of a held lock.",
+    scope: "read",
+    headers: NAMESPACE,
+    responses: { 200: { description: "The lock is held.", body: lockReplySchema } },
+    problems: [...SHARD_PROBLEMS, "not-found"],
+    async handler(c) {
+      const { deps } = c.var;
+      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const { items } = await deps.client.batch([{ kind: "get", ...target }], { level: "strong" });
+      const [item] = items;
+      if (item === undefined || ("kind" in item && item.kind !== "entry")) throw new Error("halo: a get has an entry");
+      if ("status" in item) return refusalReply(item);
+      if (item.entry === undefined) return problemReply(problem("not-found", "the lock is free"));
+      return jsonReply({ token: item.entry.version, expiresMs: item.entry.expiresMs }, {});
+    },
+  }),
+];
 
 const LOST = problem("lock-lost", "the lock is not held under this token any more; nothing was changed");
-
-function lockTarget(request: Request): Parsed<KeyTarget> {
-  return readSystemTarget(request, LOCKS_PATH, "lock");
-}
 
 function holding(token: number): Conditions {
   return { ifMatch: [token] };

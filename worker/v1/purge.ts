@@ -1,6 +1,7 @@
 // POST /v1/purge: removes everything in the given scopes, on all shards. The reply is 200 only if every shard has
 // confirmed. Otherwise it lists those that have, and the client can safely repeat the purge.
 
+import type { z } from "zod";
 import { problem } from "../../common/http/problem.ts";
 import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
 import { tagsOf } from "../../common/http/tags.ts";
@@ -14,19 +15,21 @@ import { targetIn } from "../http/key-target.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import {
   jsonReply,
+  orThrow,
   problemOfRefusal,
   problemReply,
   refusalReply,
   TABLE_RETRY_AFTER_SECONDS,
 } from "../router/replies.ts";
+import { type EdgeContext, route } from "../router/route.ts";
+import { NAMESPACE } from "../router/route-headers.ts";
 import type { Forbidden, ShardPurge } from "../shards/operations.ts";
 import { requestIdOf } from "./kv/idempotency.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
+import type { KvDeps } from "./kv/kv-context.ts";
 import { problemOfOutcome } from "./kv/outcomes.ts";
-import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfItem } from "./schemas/results.ts";
-import { noQuerySchema } from "./schemas/schema-parts.ts";
-import { purgeSchema } from "./schemas/schemas.ts";
+import { purgeReplySchema, purgeSchema } from "./schemas/schemas.ts";
 
 interface ShardReport {
   readonly shard: number;
@@ -47,44 +50,52 @@ function isWhole({ shards, failedKeys }: Purged): boolean {
 /** The most scopes of one purge that the audit log keeps. */
 const AUDITED_SCOPES_MAX = 10;
 
-export async function handlePurge(
-  deps: KvDeps & AccessDeps,
-  request: Request,
-  waitUntil: WaitUntil,
-): Promise<Response> {
-  const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
-  if (!namespace.ok) return problemReply(namespace.problem);
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(deps, request, purgeSchema, JSON_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body.value;
+export const purgeRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/purge",
+    id: "purge",
+    summary: "Deletes values by key, tag, prefix or namespace. With `soft`, marks them as stale instead.",
+    scope: "purge",
+    auditAction: () => "purge",
+    headers: [...NAMESPACE, "Idempotency-Key"],
+    body: { schema: purgeSchema, bytesMax: JSON_BODY_BYTES_MAX },
+    responses: { 200: { description: "Every shard has applied the purge.", body: purgeReplySchema } },
+    problems: ["purge-incomplete", "table-full"],
+    handler: (c) => handlePurge(c, c.req.valid("json")),
+  }),
+];
+
+export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): Promise<Response> {
+  const { deps, waitUntil } = c.var;
+  const { headers } = c.req.raw;
+  const namespace = orThrow(parseNamespace(headers.get("Halo-Namespace")));
+  const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body;
   const long = prefixes.find((prefix) => byteLength(prefix) > KEY_BYTES_MAX);
   if (long !== undefined) {
     return problemReply(problem("malformed-body", `prefixes: expected at most ${KEY_BYTES_MAX} bytes in each`));
   }
-  const of = { namespace: namespace.value };
+  const of = { namespace };
   const scopes: PurgeScope[] = [
     ...(tagsOf(tags) ?? []).map((tag) => ({ kind: "tag" as const, ...of, tag })),
     ...prefixes.map((prefix) => ({ kind: "prefix" as const, ...of, prefix })),
     ...(all === true ? [{ kind: "prefix" as const, ...of, prefix: "" }] : []),
     ...(locksAndLimits === true ? [{ kind: "locks" as const, ...of }] : []),
   ];
-  const refused = refusalOf(deps, namespace.value, keys, scopes);
-  const record = (outcome: string) => audited(deps, namespace.value, keys.length, scopes, soft === true, outcome);
+  const refused = refusalOf(deps, namespace, keys, scopes);
+  const record = (outcome: string) => audited(deps, namespace, keys.length, scopes, soft === true, outcome);
   if (refused !== undefined) {
     await record(FORBIDDEN);
     return refusalReply(refused);
   }
-  const id = await requestIdOf(request.headers, [deps.principal.id, namespace.value, body.value]);
-  if (!id.ok) return problemReply(id.problem);
-  const purge = purgeAll(deps, id.value, namespace.value, keys, scopes, soft === true);
+  const id = orThrow(await requestIdOf(headers, [deps.principal.id, namespace, body]));
+  const purge = purgeAll(deps, id, namespace, keys, scopes, soft === true);
   // The reply does not wait for the audit log, because purges are part of serving data.
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));
   const purged = await purge;
   // Race: followers and copies at other edges answer the proxy until its bound has passed.
-  if (namespace.value === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
+  if (namespace === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
     await new Promise<void>((resolve) => deps.timers.after(PROXY_PURGE_WAIT_MS, resolve));
   const { shards, failedKeys } = purged;
   if (isWhole(purged)) return jsonReply({ shards }, {});

@@ -1,23 +1,32 @@
 // POST /v1/touch/{key}: changes the lifetime of a value.
 
 import { entityTag } from "../../common/http/entity-tag.ts";
-import { problemReply } from "../router/replies.ts";
+import { orThrow } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { change } from "./kv/write-reply.ts";
 
-export const TOUCH_PATH = "/v1/touch/";
-
-export async function handleTouch(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = readTarget(request, TOUCH_PATH);
-  if (!target.ok) return problemReply(target.problem);
-  const conditions = readConditions(request.headers);
-  if (!conditions.ok) return problemReply(conditions.problem);
-  const lifetime = readLifetime(request.headers);
-  if (!lifetime.ok) return problemReply(lifetime.problem);
-  const mutation = { kind: "touch", ...target.value, ...conditions.value, ...lifetime.value } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind !== "touched") return undefined;
-    return new Response(null, { status: 204, headers: { ...headers, ETag: entityTag(outcome.version) } });
-  });
-}
+export const touchRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/touch/{key}",
+    id: "touchValue",
+    summary: "Sets a new lifetime for a value. Without lifetime headers, the value never expires.",
+    scope: "write",
+    headers: [...WRITE, ...CONDITIONS, ...LIFETIME],
+    responses: { 204: { description: "The lifetime was updated.", headers: PROVENANCE } },
+    problems: [...WRITE_PROBLEMS, "not-found"],
+    handler(c) {
+      const target = orThrow(readTarget(c.req.raw));
+      const conditions = orThrow(readConditions(c.req.raw.headers));
+      const lifetime = orThrow(readLifetime(c.req.raw.headers));
+      const mutation = { kind: "touch", ...target, ...conditions, ...lifetime } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind !== "touched") return undefined;
+        return new Response(null, { status: 204, headers: { ...headers, ETag: entityTag(outcome.version) } });
+      });
+    },
+  }),
+];

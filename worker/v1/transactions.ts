@@ -8,49 +8,79 @@ import {
   TRANSACTION_OPERATIONS_MAX,
   TRANSACTION_VALUE_BYTES_MAX,
 } from "../../common/keys/limits.ts";
-import type { TransactionMutation, TransactionOperation } from "../../durable/wire/commands.ts";
-import { keysOf, mutationBytes, operationsOf, placeOf } from "../../durable/wire/commands.ts";
+import {
+  keysOf,
+  mutationBytes,
+  operationsOf,
+  placeOf,
+  type TransactionMutation,
+  type TransactionOperation,
+} from "../../durable/wire/commands.ts";
 import { parseNamespace } from "../http/namespace.ts";
-import { jsonListReply, problemReply } from "../router/replies.ts";
-import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
+import { jsonListReply, orThrow, problemReply } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { problemOfOutcome } from "./kv/outcomes.ts";
 import { change } from "./kv/write-reply.ts";
 import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
-import { JSON_BODY_BYTES_MAX, readJson, readQuery } from "./schemas/request-body.ts";
+import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfOutcome } from "./schemas/results.ts";
-import { noQuerySchema } from "./schemas/schema-parts.ts";
-import { transactionSchema } from "./schemas/schemas.ts";
+import { transactionReplySchema, transactionSchema } from "./schemas/schemas.ts";
 
-export async function handleTransaction(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
-  if (!namespace.ok) return problemReply(namespace.problem);
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  // JSON may need six characters for each byte of a value.
-  const body = await readJson(deps, request, transactionSchema, JSON_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { compare = [], then: onSuccess = [], else: onFailure = [] } = body.value;
-  const mutation = transactionOf(
-    all("compare", compare, (one) => comparisonOf(namespace.value, one)),
-    all("then", onSuccess, (one) => operationOf(namespace.value, one)),
-    all("else", onFailure, (one) => operationOf(namespace.value, one)),
-  );
-  if (!mutation.ok) return problemReply(mutation.problem);
-  return change(deps, request, waitUntil, mutation.value, ({ outcome }, headers) => {
-    if (outcome.kind === "transaction") {
-      const { succeeded, results } = outcome;
-      return jsonListReply(
-        deps.memory,
-        { name: "results", list: [...results], jsonOf: resultOfOutcome },
-        { succeeded },
-        headers,
+export const transactionRoutes = [
+  route({
+    method: "POST",
+    path: "/v1/transactions",
+    id: "transaction",
+    summary: "Evaluates comparisons, then applies one of two lists of operations atomically.",
+    scope: ["read", "write"],
+    headers: WRITE,
+    // JSON may need six characters for each byte of a value.
+    body: { schema: transactionSchema, bytesMax: JSON_BODY_BYTES_MAX },
+    responses: {
+      200: {
+        description: "The transaction was committed. `succeeded` says which list was applied.",
+        body: transactionReplySchema,
+        headers: PROVENANCE,
+      },
+    },
+    problems: [
+      ...WRITE_PROBLEMS,
+      "malformed-condition",
+      "value-too-large",
+      "duplicate-key",
+      "too-many-operations",
+      "too-many-shards",
+      "transaction-failed",
+    ],
+    handler(c) {
+      const { deps } = c.var;
+      const namespace = orThrow(parseNamespace(c.req.raw.headers.get("Halo-Namespace")));
+      const { compare = [], then: onSuccess = [], else: onFailure = [] } = c.req.valid("json");
+      const mutation = transactionOf(
+        all("compare", compare, (one) => comparisonOf(namespace, one)),
+        all("then", onSuccess, (one) => operationOf(namespace, one)),
+        all("else", onFailure, (one) => operationOf(namespace, one)),
       );
-    }
-    const found = outcome.kind === "transaction_failed" ? problemOfOutcome(outcome) : undefined;
-    if (outcome.kind !== "transaction_failed" || found === undefined) return undefined;
-    return problemReply(found.problem, headers, { at: outcome.at, result: resultOfOutcome(outcome.outcome) });
-  });
-}
+      if (!mutation.ok) return problemReply(mutation.problem);
+      return change(c, mutation.value, ({ outcome }, headers) => {
+        if (outcome.kind === "transaction") {
+          const { succeeded, results } = outcome;
+          return jsonListReply(
+            deps.memory,
+            { name: "results", list: [...results], jsonOf: resultOfOutcome },
+            { succeeded },
+            headers,
+          );
+        }
+        const found = outcome.kind === "transaction_failed" ? problemOfOutcome(outcome) : undefined;
+        if (outcome.kind !== "transaction_failed" || found === undefined) return undefined;
+        return problemReply(found.problem, headers, { at: outcome.at, result: resultOfOutcome(outcome.outcome) });
+      });
+    },
+  }),
+];
 
 function transactionOf(
   compare: Parsed<TransactionMutation["compare"]>,

@@ -5,16 +5,13 @@ import { TTL_SECONDS_MAX } from "../../common/http/cache-control.ts";
 import { type Parsed, parsed, problem } from "../../common/http/problem.ts";
 import { userKey } from "../../common/keys/keyspace.ts";
 import type { RowPosition } from "../../durable/wire/commands.ts";
-import type { AccessDeps } from "../audit/audit.ts";
-import { KEY_PATH, keyOf } from "../http/key.ts";
-import { ORIGIN } from "../router/plain-request.ts";
-import { jsonReply, problemReply, refusalReply } from "../router/replies.ts";
-import type { Route } from "../router/route.ts";
-import { replyAfterBody } from "../router/unread-body.ts";
-import { KEY_ROUTE } from "./kv/key-route.ts";
-import { handleRead } from "./kv/kv.ts";
-import type { KvDeps, RequestNote, WaitUntil } from "./kv/kv-context.ts";
-import { handleWrite } from "./kv/kv-write.ts";
+import { keyOf } from "../http/key.ts";
+import { jsonReply, orThrow, problemReply, refusalReply } from "../router/replies.ts";
+import { type EdgeContext, route } from "../router/route.ts";
+import { FILL_STATE, PROVENANCE, VALUE } from "../router/route-headers.ts";
+import { getValue, handleRead } from "./kv/kv.ts";
+import type { KvDeps } from "./kv/kv-context.ts";
+import { deleteValue, handleWrite, putValue } from "./kv/kv-write.ts";
 import { readMany } from "./many.ts";
 import { handlePurge } from "./purge.ts";
 import { SCAN_LIMIT_MAX } from "./schemas/schemas.ts";
@@ -26,57 +23,88 @@ export const LISTED_KEYS_MAX = 10_000;
 const RAW = "application/octet-stream";
 const TEXT = "text/plain; charset=utf-8";
 
-/** Handles GET and HEAD. */
-async function handleItemRead(
-  deps: KvDeps,
-  request: Request,
-  waitUntil: WaitUntil,
-  note: RequestNote,
-): Promise<Response> {
-  const target = targetOf(request);
-  if (!target.ok) return problemReply(target.problem);
-  const { key, isBase } = target.value;
-  if (isBase) return request.method === "GET" ? listKeys(deps, request, key) : baseRefused(request);
-  const reply = await handleRead(deps, valueRequest(request, key), waitUntil, note);
+const PATH = `${UNSTORAGE_PATH}{key}`;
+
+export const unstorageRoutes = [
+  route({
+    ...getValue,
+    path: PATH,
+    id: "getItem",
+    summary: "Reads a value for unstorage's `http` driver. A path that ends in `/:` lists keys.",
+    head: getValue.head && { ...getValue.head, id: "headItem" },
+    acceptsSignedUrl: false,
+    responses: {
+      ...getValue.responses,
+      200: {
+        description: "The body is the value, or a JSON list of keys.",
+        body: "bytes",
+        headers: [...PROVENANCE, ...VALUE, ...FILL_STATE, "X-TTL"],
+      },
+    },
+    problems: [...(getValue.problems ?? []), "too-many-keys"],
+    handler: readItem,
+  }),
+  route({
+    ...putValue,
+    path: PATH,
+    id: "setItem",
+    acceptsSignedUrl: false,
+    headers: [...(putValue.headers ?? []), "X-TTL"],
+    handler: writeItem,
+  }),
+  route({
+    ...deleteValue,
+    path: PATH,
+    id: "removeItem",
+    summary: "Deletes a value. A path that ends in `/:` deletes all keys below it.",
+    scope: ["write", "purge"],
+    auditAction: ({ url }) => (url.endsWith("/:") ? "purge" : undefined),
+    problems: [...(deleteValue.problems ?? []), "purge-incomplete"],
+    handler: deleteItem,
+  }),
+];
+
+async function readItem(c: EdgeContext): Promise<Response> {
+  const request = c.req.raw;
+  const { key, isBase } = orThrow(targetOf(request));
+  if (isBase) return request.method === "GET" ? listKeys(c.get("deps"), request, key) : baseRefused(request);
+  c.req.raw = valueRequest(request, key);
+  const reply = await handleRead(c);
   if (!reply.ok) return reply;
-  const headers = new Headers(reply.headers);
+  const { headers } = reply;
   const maxAge = /max-age=(\d+)/.exec(headers.get("Cache-Control") ?? "")?.[1];
   if (maxAge !== undefined) headers.set("X-TTL", `${Math.max(0, Number(maxAge) - Number(headers.get("Age")))}`);
   // Browsers must not cache the value, because the driver cannot tell them to skip their cache.
   headers.set("Cache-Control", "no-store");
   // The driver chooses between text, JSON and a blob by this header.
   headers.set("Content-Type", request.headers.get("Accept") === RAW ? RAW : TEXT);
-  return new Response(reply.body, { status: reply.status, headers });
+  return reply;
 }
 
-async function handleItemWrite(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = targetOf(request);
-  if (!target.ok) return problemReply(target.problem);
-  if (target.value.isBase) return baseRefused(request);
+async function writeItem(c: EdgeContext): Promise<Response> {
+  const request = c.req.raw;
+  const target = orThrow(targetOf(request));
+  if (target.isBase) return baseRefused(request);
   const ttl = request.headers.get("X-TTL");
   // The driver sends any JavaScript number. Rounding up keeps the value from expiring early.
   const seconds = ttl === null ? Number.POSITIVE_INFINITY : Math.ceil(Number(ttl));
   if (!(seconds > 0)) return problemReply(problem("malformed-ttl", "X-TTL: expected a positive number of seconds"));
-  const write = valueRequest(request, target.value.key);
+  const write = valueRequest(request, target.key);
   if (seconds <= TTL_SECONDS_MAX) write.headers.set("Cache-Control", `max-age=${seconds}`);
   // The driver calls every text JSON, so the type is corrected here.
   if (request.headers.get("Content-Type") === "application/json") write.headers.set("Content-Type", TEXT);
-  return replyAfterBody(deps.timers, write, handleWrite(deps, write, waitUntil));
+  c.req.raw = write;
+  return handleWrite(c);
 }
 
-async function handleItemDelete(deps: KvDeps & AccessDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = targetOf(request);
-  if (!target.ok) return problemReply(target.problem);
-  const { key, isBase } = target.value;
-  if (!isBase) return handleWrite(deps, valueRequest(request, key), waitUntil);
-  const namespace = request.headers.get("Halo-Namespace");
-  const purge = new Request(`${ORIGIN}/v1/purge`, {
-    method: "POST",
-    headers: namespace === null ? {} : { "Halo-Namespace": namespace },
-    body: JSON.stringify(key === "" ? { all: true } : { prefixes: [key] }),
-  });
-  const reply = await handlePurge(deps, purge, waitUntil);
-  return reply.ok ? new Response(null, { status: 204 }) : reply;
+async function deleteItem(c: EdgeContext): Promise<Response> {
+  const { key, isBase } = orThrow(targetOf(c.req.raw));
+  if (!isBase) {
+    c.req.raw = valueRequest(c.req.raw, key);
+    return handleWrite(c);
+  }
+  const reply = await handlePurge(c, key === "" ? { all: true } : { prefixes: [key] });
+  return reply.ok ? c.body(null, 204) : reply;
 }
 
 interface Target {
@@ -92,7 +120,7 @@ function targetOf({ url }: Request): Parsed<Target> {
   const path = url.slice(url.indexOf(UNSTORAGE_PATH) + UNSTORAGE_PATH.length);
   if (path === ":") return parsed({ key: "", isBase: true });
   const isBase = path.endsWith("/:");
-  const key = keyOf(isBase ? url.slice(0, -1) : url, UNSTORAGE_PATH);
+  const key = keyOf(isBase ? url.slice(0, -1) : url);
   return key.ok ? parsed({ key: key.value.replaceAll("/", ":"), isBase }) : key;
 }
 
@@ -102,13 +130,12 @@ function baseRefused({ method }: Request): Response {
 
 /** The same request for the value under /v1/kv/. */
 function valueRequest(request: Request, key: string): Request {
-  return new Request(`${ORIGIN}${KEY_PATH}${encodeURIComponent(key)}`, request);
+  return new Request(`https://halo.internal/v1/kv/${encodeURIComponent(key)}`, request);
 }
 
 async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise<Response> {
-  const many = readMany(deps, request.headers);
-  if (!many.ok) return problemReply(many.problem);
-  const { namespace, wanted } = many.value;
+  const many = orThrow(readMany(deps, request.headers));
+  const { namespace, wanted } = many;
   const keys: string[] = [];
   let start: RowPosition | undefined;
   do {
@@ -134,43 +161,3 @@ async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise
     {},
   );
 }
-
-const { GET, HEAD, PUT, DELETE } = KEY_ROUTE.methods;
-
-export const UNSTORAGE_ROUTE: Route = {
-  path: UNSTORAGE_PATH,
-  parameter: "key",
-  methods: {
-    GET: {
-      ...GET,
-      handle: handleItemRead,
-      id: "getItem",
-      summary: "For unstorage's driver `http`: reads a value, or lists the keys below a path that ends in `/:`",
-      replies: {
-        ...GET.replies,
-        200: {
-          ...GET.replies[200],
-          description: "The value, or the keys",
-          headers: [...GET.replies[200].headers, "X-TTL"],
-        },
-      },
-      problems: [...GET.problems, "too-many-keys"],
-    },
-    HEAD: { ...HEAD, handle: handleItemRead, id: "headItem" },
-    PUT: {
-      ...PUT,
-      handle: handleItemWrite,
-      id: "setItem",
-      headers: [...PUT.headers, "X-TTL"],
-    },
-    DELETE: {
-      ...DELETE,
-      handle: handleItemDelete,
-      id: "removeItem",
-      summary: "Removes a value, or all keys below a path that ends in `/:`",
-      scope: ["write", "purge"],
-      auditAction: ({ url }) => (url.endsWith("/:") ? "purge" : undefined),
-      problems: [...DELETE.problems, "purge-incomplete"],
-    },
-  },
-};

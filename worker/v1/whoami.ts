@@ -3,22 +3,26 @@
 
 import type { z } from "zod";
 import { SCOPES } from "../../settings/principal.ts";
-import type { AccessDeps } from "../audit/audit.ts";
-import { jsonReply, problemReply } from "../router/replies.ts";
-import { readQuery } from "./schemas/request-body.ts";
-import { noQuerySchema } from "./schemas/schema-parts.ts";
-import type { whoAmISchema } from "./schemas/schemas.ts";
+import { jsonReply } from "../router/replies.ts";
+import { route } from "../router/route.ts";
+import { whoAmISchema } from "./schemas/schemas.ts";
 
-export const WHOAMI_PATH = "/v1/whoami";
-
-export interface WhoAmIDeps extends Pick<AccessDeps, "principal"> {
-  readonly cluster: string;
-}
-
-export function handleWhoAmI({ principal, cluster }: WhoAmIDeps, request: Request): Response {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { id, kind } = principal;
-  const scopes = SCOPES.filter((scope) => principal.scopes.has(scope));
-  return jsonReply({ id, kind, scopes, cluster } satisfies z.infer<typeof whoAmISchema>, {});
-}
+export const whoAmIRoutes = [
+  route({
+    method: "GET",
+    path: "/v1/whoami",
+    id: "whoAmI",
+    summary: "Returns the identity and the scopes of the caller's token.",
+    scope: SCOPES,
+    responses: {
+      200: { description: "The token is valid. The body contains its ID, kind and scopes.", body: whoAmISchema },
+    },
+    handler(c) {
+      const { deps } = c.var;
+      const { principal, cluster } = deps;
+      const { id, kind } = principal;
+      const scopes = SCOPES.filter((scope) => principal.scopes.has(scope));
+      return jsonReply({ id, kind, scopes, cluster } satisfies z.infer<typeof whoAmISchema>, {});
+    },
+  }),
+];

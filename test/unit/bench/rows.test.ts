@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { COMMANDS } from "../../../bench/rows/commands.ts";
 import { comparisonOf } from "../../../bench/rows/comparison.ts";
 import { tableOf } from "../../../bench/rows/main.ts";
-import { ROUTES } from "../../../worker/admin/all-routes.ts";
+import { ROUTES } from "../worker/routes.ts";
 
 /**
  * Operations that concern the cluster and no keys, as all administrative ones do, and those of /v1/unstorage, which are

@@ -5,26 +5,28 @@ import { gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, test } from "vitest";
 import { buildConsole } from "../../../tools/console/build.ts";
 import type { ConsoleFiles } from "../../../worker/admin/console/console-files.ts";
-import { CONSOLE_PATHS, createConsole } from "../../../worker/admin/console/serve-console.ts";
+import { createConsole } from "../../../worker/admin/console/serve-console.ts";
 
+const CONSOLE_PATHS = ["/console", "/console/", "/console/app.js", "/console/app.css", "/console/icon.svg"];
 const COMPRESSED_BYTES_MAX = 150_000;
 
 let files: ConsoleFiles;
-let serve: (request: Request) => Response;
+let app: ReturnType<typeof createConsole>;
 
 beforeAll(async () => {
   await buildConsole();
   const text = readFileSync(new URL("../../../worker/admin/console/dist/console.txt", import.meta.url), "utf8");
   files = JSON.parse(text) as ConsoleFiles;
-  serve = createConsole(text);
+  app = createConsole(text);
 });
 
-function get(path: string, headers: Record<string, string> = {}, method = "GET"): Response {
-  return serve(new Request(`http://halo.example${path}`, { method, headers }));
+async function get(path: string, headers: Record<string, string> = {}, method = "GET"): Promise<Response> {
+  return app.request(path, { method, headers });
 }
 
-test("a malformed Host gets 400", () => {
-  expect(serve({ method: "GET", url: "http://[/console" } as Request).status).toBe(400);
+test("a malformed Host does not keep the page from being served", async () => {
+  const request = Object.defineProperty(new Request("http://halo.example"), "url", { value: "http://[/console" });
+  expect((await app.fetch(request)).status).toBe(200);
 });
 
 describe("the console's files", () => {
@@ -35,20 +37,16 @@ describe("the console's files", () => {
   });
 
   test("are served at their paths, each of its type", async () => {
-    expect(await get("/console").text()).toBe(files.page);
-    expect(get("/console/").headers.get("Location")).toBe("../console");
-    expect(CONSOLE_PATHS.map((path) => get(path).headers.get("Content-Type"))).toEqual([
-      "text/html; charset=utf-8",
-      null,
-      "text/javascript; charset=utf-8",
-      "text/css; charset=utf-8",
-      "image/svg+xml",
-    ]);
+    expect(await (await get("/console")).text()).toBe(files.page);
+    expect((await get("/console/")).headers.get("Location")).toBe("../console");
+    expect(await Promise.all(CONSOLE_PATHS.map(async (path) => (await get(path)).headers.get("Content-Type")))).toEqual(
+      ["text/html; charset=utf-8", null, "text/javascript; charset=utf-8", "text/css; charset=utf-8", "image/svg+xml"],
+    );
   });
 
-  test("allow no script but their own, no frame, no other host, no text that becomes markup", () => {
+  test("allow no script but their own, no frame, no other host, no text that becomes markup", async () => {
     for (const path of CONSOLE_PATHS) {
-      const { headers } = get(path);
+      const { headers } = await get(path);
       const policy = headers.get("Content-Security-Policy")?.split("; ") ?? [];
       expect(policy).toEqual(
         expect.arrayContaining([
@@ -77,18 +75,18 @@ describe("the console's files", () => {
     for (const source of sources) expect(source).toMatch(/^console\/[a-z.]+\?v=[0-9a-f]{16}$/);
   });
 
-  test("are kept for ever under their version, and asked for anew without", () => {
+  test("are kept for ever under their version, and asked for anew without", async () => {
     const { version } = files;
-    expect(get(`/console/app.js?v=${version}`).headers.get("Cache-Control")).toMatch(/immutable/);
-    expect(get("/console/app.js?v=another").headers.get("Cache-Control")).toBe("no-cache");
-    expect(get("/console").headers.get("Cache-Control")).toBe("no-cache");
-    expect(get("/console", { "If-None-Match": `"${version}"` }).status).toBe(304);
-    expect(get("/console", { "If-None-Match": '"another"' }).status).toBe(200);
+    expect((await get(`/console/app.js?v=${version}`)).headers.get("Cache-Control")).toMatch(/immutable/);
+    expect((await get("/console/app.js?v=another")).headers.get("Cache-Control")).toBe("no-cache");
+    expect((await get("/console")).headers.get("Cache-Control")).toBe("no-cache");
+    expect((await get("/console", { "If-None-Match": `"${version}"` })).status).toBe(304);
+    expect((await get("/console", { "If-None-Match": '"another"' })).status).toBe(200);
   });
 
   test("answer HEAD without a body, and other methods not at all", async () => {
-    const head = get("/console", {}, "HEAD");
+    const head = await get("/console", {}, "HEAD");
     expect([head.status, await head.text()]).toEqual([200, ""]);
-    expect(get("/console", {}, "POST").status).toBe(405);
+    expect((await get("/console", {}, "POST")).status).toBe(405);
   });
 });

@@ -4,7 +4,6 @@ import { afterEach, expect, test, vi } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { replicaSettings } from "../../../durable/object/replica-settings.ts";
 import { objectSettings } from "../../../settings/read.ts";
-import * as proxy from "../../../worker/proxy/proxy.ts";
 import { Housekeeping, put, range } from "../durable/housekeeping.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
@@ -31,7 +30,7 @@ test.for([10, 50])("beside %i MiB of other values, the proxy has a quota and evi
 test.for([true, false])("a large body is stored only at its second request; length announced: %s", async (isKnown) => {
   const headers = { "Cache-Control": "max-age=60", ...(isKnown && { "Content-Length": `${2 * MIB}` }) };
   vi.stubGlobal("fetch", async () => new Response(new Uint8Array(2 * MIB), { headers }));
-  const { app, port } = setUp({ HALO_ORIGIN }, { loadProxy: async () => proxy });
+  const { app, port } = setUp({ HALO_ORIGIN });
   const written: string[] = [];
   port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } }) as never;
   port.onWrite = (_, { mutation: { kind, key } }) => {

@@ -5,7 +5,6 @@ import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../
 import { judge } from "../../../client/responses/rules/storing.ts";
 import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../common/http/response-keys.ts";
 import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
-import * as proxy from "../../../worker/proxy/proxy.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
@@ -18,10 +17,7 @@ const SITE_FIELDS =
 
 function proxyEdge() {
   vi.stubGlobal("fetch", async () => new Response("origin", { headers: { "Cache-Control": "max-age=3600" } }));
-  const edge = setUp(
-    { HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100" },
-    { loadProxy: async () => proxy },
-  );
+  const edge = setUp({ HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100" });
   const text = async (method = "GET") => await (await edge.app.request("/page", { method })).text();
   const fill = vi.spyOn(edge.port, "fill");
   const reads = () => ({ leader: fill.mock.calls.length, near: edge.port.asked("read").length });

@@ -1,12 +1,11 @@
 // Which requests the proxy takes, and under which rule.
 
 import { expect, test } from "vitest";
-import { ADMIN_ROUTES } from "../../../worker/admin/admin-routes.ts";
+import { ROUTES } from "../../../worker/admin/routes.ts";
 import { ownerOf, ruleFor } from "../../../worker/proxy/routing.ts";
-import { CLIENT_ROUTES } from "../../../worker/v1/route-table.ts";
 
 test("on a shared host, every route stays Halo's, and the console is closed", () => {
-  for (const { path } of [...ADMIN_ROUTES, ...CLIENT_ROUTES]) expect(ownerOf("a.test", path, [])).toBe("halo");
+  for (const { path } of ROUTES) expect(ownerOf("a.test", path, [])).toBe("halo");
   for (const path of ["/", "/admin/", "/v10", "/consoles"]) expect(ownerOf("a.test", path, [])).toBe("origin");
   expect(ownerOf("a.test", "/console/app.js", [])).toBe("closed");
 });

@@ -3,7 +3,7 @@ import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../..
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
 import type { ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
 import { STATUS_DEADLINE_MS } from "../../../worker/admin/routes/status.ts";
-import { clusterTag, encodeSingle } from "../../../worker/http/bookmark.ts";
+import { clusterTag, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { SHED_RETRIES_MAX } from "../../../worker/shards/retrying-write.ts";
 import { LARGE_BYTES_MIN } from "../../../worker/v1/kv/kv-write.ts";
 import { type Body, endlessBody, problemOf, setUp, TAG, TOKEN } from "./fake-edge.ts";
@@ -63,8 +63,10 @@ describe("GET", () => {
     expect(response.status).toBe(200);
     expect(await response.text()).toBe("hello");
     expect(Object.fromEntries(response.headers)).toEqual({
+      "accept-ranges": "bytes",
       age: "2",
       "server-timing": "e;dur=0",
+      "content-length": "5",
       "cache-control": "max-age=60",
       "content-type": "text/plain",
       etag: '"5"',
@@ -210,7 +212,7 @@ describe("the bookmark", () => {
   it("makes a session read wait for its position, and never goes backwards", async () => {
     const { call, port } = setUp();
     port.onRead = () => readOk(from(1, "follower", 3, 10), { level: "session" });
-    const sent = encodeSingle(TAG, 0, { term: 3, index: 42 });
+    const sent = encodeBookmark(TAG, new Map([[0, { term: 3, index: 42 }]]));
     const response = await call("GET", "/v1/kv/a", { ...session, "Halo-Bookmark": sent });
     expect(port.calls[0]?.request).toMatchObject({ level: "session", after: { term: 3, index: 42 } });
     expect(response.headers.get("Halo-Bookmark")).toBe(sent);
@@ -434,7 +436,7 @@ describe("what goes wrong at the shard", () => {
 });
 
 describe("bad input is refused with what was expected, and changes nothing", () => {
-  const foreign = encodeSingle(clusterTag("other"), 0, { term: 1, index: 1 });
+  const foreign = encodeBookmark(clusterTag("other"), new Map([[0, { term: 1, index: 1 }]]));
   const table: [string, string, string, Record<string, string>, number, string, Body?][] = [
     ["an empty key", "PUT", "/v1/kv/", {}, 400, "malformed-key"],
     ["no key at all", "GET", "/v1/kv", {}, 400, "malformed-key"],
@@ -571,17 +573,14 @@ describe("bad input is refused with what was expected, and changes nothing", () 
 });
 
 describe("Priority", () => {
-  it("is passed on with a write, and with a read if replicas shed by urgency", async () => {
+  it("is passed on with a read and with a write", async () => {
     const priority = { Priority: "u=6, i" };
     const plain = setUp();
     plain.port.onRead = () => readOk(from(0), { entry: entry() });
     plain.port.onWrite = () => stored(from(0));
     await plain.call("GET", "/v1/kv/a", priority);
     await plain.call("PUT", "/v1/kv/a", priority, "x");
-    expect(plain.port.calls.map(({ request }) => request)).toMatchObject([
-      expect.not.objectContaining({ urgency: expect.anything() }),
-      { urgency: 6 },
-    ]);
+    expect(plain.port.calls.map(({ request }) => request)).toMatchObject([{ urgency: 6 }, { urgency: 6 }]);
     const limited = setUp({ HALO_REPLICA_REQUESTS_PER_SECOND: "900" });
     limited.port.onRead = () => readOk(from(0), { entry: entry() });
     await limited.call("GET", "/v1/kv/a", priority);

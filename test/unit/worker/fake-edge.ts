@@ -1,16 +1,15 @@
 // The edge's application on a scripted cluster, with helpers for its replies.
 
+import type { ExecutionContext } from "hono";
 import { expect } from "vitest";
 import { MemoryBudget } from "../../../common/memory-budget.ts";
 import { readSettings } from "../../../settings/read.ts";
-import { type AppDeps, createApp } from "../../../worker/app.ts";
+import { createHttpApp } from "../../../worker/admin/app.ts";
 import type { AuditDetail } from "../../../worker/audit/audit.ts";
 import type { AuditLog } from "../../../worker/audit/audit-log.ts";
 import { edgeConfigOf } from "../../../worker/config.ts";
 import { clusterTag } from "../../../worker/http/bookmark.ts";
-// Loaded before the tests. Otherwise the first request would wait for it, and a test with a frozen clock would hang.
-import "../../../worker/v1/other-routes.ts";
-import { operatorRoutes } from "../../../worker/admin/operator-routes.ts";
+import { createServices, type ServiceDeps } from "../../../worker/services.ts";
 import { createWorld } from "./fake-world.ts";
 
 export const TOKEN = "a-token-of-the-test";
@@ -23,13 +22,16 @@ const VARIABLES = {
 };
 export const TAG = clusterTag("test");
 
+const APP = createHttpApp(undefined);
+const CONTEXT: ExecutionContext = { waitUntil() {}, passThroughOnException() {}, props: {} };
+
 const PIECE = new Uint8Array(65_536);
 
 export type Body = string | Uint8Array | ReadableStream<Uint8Array>;
 
 export function setUp(
   variables: Record<string, string> = {},
-  deps: Pick<Partial<AppDeps>, "readHealth" | "telemetry" | "nearCache" | "readTopology" | "loadProxy"> & {
+  deps: Pick<Partial<ServiceDeps>, "readHealth" | "telemetry" | "nearCache" | "readTopology"> & {
     consoleFiles?: string;
   } = {},
 ) {
@@ -45,23 +47,29 @@ export function setUp(
     read: async () => ({ status: "ok", entries: [], missing: [], next: undefined }),
   };
   const budget = new MemoryBudget(world.now);
-  const app = createApp({
+  const services = createServices({
     ...world,
     budget,
     ...deps,
     port: world.port,
     config: edgeConfigOf(read.settings),
     auditLog,
-    operatorRoutes: async () => operatorRoutes(deps.consoleFiles),
     onInternalError: (name) => internalErrors.push(name),
   });
+  const hono = deps.consoleFiles === undefined ? APP : createHttpApp(deps.consoleFiles);
+  const app = {
+    routes: hono.routes,
+    fetch: (request: Request, _env?: unknown, context = CONTEXT) => hono.fetch(request, services, context),
+    request: (input: string | Request, init?: RequestInit, _env?: unknown, context = CONTEXT) =>
+      hono.request(input, init, services, context),
+  };
   const call = async (method: string, path: string, headers: Record<string, string> = {}, body?: Body) =>
     app.request(path, {
       method,
       headers: { Authorization: `Bearer ${TOKEN}`, ...headers },
       ...(body === undefined ? {} : { body, duplex: "half" }),
     } as RequestInit);
-  return { ...world, app, budget, call, internalErrors, audited };
+  return { ...world, app, services, budget, call, internalErrors, audited };
 }
 
 /** A body without a length that never ends, and a count of the bytes that were read. */

@@ -28,7 +28,7 @@ import { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
 import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
-import type { TopologyAdmin } from "../../../worker/admin/routes/topology.ts";
+import type { TopologyAdmin } from "../../../worker/router/context.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../../../worker/shards/ports.ts";
 import { TopologyHolder } from "../../../worker/shards/topology-holder.ts";
 

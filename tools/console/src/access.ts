@@ -1,6 +1,6 @@
 // What the token of this tab may do. A control that the token does not allow stays visible. It is disabled, with a
 // reason. So users see what exists and which scope to ask for. The cluster itself checks every request
-// (worker/router/gate.ts).
+// (worker/middleware/access.ts).
 
 import { computed, effect, signal } from "@preact/signals";
 import type { z } from "zod";

@@ -1,19 +1,33 @@
 // GET /admin/v1/audit: a page of the audit log, newest entries first.
 
-import type { AccessDeps } from "../../audit/audit.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
 import { AUDIT_PAGE_DEFAULT } from "../../audit/audit-log.ts";
-import { jsonReply, problemReply, refusalReply } from "../../router/replies.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { auditQuerySchema } from "../audit-schemas.ts";
+import { jsonReply, refusalReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { auditQuerySchema, auditReplySchema } from "../audit-schemas.ts";
 
-export const AUDIT_PATH = "/admin/v1/audit";
-
-export async function handleAudit({ auditLog }: AccessDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, auditQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { log = "admin", limit = AUDIT_PAGE_DEFAULT, cursor } = query.value;
-  const page = await auditLog.read(log, Number(limit), cursor === undefined ? undefined : Number(cursor));
-  if (page.status !== "ok") return refusalReply(page);
-  const { entries, missing, next } = page;
-  return jsonReply({ entries, missing, cursor: next === undefined ? undefined : String(next) }, {});
-}
+export const auditRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/audit",
+    id: "readAuditLog",
+    summary: "Lists administrative actions, newest first. Purges have a separate log.",
+    scope: OBSERVING,
+    query: auditQuerySchema,
+    responses: {
+      200: {
+        description: "The body contains one page of records. The last page has no cursor.",
+        body: auditReplySchema,
+      },
+    },
+    problems: ["unavailable", "overloaded"],
+    async handler(c) {
+      const { deps } = c.var;
+      const { log = "admin", limit = AUDIT_PAGE_DEFAULT, cursor } = c.req.valid("query");
+      const page = await deps.auditLog.read(log, Number(limit), cursor === undefined ? undefined : Number(cursor));
+      if (page.status !== "ok") return refusalReply(page);
+      const { entries, missing, next } = page;
+      return jsonReply({ entries, missing, cursor: next === undefined ? undefined : String(next) }, {});
+    },
+  }),
+];

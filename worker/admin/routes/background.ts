@@ -4,41 +4,45 @@
 
 import { problem } from "../../../common/http/problem.ts";
 import { inTime } from "../../../common/time/in-time.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
+import type { EdgeDeps } from "../../router/context.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
-import type { AdminPort } from "../../shards/ports.ts";
-import type { WaitUntil } from "../../v1/kv/kv-context.ts";
-import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import { type BackgroundReply, backgroundSchema, PAUSE_MS_DEFAULT } from "../admin-schemas.ts";
-import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
+import { route } from "../../router/route.ts";
+import { type BackgroundReply, backgroundReplySchema, backgroundSchema, PAUSE_MS_DEFAULT } from "../admin-schemas.ts";
+import { readTopology } from "./cluster-view.ts";
 import { STATUS_DEADLINE_MS } from "./status.ts";
-import type { TopologyAdmin } from "./topology.ts";
 
-export const BACKGROUND_PATH = "/admin/v1/background";
-
-export interface BackgroundDeps extends BodyDeps, ClusterViewDeps, AccessDeps {
-  readonly admin: Pick<TopologyAdmin, "read" | "pauseBackground">;
-  readonly replicas: Pick<AdminPort, "pauseBackground">;
-}
-
-export async function handleBackground(deps: BackgroundDeps, request: Request, waitUntil: WaitUntil) {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(deps, request, backgroundSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { paused, forMs = PAUSE_MS_DEFAULT } = body.value;
-  // All replicas must be told even if the client disconnects.
-  const act = pause(deps, paused ? forMs : 0);
-  waitUntil(act);
-  const reply = await act;
-  if (reply !== undefined) return jsonReply(reply, {});
-  const detail = "the Directory cannot be reached; no replica was told. Send it again";
-  return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
-}
+export const backgroundRoutes = [
+  route({
+    method: "POST",
+    path: "/admin/v1/background",
+    id: "pauseBackground",
+    summary: "Pauses or resumes slot migrations and expiry scans.",
+    scope: "admin",
+    auditAction: () => "background",
+    body: { schema: backgroundSchema },
+    responses: {
+      200: {
+        description: "The change was sent to all replicas. The body lists those that did not respond.",
+        body: backgroundReplySchema,
+      },
+    },
+    problems: ["unavailable"],
+    async handler(c) {
+      const { deps, waitUntil } = c.var;
+      const { paused, forMs = PAUSE_MS_DEFAULT } = c.req.valid("json");
+      // All replicas must be told even if the client disconnects.
+      const act = pause(deps, paused ? forMs : 0);
+      waitUntil(act);
+      const reply = await act;
+      if (reply !== undefined) return jsonReply(reply, {});
+      const detail = "the Directory cannot be reached; no replica was told. Send it again";
+      return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
+    },
+  }),
+];
 
 /** Pauses the work. Returns undefined if the Directory has not recorded the pause: then no replica was told. */
-async function pause(deps: BackgroundDeps, forMs: number): Promise<BackgroundReply | undefined> {
+async function pause(deps: EdgeDeps, forMs: number): Promise<BackgroundReply | undefined> {
   const { admin, audit, principal, replicas, timers } = deps;
   const untilMs = await inTime(admin.pauseBackground(forMs), STATUS_DEADLINE_MS, timers);
   const told = { paused: forMs > 0, forMs };

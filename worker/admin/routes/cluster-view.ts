@@ -1,6 +1,7 @@
 // Builds the view of the cluster for operators, from the Directory's topology and the status of every replica. A
 // replica that does not answer is listed with the reason. Asking for a status wakes no sleeping group.
 
+import { describeConsistency } from "../../../common/http/consistency.ts";
 import { isolateId } from "../../../common/isolate.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import { VERSION } from "../../../common/version.ts";
@@ -15,16 +16,10 @@ import {
   TopologyView,
 } from "../../../routing/topology/topology-view.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
+import type { EdgeDeps } from "../../router/context.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
-import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS, type StatusDeps } from "./status.ts";
-import { progressOf, type TopologyDeps } from "./topology.ts";
-
-export interface ClusterViewDeps extends StatusDeps {
-  readonly admin: Pick<TopologyDeps["admin"], "read">;
-  /** The consistency level and the balance policy of requests that name none. */
-  readonly defaults: ClusterView["defaults"];
-  now(): number;
-}
+import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "./status.ts";
+import { progressOf } from "./topology.ts";
 
 /** The data that a view is built from. */
 export interface Findings {
@@ -35,7 +30,7 @@ export interface Findings {
   readonly health: HealthView | null;
 }
 
-export async function readClusterView(deps: ClusterViewDeps): Promise<ClusterView> {
+export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
   const { topology, health } = await readDirectory(deps);
   const replicas = topology.shards.flatMap((shard) =>
     shard.replicas.map((placed) => ({ ...placed, shard: shard.shard })),
@@ -45,7 +40,10 @@ export async function readClusterView(deps: ClusterViewDeps): Promise<ClusterVie
   const byName = new Map(reports.map((report) => [report.name, report]));
   return {
     version: VERSION,
-    defaults: deps.defaults,
+    defaults: {
+      consistency: describeConsistency(deps.settings.HALO_DEFAULT_CONSISTENCY),
+      balance: deps.settings.HALO_BALANCE,
+    },
     atMs: deps.now(),
     background: { paused: health?.pausedUntilMs !== undefined, untilMs: health?.pausedUntilMs ?? null },
     ...clusterViewOf({ view: topology, reports: byName, health }),
@@ -57,14 +55,14 @@ export async function readClusterView(deps: ClusterViewDeps): Promise<ClusterVie
  * own. The two may differ in epoch 0: the edge takes the regions from the variables, and the Directory knows those with
  * which the cluster was founded.
  */
-export async function readTopology({ admin, topology, timers }: ClusterViewDeps): Promise<TopologyView> {
+export async function readTopology({ admin, topology, timers }: EdgeDeps): Promise<TopologyView> {
   const document = await inTime(admin.read(), STATUS_DEADLINE_MS, timers);
   topology.maybeInstall(document);
   const isFirst = document?.epoch === 0 && topology.view.epoch === 0;
   return isFirst ? new TopologyView(document) : topology.view;
 }
 
-async function readDirectory(deps: ClusterViewDeps): Promise<{ topology: TopologyView; health: HealthView | null }> {
+async function readDirectory(deps: EdgeDeps): Promise<{ topology: TopologyView; health: HealthView | null }> {
   const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
   return { topology, health };
 }

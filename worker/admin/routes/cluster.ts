@@ -1,25 +1,39 @@
 // GET /admin/v1/cluster and /admin/v1/slots: the current state of the cluster.
 
-import { jsonReply, problemReply } from "../../router/replies.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import type { SlotsView } from "../admin-schemas.ts";
-import { type ClusterViewDeps, readClusterView, readTopology } from "./cluster-view.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
+import { jsonReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { clusterViewSchema, type SlotsView, slotsViewSchema } from "../admin-schemas.ts";
+import { readClusterView, readTopology } from "./cluster-view.ts";
 
-export const CLUSTER_PATH = "/admin/v1/cluster";
-export const SLOTS_PATH = "/admin/v1/slots";
-
-export async function handleCluster(deps: ClusterViewDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  return jsonReply(await readClusterView(deps), {});
-}
-
-export async function handleSlots(deps: ClusterViewDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { epoch, topology } = await readTopology(deps);
-  const moving = (topology.moves ?? []).map(({ slot, from, to }) => ({ slot, from, to }));
-  const slots: SlotsView = { epoch, owners: [...topology.slots], moving };
-  return jsonReply(slots, {});
-}
+export const clusterRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/cluster",
+    id: "readCluster",
+    summary: "Returns the shards, replicas, leaders, replication lag and migrations.",
+    scope: OBSERVING,
+    responses: {
+      200: { description: "The body describes the cluster as this edge sees it.", body: clusterViewSchema },
+    },
+    async handler(c) {
+      const { deps } = c.var;
+      return jsonReply(await readClusterView(deps), {});
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/admin/v1/slots",
+    id: "readSlots",
+    summary: "Returns the owner of each slot, and the pending migrations.",
+    scope: OBSERVING,
+    responses: { 200: { description: "The body lists all 1,024 slots.", body: slotsViewSchema } },
+    async handler(c) {
+      const { deps } = c.var;
+      const { epoch, topology } = await readTopology(deps);
+      const moving = (topology.moves ?? []).map(({ slot, from, to }) => ({ slot, from, to }));
+      const slots: SlotsView = { epoch, owners: [...topology.slots], moving };
+      return jsonReply(slots, {});
+    },
+  }),
+];

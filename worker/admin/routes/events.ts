@@ -3,16 +3,14 @@
 // A stream ends after a few minutes, and the client opens another.
 
 import { problem } from "../../../common/http/problem.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
+import type { EdgeDeps } from "../../router/context.ts";
 import { problemReply } from "../../router/replies.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
+import { route } from "../../router/route.ts";
 import { type ClusterChange, type ClusterView, type EventsEnd, eventsQuerySchema } from "../admin-schemas.ts";
 import { EVENTS_INTERVAL_MS_DEFAULT } from "../event-interval.ts";
 import { changesBetween } from "./cluster-changes.ts";
-import { type ClusterViewDeps, readClusterView } from "./cluster-view.ts";
-import type { OpenStreams } from "./open-streams.ts";
-
-export const EVENTS_PATH = "/admin/v1/events";
+import { readClusterView } from "./cluster-view.ts";
 
 /** The longest stream. It is bounded so that a forgotten tab does not keep one isolate busy for ever. */
 export const STREAM_MS_MAX = 5 * 60_000;
@@ -33,37 +31,49 @@ const RETRY_MS = 500;
 
 const encoder = new TextEncoder();
 
-export interface EventsDeps extends ClusterViewDeps, Pick<AccessDeps, "principal"> {
-  readonly streams: OpenStreams;
-  random(): number;
-}
-
-export function handleEvents(deps: EventsDeps, request: Request): Response {
-  const query = readQuery(request.url, eventsQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const intervalMs = Number(query.value.interval_ms ?? EVENTS_INTERVAL_MS_DEFAULT);
-  const stream = deps.streams.open(deps.principal.id, deps.now());
-  if (stream === undefined) {
-    const { max, ofOneMax } = deps.streams.limits;
-    const detail = `this isolate serves at most ${ofOneMax} streams of one token, and ${max} in all; come again, or read /admin/v1/cluster`;
-    return problemReply(problem("too-many-streams", detail), { "Retry-After": "5" });
-  }
-  const watch = new Watch(deps, stream, intervalMs);
-  // With a high-water mark of 0, replicas are asked only when the client reads.
-  const body = new ReadableStream<Uint8Array>(watch, { highWaterMark: 0 });
-  return new Response(body, {
-    headers: {
-      "Content-Type": "text/event-stream",
-      // A compressing proxy would hold events back until it has enough of them.
-      "Cache-Control": "no-store, no-transform",
-      "X-Content-Type-Options": "nosniff",
+export const eventRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/events",
+    id: "watchCluster",
+    summary: "Streams the cluster's state and its changes as server-sent events.",
+    scope: OBSERVING,
+    query: eventsQuerySchema,
+    responses: {
+      200: {
+        description: "The stream sends `cluster` (ClusterView) and `change` (ClusterChange) events, then `end`.",
+        body: "events",
+      },
     },
-  });
-}
+    problems: ["too-many-streams"],
+    handler(c) {
+      const { deps } = c.var;
+      const query = c.req.valid("query");
+      const intervalMs = Number(query.interval_ms ?? EVENTS_INTERVAL_MS_DEFAULT);
+      const stream = deps.streams.open(deps.principal.id, deps.now());
+      if (stream === undefined) {
+        const { max, ofOneMax } = deps.streams.limits;
+        const detail = `this isolate serves at most ${ofOneMax} streams of one token, and ${max} in all; come again, or read /admin/v1/cluster`;
+        return problemReply(problem("too-many-streams", detail), { "Retry-After": "5" });
+      }
+      const watch = new Watch(deps, stream, intervalMs);
+      // With a high-water mark of 0, replicas are asked only when the client reads.
+      const body = new ReadableStream<Uint8Array>(watch, { highWaterMark: 0 });
+      return new Response(body, {
+        headers: {
+          "Content-Type": "text/event-stream",
+          // A compressing proxy would hold events back until it has enough of them.
+          "Cache-Control": "no-store, no-transform",
+          "X-Content-Type-Options": "nosniff",
+        },
+      });
+    },
+  }),
+];
 
 /** Produces the events of one stream. */
 class Watch {
-  readonly #deps: EventsDeps;
+  readonly #deps: EdgeDeps;
   readonly #stream: symbol;
   readonly #intervalMs: number;
   readonly #startMs: number;
@@ -74,7 +84,7 @@ class Watch {
   #cancelWait: () => void = () => undefined;
   #isCancelled = false;
 
-  constructor(deps: EventsDeps, stream: symbol, intervalMs: number) {
+  constructor(deps: EdgeDeps, stream: symbol, intervalMs: number) {
     this.#deps = deps;
     this.#stream = stream;
     this.#intervalMs = intervalMs;

@@ -4,65 +4,95 @@ import { parseKey } from "../../../common/keys/keyspace.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import { PROTOCOL_VERSION, type ReadEntry, type Refusal } from "../../../durable/wire/protocol.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
 import { keyRefusal } from "../../auth/guarded-client.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { budgetedClient } from "../../memory/budgeted-client.ts";
-import type { RequestMemory } from "../../memory/request-memory.ts";
-import { jsonReply, problemOfRefusal, problemReply, refusalReply } from "../../router/replies.ts";
+import type { EdgeDeps } from "../../router/context.ts";
+import { jsonReply, orThrow, problemOfRefusal, refusalReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { NAMESPACE } from "../../router/route-headers.ts";
+import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { classifyTransportError } from "../../shards/call/transport-errors.ts";
-import type { ShardClient } from "../../shards/operations.ts";
-import type { ReplicaPort } from "../../shards/ports.ts";
 import { readTarget } from "../../v1/kv/key-request.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
 import { valueOfBytes } from "../../v1/schemas/values.ts";
-import { type HotKeysReply, inspectQuerySchema, type KeyView } from "../admin-schemas.ts";
-import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
+import {
+  type HotKeysReply,
+  hotKeysReplySchema,
+  inspectQuerySchema,
+  type KeyView,
+  keyViewSchema,
+} from "../admin-schemas.ts";
+import { readTopology } from "./cluster-view.ts";
 import { replicaReport, STATUS_DEADLINE_MS } from "./status.ts";
-
-export const INSPECT_PATH = "/admin/v1/keys/";
-export const HOT_KEYS_PATH = "/admin/v1/hot-keys";
-
-export interface KeyAdminDeps extends ClusterViewDeps, Pick<AccessDeps, "principal"> {
-  readonly whole: ShardClient;
-  readonly memory: RequestMemory;
-  readonly port: ClusterViewDeps["port"] & Pick<ReplicaPort, "read">;
-}
 
 type ReplicaOfKey = KeyView["replicas"][number];
 
-export async function handleInspect(deps: KeyAdminDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, inspectQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const target = readTarget(request, INSPECT_PATH, "with a query");
-  if (!target.ok) return problemReply(target.problem);
-  const { slot, key: stored } = target.value;
-  const name = parseKey(stored);
-  if (name === undefined) throw new Error("halo: the key of a request is one of a user");
-  const { principal } = deps;
-  const refusal = principal.scopes.has("admin") ? undefined : keyRefusal(principal, "read", stored);
-  if (refusal !== undefined) return refusalReply(refusal);
-  const shard = deps.topology.view.ownerOf(slot);
-  const { epoch } = deps.topology.view;
-  const [answer, replicas] = await Promise.all([
-    budgetedClient(deps.whole, deps.memory).batch([{ kind: "get", slot, key: stored }], { level: "strong" }),
-    Promise.all(shard.replicas.map((replica) => askReplica(deps, shard, replica, target.value, epoch))),
-  ]);
-  const [item] = answer.items;
-  if (item !== undefined && "status" in item) return refusalReply(item);
-  const entry = item?.kind === "entry" ? item.entry : undefined;
-  const view: KeyView = {
-    key: name.key,
-    namespace: name.namespace,
-    slot,
-    // Race: the slot may have moved after the replicas were chosen. The shard that answered owns it.
-    shard: answer.from[0]?.shard ?? shard.shard,
-    entry: entry === undefined ? null : entryOf(entry, query.value.value === "true"),
-    replicas,
-  };
-  return jsonReply(view, {});
-}
+export const keyRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/keys/{key}",
+    id: "inspectKey",
+    summary: "Returns the leader's entry for a key, and its version on each replica.",
+    scope: OBSERVING,
+    headers: NAMESPACE,
+    query: inspectQuerySchema,
+    responses: {
+      200: {
+        description: "The body describes the key. `entry` is null if the key does not exist.",
+        body: keyViewSchema,
+      },
+    },
+    problems: SHARD_PROBLEMS,
+    async handler(c) {
+      const { deps } = c.var;
+      const query = c.req.valid("query");
+      const target = orThrow(readTarget(c.req.raw, "with a query"));
+      const { slot, key: stored } = target;
+      const name = parseKey(stored);
+      if (name === undefined) throw new Error("halo: the key of a request is one of a user");
+      const { principal } = deps;
+      const refusal = principal.scopes.has("admin") ? undefined : keyRefusal(principal, "read", stored);
+      if (refusal !== undefined) return refusalReply(refusal);
+      const shard = deps.topology.view.ownerOf(slot);
+      const { epoch } = deps.topology.view;
+      const [answer, replicas] = await Promise.all([
+        budgetedClient(deps.unguarded, deps.memory).batch([{ kind: "get", slot, key: stored }], { level: "strong" }),
+        Promise.all(shard.replicas.map((replica) => askReplica(deps, shard, replica, target, epoch))),
+      ]);
+      const [item] = answer.items;
+      if (item !== undefined && "status" in item) return refusalReply(item);
+      const entry = item?.kind === "entry" ? item.entry : undefined;
+      const view: KeyView = {
+        key: name.key,
+        namespace: name.namespace,
+        slot,
+        // Race: the slot may have moved after the replicas were chosen. The shard that answered owns it.
+        shard: answer.from[0]?.shard ?? shard.shard,
+        entry: entry === undefined ? null : entryOf(entry, query.value === "true"),
+        replicas,
+      };
+      return jsonReply(view, {});
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/admin/v1/hot-keys",
+    id: "hotKeys",
+    summary: "Lists the most frequently read and written keys.",
+    scope: OBSERVING,
+    responses: { 200: { description: "The body lists the hot keys, busiest first.", body: hotKeysReplySchema } },
+    async handler(c) {
+      const { deps } = c.var;
+      const { shards } = await readTopology(deps);
+      const addresses = shards.flatMap(({ shard, replicas }) => replicas.map((replica) => ({ ...replica, shard })));
+      const reports = await Promise.all(addresses.map((address) => replicaReport(deps, address)));
+      const keys = reports.flatMap((report) => ("error" in report ? [] : hotKeysOf(report)));
+      const reply: HotKeysReply = { keys: keys.sort((one, other) => other.perSecond - one.perSecond) };
+      return jsonReply(reply, {});
+    },
+  }),
+];
 
 function entryOf(entry: ReadEntry, wantsValue: boolean): NonNullable<KeyView["entry"]> {
   const { version, size, contentType, modifiedMs, expiresMs, extras, stale, value } = entry;
@@ -84,7 +114,7 @@ function entryOf(entry: ReadEntry, wantsValue: boolean): NonNullable<KeyView["en
 
 /** Asks a replica for its own version of the key, which may be older than the leader's. */
 function askReplica(
-  { port, timers }: KeyAdminDeps,
+  { port, timers }: EdgeDeps,
   { shard }: ShardView,
   replica: ReplicaView,
   { slot, key }: KeyTarget,
@@ -113,17 +143,6 @@ function wordOf(refusal: Refusal): string {
     default:
       return problemOfRefusal(refusal).detail;
   }
-}
-
-export async function handleHotKeys(deps: ClusterViewDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { shards } = await readTopology(deps);
-  const addresses = shards.flatMap(({ shard, replicas }) => replicas.map((replica) => ({ ...replica, shard })));
-  const reports = await Promise.all(addresses.map((address) => replicaReport(deps, address)));
-  const keys = reports.flatMap((report) => ("error" in report ? [] : hotKeysOf(report)));
-  const reply: HotKeysReply = { keys: keys.sort((one, other) => other.perSecond - one.perSecond) };
-  return jsonReply(reply, {});
 }
 
 function hotKeysOf({

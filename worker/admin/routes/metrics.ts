@@ -6,41 +6,50 @@
 // ten more seconds (docs/operate/cost.md, "Idle costs"). With `replicas=none`, no replica is
 // asked.
 
+import { OBSERVING } from "../../../settings/principal.ts";
 import { prefersOpenMetrics } from "../../http/accept.ts";
-import { problemReply } from "../../router/replies.ts";
-import type { EdgeTelemetry } from "../../telemetry/edge-telemetry.ts";
+import { route } from "../../router/route.ts";
 import { FamilySet } from "../../telemetry/families.ts";
 import { OPENMETRICS_CONTENT_TYPE, openMetricsText } from "../../telemetry/openmetrics.ts";
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "../../telemetry/otel-form.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
 import { metricsQuerySchema } from "../../v1/schemas/schemas.ts";
-import { type StatusDeps, shardReports } from "./status.ts";
+import { shardReports } from "./status.ts";
 
-export const METRICS_PATH = "/metrics";
-
-export interface MetricsDeps extends StatusDeps {
-  readonly telemetry: EdgeTelemetry;
-  now(): number;
-}
-
-export async function handleMetrics(deps: MetricsDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, metricsQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { telemetry } = deps;
-  const replicas = new FamilySet();
-  if (query.value.replicas !== "none") addReplicas(replicas, await shardReports(deps));
-  const edge = { families: telemetry.families(deps.now()), constants: { isolate: telemetry.isolate } };
-  const isOpen = prefersOpenMetrics(request.headers.get("Accept"));
-  const text = isOpen
-    ? openMetricsText([edge, replicas])
-    : `${prometheusText(edge.families, edge.constants)}${prometheusText(replicas.families)}`;
-  return new Response(text, {
-    headers: {
-      "Content-Type": isOpen ? OPENMETRICS_CONTENT_TYPE : PROMETHEUS_CONTENT_TYPE,
-      Vary: "Accept",
-      "Cache-Control": "no-store",
-      "X-Content-Type-Options": "nosniff",
+export const metricsRoutes = [
+  route({
+    method: "GET",
+    path: "/metrics",
+    id: "metrics",
+    summary: "Returns the metrics of this isolate and of every replica for Prometheus.",
+    scope: ["read", ...OBSERVING],
+    query: metricsQuerySchema,
+    responses: {
+      200: {
+        description: "The metrics are in Prometheus text format 0.0.4, or in OpenMetrics 1.0 if Accept prefers it.",
+        body: "metrics",
+        headers: ["Vary"],
+      },
     },
-  });
-}
+    async handler(c) {
+      const { deps } = c.var;
+      const query = c.req.valid("query");
+      const { telemetry } = deps;
+      const replicas = new FamilySet();
+      if (query.replicas !== "none") addReplicas(replicas, await shardReports(deps));
+      const edge = { families: telemetry.families(deps.now()), constants: { isolate: telemetry.isolate } };
+      const isOpen = prefersOpenMetrics(c.req.raw.headers.get("Accept"));
+      const text = isOpen
+        ? openMetricsText([edge, replicas])
+        : `${prometheusText(edge.families, edge.constants)}${prometheusText(replicas.families)}`;
+      return new Response(text, {
+        headers: {
+          "Content-Type": isOpen ? OPENMETRICS_CONTENT_TYPE : PROMETHEUS_CONTENT_TYPE,
+          Vary: "Accept",
+          "Cache-Control": "no-store",
+          "X-Content-Type-Options": "nosniff",
+        },
+      });
+    },
+  }),
+];

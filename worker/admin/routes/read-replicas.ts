@@ -3,23 +3,19 @@
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReadReplicaReport } from "../../../durable/wire/protocol.ts";
 import { readReplicasOf } from "../../../routing/regions/read-replicas.ts";
+import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
-import { STATUS_DEADLINE_MS, type StatusDeps } from "./status.ts";
+import { STATUS_DEADLINE_MS } from "./status.ts";
 
 /** The most shards whose read replicas are looked for. Each takes a call for every region. */
 const SHARDS_MAX = 64;
-
-export interface ReadReplicaDeps extends Pick<StatusDeps, "timers" | "topology"> {
-  /** Asks an object whether it is a read replica, and creates none. Absent: there are none. */
-  readonly findReadReplica?: ((address: ReplicaAddress) => Promise<ReadReplicaReport | null>) | undefined;
-}
 
 export interface FoundReadReplica {
   readonly address: ReplicaAddress;
   readonly report: ReadReplicaReport;
 }
 
-export async function findReadReplicas(deps: ReadReplicaDeps): Promise<readonly FoundReadReplica[]> {
+export async function findReadReplicas(deps: EdgeDeps): Promise<readonly FoundReadReplica[]> {
   const { findReadReplica, timers, topology } = deps;
   if (findReadReplica === undefined) return [];
   const { shards, topology: document } = topology.view;

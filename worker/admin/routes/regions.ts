@@ -3,38 +3,43 @@
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { homeOf } from "../../../routing/regions/home.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
-import { jsonReply, problemReply } from "../../router/replies.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import type { RegionsView } from "../admin-schemas.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
+import { jsonReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { type RegionsView, regionsSchema } from "../admin-schemas.ts";
 import { readReplicasUsd } from "../cost/cost-meter.ts";
-import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
-import { type FoundReadReplica, findReadReplicas, type ReadReplicaDeps } from "./read-replicas.ts";
+import { readTopology } from "./cluster-view.ts";
+import { type FoundReadReplica, findReadReplicas } from "./read-replicas.ts";
 import { replicaReport } from "./status.ts";
 
-export const REGIONS_PATH = "/admin/v1/regions";
-
-export type RegionsDeps = ClusterViewDeps & ReadReplicaDeps;
-
-export async function handleRegions(deps: RegionsDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { shards } = await readTopology(deps);
-  const voters = shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
-  const [reports, found] = await Promise.all([
-    Promise.all(voters.map((address) => replicaReport(deps, address))),
-    findReadReplicas(deps),
-  ]);
-  const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
-  const unanswered = reports.flatMap((report) => ("error" in report ? [report.name] : []));
-  const view: RegionsView = {
-    atMs: deps.now(),
-    home: homeOf(voters),
-    readReplicas: readReplicaRows(found, statuses),
-    unanswered,
-  };
-  return jsonReply(view, {});
-}
+export const regionRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/regions",
+    id: "readRegions",
+    summary: "Returns the home region and the regions that have read replicas.",
+    scope: OBSERVING,
+    responses: { 200: { description: "The body describes the cluster's regions.", body: regionsSchema } },
+    async handler(c) {
+      const { deps } = c.var;
+      const { shards } = await readTopology(deps);
+      const voters = shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
+      const [reports, found] = await Promise.all([
+        Promise.all(voters.map((address) => replicaReport(deps, address))),
+        findReadReplicas(deps),
+      ]);
+      const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
+      const unanswered = reports.flatMap((report) => ("error" in report ? [report.name] : []));
+      const view: RegionsView = {
+        atMs: deps.now(),
+        home: homeOf(voters),
+        readReplicas: readReplicaRows(found, statuses),
+        unanswered,
+      };
+      return jsonReply(view, {});
+    },
+  }),
+];
 
 function readReplicaRows(
   found: readonly FoundReadReplica[],

@@ -5,22 +5,14 @@ import { inTime } from "../../../common/time/in-time.ts";
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../../durable/wire/protocol.ts";
 import { hasScope, OBSERVING, type Principal } from "../../../settings/principal.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
 import { keyRefusal } from "../../auth/guarded-client.ts";
-import { problemReply } from "../../router/replies.ts";
+import type { EdgeDeps } from "../../router/context.ts";
+import { route } from "../../router/route.ts";
 import { classifyTransportError } from "../../shards/call/transport-errors.ts";
-import type { ReplicaAddress, ReplicaPort, Timers } from "../../shards/ports.ts";
-import type { TopologyHolder } from "../../shards/topology-holder.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
+import type { ReplicaAddress } from "../../shards/ports.ts";
+import { statusReplySchema } from "../../v1/schemas/schemas.ts";
 
-export interface StatusDeps {
-  readonly port: Pick<ReplicaPort, "status">;
-  readonly topology: TopologyHolder;
-  readonly timers: Timers;
-  /** Asks the Directory for the health of the replicas. Absent: the cluster has no Directory. */
-  readonly readHealth?: (() => Promise<HealthView>) | undefined;
-}
+export type StatusDeps = Pick<EdgeDeps, "port" | "topology" | "timers" | "readHealth">;
 
 /** How long the edge waits for the status of a replica. After that, the replica is reported as not answering. */
 export const STATUS_DEADLINE_MS = 1_000;
@@ -41,25 +33,41 @@ export interface ClusterReport {
   }[];
 }
 
-export async function handleStatus(
-  deps: StatusDeps & Pick<AccessDeps, "principal">,
-  request: Request,
-): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { shards, ...report } = await clusterReport(deps);
-  const seen = shards.map((shard) => ({
-    ...shard,
-    replicas: shard.replicas.map((replica) => seenBy(deps.principal, replica)),
-  }));
-  return new Response(`${JSON.stringify({ ...report, shards: seen }, null, 2)}\n`, {
-    headers: {
-      "Content-Type": "application/json",
-      "Cache-Control": "no-store",
-      "X-Content-Type-Options": "nosniff",
+export const statusRoutes = [
+  route({
+    method: "GET",
+    path: "/v1/status",
+    id: "status",
+    summary: "Returns the status of every replica.",
+    scope: ["read", ...OBSERVING],
+    head: {
+      id: "headStatus",
+      summary: "Checks that the caller may read the status.",
+      responses: { 200: { description: "The status is available." } },
     },
-  });
-}
+    responses: {
+      200: {
+        description: "The body contains each replica's status, or the reason why it did not respond.",
+        body: statusReplySchema,
+      },
+    },
+    async handler(c) {
+      const { deps } = c.var;
+      const { shards, ...report } = await clusterReport(deps);
+      const seen = shards.map((shard) => ({
+        ...shard,
+        replicas: shard.replicas.map((replica) => seenBy(deps.principal, replica)),
+      }));
+      return new Response(`${JSON.stringify({ ...report, shards: seen }, null, 2)}\n`, {
+        headers: {
+          "Content-Type": "application/json",
+          "Cache-Control": "no-store",
+          "X-Content-Type-Options": "nosniff",
+        },
+      });
+    },
+  }),
+];
 
 /**
  * Hides the names of keys and namespaces that the token may not read. Observers and administrators see everything.

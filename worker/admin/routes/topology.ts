@@ -9,29 +9,24 @@ import type { MovePlan, MoveReason } from "../../../routing/topology/rebalance.t
 import type { ChangeRefusalCode } from "../../../routing/topology/shard-change.ts";
 import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
 import { checkKey } from "../../http/key.ts";
 import { targetIn } from "../../http/key-target.ts";
 import { parseNamespace } from "../../http/namespace.ts";
-import { jsonReply, problemReply } from "../../router/replies.ts";
-import type { Timers } from "../../shards/ports.ts";
-import type { TopologyHolder } from "../../shards/topology-holder.ts";
+import type { EdgeDeps } from "../../router/context.ts";
+import { jsonReply, orThrow, problemReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { NAMESPACE } from "../../router/route-headers.ts";
+import { TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
 import type { WaitUntil } from "../../v1/kv/kv-context.ts";
-import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import { changeQuerySchema, epochQuerySchema, topologyChangeSchema } from "../../v1/schemas/schemas.ts";
+import {
+  changeQuerySchema,
+  changeReplySchema,
+  epochQuerySchema,
+  topologyChangeSchema,
+  topologyReplySchema,
+} from "../../v1/schemas/schemas.ts";
 import type { ClusterView, MovePair } from "../admin-schemas.ts";
-
-export const TOPOLOGY_PATH = "/admin/v1/topology";
-export const MOVES_PATH = `${TOPOLOGY_PATH}/moves`;
-
-/** Calls to the Directory. They reject if it is unreachable. */
-export interface TopologyAdmin {
-  read(): Promise<Topology>;
-  change(change: TopologyChange, expectedEpoch: number): Promise<ChangeReply>;
-  /** Records a pause of background work. Resolves with the end of the pause, in milliseconds since the Unix epoch. */
-  pauseBackground(forMs: number): Promise<number>;
-}
 
 /** How long the edge waits for the Directory. After that, the Directory counts as unreachable. */
 export const DIRECTORY_MS_MAX = 5_000;
@@ -40,12 +35,6 @@ export const DIRECTORY_MS_MAX = 5_000;
  * them afterwards.
  */
 export const CHANGE_MS_MAX = 30_000;
-
-export interface TopologyDeps extends BodyDeps, AccessDeps {
-  readonly timers: Timers;
-  readonly admin: TopologyAdmin;
-  readonly topology: Pick<TopologyHolder, "maybeInstall">;
-}
 
 const SLUGS: Readonly<Record<ChangeRefusalCode, ProblemSlug>> = {
   invalid: "invalid-change",
@@ -59,28 +48,78 @@ const SLUGS: Readonly<Record<ChangeRefusalCode, ProblemSlug>> = {
   nothing_to_change: "nothing-to-change",
 };
 
-export async function handleTopology({ admin, timers }: TopologyDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const topology = await reached(timers, DIRECTORY_MS_MAX, admin.read());
-  return topology === undefined ? noDirectory() : jsonReply({ topology, progress: progressOf(topology) }, {});
-}
-
-export async function handleTopologyChange(
-  deps: TopologyDeps,
-  request: Request,
-  waitUntil: WaitUntil,
-): Promise<Response> {
-  const query = readQuery(request.url, changeQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(deps, request, topologyChangeSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { epoch, ...asked } = body.value;
-  const change = changeOf(asked, request.headers);
-  if (!change.ok) return problemReply(change.problem);
-  if (query.value.dry_run === "true") return dryRun(deps, change.value, epoch);
-  return published(deps, change.value, epoch, waitUntil);
-}
+export const topologyRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/topology",
+    id: "readTopology",
+    summary: "Returns the topology and the progress of slot migrations.",
+    scope: OBSERVING,
+    responses: { 200: { description: "The body contains the current topology.", body: topologyReplySchema } },
+    problems: ["unavailable"],
+    async handler(c) {
+      const { deps } = c.var;
+      const topology = await inTime(deps.admin.read(), DIRECTORY_MS_MAX, deps.timers);
+      return topology === undefined ? noDirectory() : jsonReply({ topology, progress: progressOf(topology) }, {});
+    },
+  }),
+  route({
+    method: "POST",
+    path: "/admin/v1/topology",
+    id: "changeTopology",
+    summary: "Plans a topology change, and publishes it unless `dry_run` is true.",
+    scope: "admin",
+    auditAction: () => "topology.change",
+    headers: NAMESPACE,
+    query: changeQuerySchema,
+    body: { schema: topologyChangeSchema },
+    responses: {
+      200: {
+        description: "The body lists the slots that move, with the reason for each move.",
+        body: changeReplySchema,
+      },
+    },
+    problems: [
+      ...TOPOLOGY_PROBLEMS,
+      "last-shard",
+      "shard-not-empty",
+      "shard-draining",
+      "malformed-key",
+      "key-too-long",
+      "unknown-shard",
+      "unknown-region",
+    ],
+    handler(c) {
+      const { deps, waitUntil } = c.var;
+      const query = c.req.valid("query");
+      const { epoch, ...asked } = c.req.valid("json");
+      const change = orThrow(changeOf(asked, c.req.raw.headers));
+      if (query.dry_run === "true") return dryRun(deps, change, epoch);
+      return published(deps, change, epoch, waitUntil);
+    },
+  }),
+  route({
+    method: "DELETE",
+    path: "/admin/v1/topology/moves",
+    id: "cancelMoves",
+    summary: "Cancels all pending slot migrations.",
+    scope: "admin",
+    auditAction: () => "topology.change",
+    query: epochQuerySchema,
+    responses: {
+      200: {
+        description: "The migrations were cancelled, except those that had already finished.",
+        body: changeReplySchema,
+      },
+    },
+    problems: TOPOLOGY_PROBLEMS,
+    handler(c) {
+      const { deps, waitUntil } = c.var;
+      const query = c.req.valid("query");
+      return published(deps, { kind: "cancel_moves" }, Number(query.epoch), waitUntil);
+    },
+  }),
+];
 
 /** Replaces a key in the request by its slot. The key belongs to the namespace that the request names. */
 function changeOf(
@@ -97,15 +136,9 @@ function changeOf(
   return parsed({ kind: "move_slots", to: change.to, slots: [targetIn(namespace.value, key.value).slot] });
 }
 
-export async function handleMovesCancel(deps: TopologyDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const query = readQuery(request.url, epochQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  return published(deps, { kind: "cancel_moves" }, Number(query.value.epoch), waitUntil);
-}
-
 /** Plans the change on the current topology without publishing it. */
-async function dryRun({ admin, timers }: TopologyDeps, change: TopologyChange, epoch: number): Promise<Response> {
-  const current = await reached(timers, DIRECTORY_MS_MAX, admin.read());
+async function dryRun({ admin, timers }: EdgeDeps, change: TopologyChange, epoch: number): Promise<Response> {
+  const current = await inTime(admin.read(), DIRECTORY_MS_MAX, timers);
   if (current === undefined) return noDirectory();
   if (current.epoch !== epoch) return epochConflict(current);
   const changed = changedTopology(current, change);
@@ -114,7 +147,7 @@ async function dryRun({ admin, timers }: TopologyDeps, change: TopologyChange, e
 }
 
 export async function published(
-  deps: TopologyDeps,
+  deps: EdgeDeps,
   change: TopologyChange,
   epoch: number,
   waitUntil: WaitUntil,
@@ -144,11 +177,11 @@ export async function published(
 }
 
 async function publish(
-  { admin, audit, principal, timers }: TopologyDeps,
+  { admin, audit, principal, timers }: EdgeDeps,
   change: TopologyChange,
   epoch: number,
 ): Promise<ChangeReply | undefined> {
-  const reply = await reached(timers, CHANGE_MS_MAX, admin.change(change, epoch));
+  const reply = await inTime(admin.change(change, epoch), CHANGE_MS_MAX, timers);
   await audit(principal, "topology.change", change.kind, { ...change, epoch }, outcomeOf(reply));
   return reply;
 }
@@ -158,11 +191,6 @@ function outcomeOf(reply: ChangeReply | undefined): string {
   if (reply === undefined) return "unknown-outcome";
   if (reply.status === "refused") return SLUGS[reply.code];
   return reply.status.replaceAll("_", "-");
-}
-
-/** Returns the result of the call. Undefined: it has failed or takes too long. */
-function reached<T>(timers: Timers, ms: number, call: Promise<T>): Promise<T | undefined> {
-  return inTime(call, ms, timers);
 }
 
 function noDirectory(): Response {

@@ -4,81 +4,120 @@
 import { type Parsed, type Problem, type ProblemSlug, parsed, problem } from "../../../common/http/problem.ts";
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from "../../../common/keys/keyspace.ts";
 import { portableSettings } from "../../../settings/portable.ts";
-import type { Variables } from "../../../settings/read.ts";
-import type { AccessDeps } from "../../audit/audit.ts";
 import { parseNamespace } from "../../http/namespace.ts";
-import { NO_MEMORY, type RequestMemory } from "../../memory/request-memory.ts";
+import { NO_MEMORY } from "../../memory/request-memory.ts";
 import { BodyReader } from "../../memory/streams.ts";
-import { jsonReply, problemReply, refusalReply } from "../../router/replies.ts";
+import { jsonReply, orThrow, problemReply, refusalReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { requestIdOf } from "../../v1/kv/idempotency.ts";
-import type { WaitUntil } from "../../v1/kv/kv-context.ts";
-import { readQuery } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import { exportQuerySchema, type ImportReply, importQuerySchema } from "../admin-schemas.ts";
+import { exportQuerySchema, type ImportReply, importQuerySchema, importReplySchema } from "../admin-schemas.ts";
 import { decodeExportCursor, type ExportScope } from "../backup/export-cursor.ts";
-import { type ExporterDeps, exportSegment, readExportPage } from "../backup/exporter.ts";
-import { Importer, type ImporterDeps } from "../backup/importer.ts";
-
-export const EXPORT_PATH = "/admin/v1/export";
-export const IMPORT_PATH = "/admin/v1/import";
-export const SETTINGS_PATH = "/admin/v1/settings";
+import { exportSegment, readExportPage } from "../backup/exporter.ts";
+import { settingsSchema } from "../backup/format.ts";
+import { Importer } from "../backup/importer.ts";
 
 /** The memory of an export: a page of 4 MiB, the lines of a block for its digest, and a part. */
 const EXPORT_MEMORY_BYTES = 8 * 1024 * 1024;
 /** The memory of an import: a block as bytes, as text and as values, and the parts of an upload. */
 const IMPORT_MEMORY_BYTES = 10 * 1024 * 1024;
 
-export interface TransferDeps extends Omit<ImporterDeps, "client">, AccessDeps {
-  /** The unguarded client: administrators may access all namespaces and keys. */
-  readonly whole: ImporterDeps["client"] & ExporterDeps["client"];
-  readonly memory: RequestMemory;
-  /** Name of this cluster. */
-  readonly cluster: string;
-  readonly bookmarkTag: string;
-  /** The unparsed settings. Absent: all have their defaults. */
-  readonly variables?: Variables | undefined;
-}
-
 /** Problems that are in the file itself, so that sending it again does not help. */
 const OF_THE_FILE: ReadonlySet<string> = new Set(["malformed-import", "unsupported-import"] satisfies ProblemSlug[]);
 
-export function handleSettings({ variables = {} }: TransferDeps, request: Request): Response {
-  const query = readQuery(request.url, noQuerySchema);
-  return query.ok ? jsonReply(portableSettings(variables), {}) : problemReply(query.problem);
-}
-
-export async function handleExport(deps: TransferDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, exportQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { cursor } = query.value;
-  const namespace = namespaceOf(query.value.namespace);
-  if (!namespace.ok) return problemReply(namespace.problem);
-  const scope: ExportScope = { cluster: deps.bookmarkTag, namespace: namespace.value };
-  const start = cursor === undefined ? parsed(undefined) : decodeExportCursor(scope, cursor);
-  if (!start.ok) return problemReply(start.problem);
-  if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
-  const first = await readExportPage(deps.whole, scope, start.value);
-  if (first.status !== "ok") {
-    deps.memory.settle("reply", 0);
-    return refusalReply(first);
-  }
-  // An export changes nothing, but it is audited because it reads everything.
-  await deps.audit(deps.principal, "export", query.value.namespace ?? ALL_NAMESPACES, { cursor: cursor ?? null }, "ok");
-  const { cluster } = deps;
-  const lines = exportSegment(
-    { client: deps.whole, now: deps.now },
-    { scope, cluster, start: start.value, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
-    first,
-  );
-  return new Response(streamOf(lines), {
-    headers: {
-      "Content-Type": "application/x-ndjson",
-      "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"`,
-      "Cache-Control": "no-store",
-      "X-Content-Type-Options": "nosniff",
+export const backupRoutes = [
+  route({
+    method: "GET",
+    path: "/admin/v1/export",
+    id: "export",
+    summary: "Exports one segment of the keys and values, in a format that any cluster can import.",
+    scope: "admin",
+    query: exportQuerySchema,
+    responses: {
+      200: {
+        description: "The body is newline-delimited JSON. Its last line says whether more segments follow.",
+        body: "lines",
+        headers: ["Content-Disposition"],
+      },
     },
-  });
-}
+    problems: [...SHARD_PROBLEMS, "malformed-namespace", "malformed-cursor"],
+    async handler(c) {
+      const { deps } = c.var;
+      const { cursor, namespace: requested } = c.req.valid("query");
+      const namespace = orThrow(namespaceOf(requested));
+      const scope: ExportScope = { cluster: deps.bookmarkTag, namespace };
+      const start = orThrow(cursor === undefined ? parsed(undefined) : decodeExportCursor(scope, cursor));
+      if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
+      const first = await readExportPage(deps.unguarded, scope, start);
+      if (first.status !== "ok") {
+        deps.memory.settle("reply", 0);
+        return refusalReply(first);
+      }
+      // An export changes nothing, but it is audited because it reads everything.
+      await deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, { cursor: cursor ?? null }, "ok");
+      const { cluster } = deps;
+      const lines = exportSegment(
+        { client: deps.unguarded, now: deps.now },
+        { scope, cluster, start, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
+        first,
+      );
+      return new Response(streamOf(lines), {
+        headers: {
+          "Content-Type": "application/x-ndjson",
+          "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"`,
+          "Cache-Control": "no-store",
+          "X-Content-Type-Options": "nosniff",
+        },
+      });
+    },
+  }),
+  route({
+    method: "POST",
+    path: "/admin/v1/import",
+    id: "import",
+    summary: "Imports an export file. Repeating an import is safe.",
+    scope: "admin",
+    headers: ["Idempotency-Key"],
+    query: importQuerySchema,
+    body: { schema: "lines" },
+    responses: { 200: { description: "The whole file was imported.", body: importReplySchema } },
+    problems: ["malformed-import", "unsupported-import", "import-incomplete", "storage-full", "overloaded"],
+    async handler(c) {
+      const { deps, waitUntil } = c.var;
+      const { mode = "if-absent", resume } = c.req.valid("query");
+      const { body } = c.req.raw;
+      if (body === null) return problemReply(problem("malformed-import", "the body is empty; expected an export"));
+      const id = orThrow(await requestIdOf(c.req.raw.headers, [deps.principal.id, mode]));
+      if (!(await deps.memory.reserve("body", IMPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
+      const reader = new BodyReader(deps.memory, body);
+      const importer = new Importer({ ...deps, client: deps.unguarded }, { mode, resume, id });
+      const done = importer.run(fileOf(reader)).then(async (failure) => {
+        const { confirmed: _, ...counts } = importer.progress;
+        await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
+        return failure;
+      });
+      waitUntil(done);
+      const failure = await done.finally(() => reader.leaveRest());
+      const { confirmed, ...reply } = importer.progress;
+      if (failure === undefined) return jsonReply(reply satisfies ImportReply, {});
+      return incomplete(failure, reply, confirmed);
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/admin/v1/settings",
+    id: "readSettings",
+    summary: "Returns the settings that an export includes.",
+    scope: "admin",
+    responses: {
+      200: { description: "The body contains the settings that differ from their defaults.", body: settingsSchema },
+    },
+    handler(c) {
+      const { deps } = c.var;
+      return jsonReply(portableSettings(deps.variables ?? {}), {});
+    },
+  }),
+];
 
 /** Streams the lines. Reads the next line only when the client has taken the last one. */
 function streamOf(lines: AsyncGenerator<Uint8Array>) {
@@ -110,29 +149,6 @@ function fileOf(reader: BodyReader) {
     },
     { highWaterMark: 0 },
   );
-}
-
-export async function handleImport(deps: TransferDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const query = readQuery(request.url, importQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const { mode = "if-absent", resume } = query.value;
-  const { body } = request;
-  if (body === null) return problemReply(problem("malformed-import", "the body is empty; expected an export"));
-  const id = await requestIdOf(request.headers, [deps.principal.id, mode]);
-  if (!id.ok) return problemReply(id.problem);
-  if (!(await deps.memory.reserve("body", IMPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
-  const reader = new BodyReader(deps.memory, body);
-  const importer = new Importer({ ...deps, client: deps.whole }, { mode, resume, id: id.value });
-  const done = importer.run(fileOf(reader)).then(async (failure) => {
-    const { confirmed: _, ...counts } = importer.progress;
-    await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
-    return failure;
-  });
-  waitUntil(done);
-  const failure = await done.finally(() => reader.leaveRest());
-  const { confirmed, ...reply } = importer.progress;
-  if (failure === undefined) return jsonReply(reply satisfies ImportReply, {});
-  return incomplete(failure, reply, confirmed);
 }
 
 /** The reply to an import that stopped early. It says what was stored and where to resume. */

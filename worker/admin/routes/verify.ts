@@ -4,33 +4,45 @@
 import { problem } from "../../../common/http/problem.ts";
 import type { StateSummary, StatusRequest } from "../../../durable/wire/protocol.ts";
 import type { ShardView } from "../../../routing/topology/topology-view.ts";
+import { OBSERVING } from "../../../settings/principal.ts";
 import { agreementOf, type Known } from "../../health-check/agreement.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
-import { type BodyDeps, readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../../v1/schemas/request-body.ts";
-import { noQuerySchema } from "../../v1/schemas/schema-parts.ts";
-import { type VerifyView, verifyRequestSchema } from "../admin-schemas.ts";
-import { type ClusterViewDeps, readTopology } from "./cluster-view.ts";
+import { route } from "../../router/route.ts";
+import { type VerifyView, verifyRequestSchema, verifyViewSchema } from "../admin-schemas.ts";
+import { readTopology } from "./cluster-view.ts";
 import { replicaReport, type StatusDeps } from "./status.ts";
-
-export const VERIFY_PATH = "/admin/v1/verify";
 
 /** Maximum number of further questions to a sleeping group: one elects its leader, one wakes it, and one compares. */
 const REPEATS_MAX = 3;
 /** Time between these questions, in which a leader tells its followers what is committed. */
 const REPEAT_AFTER_MS = 500;
 
-export async function handleVerify(deps: ClusterViewDeps & BodyDeps, request: Request): Promise<Response> {
-  const query = readQuery(request.url, noQuerySchema);
-  if (!query.ok) return problemReply(query.problem);
-  const body = await readJson(deps, request, verifyRequestSchema, SMALL_BODY_BYTES_MAX);
-  if (!body.ok) return problemReply(body.problem);
-  const { shard: only } = body.value;
-  const { epoch, shards } = await readTopology(deps);
-  const chosen = shards.filter(({ shard }) => only === undefined || shard === only);
-  if (chosen.length === 0) return problemReply(problem("unknown-shard", `there is no shard ${only}`));
-  const view: VerifyView = { epoch, shards: await Promise.all(chosen.map((shard) => verifyShard(deps, shard))) };
-  return jsonReply(view, {});
-}
+export const verifyRoutes = [
+  route({
+    method: "POST",
+    path: "/admin/v1/verify",
+    id: "verifyReplicas",
+    summary: "Checks that the replicas of each shard contain the same data.",
+    scope: OBSERVING,
+    body: { schema: verifyRequestSchema },
+    responses: {
+      200: {
+        description: "The body says which replicas agree, and in which slot ranges the others differ.",
+        body: verifyViewSchema,
+      },
+    },
+    problems: ["unknown-shard"],
+    async handler(c) {
+      const { deps } = c.var;
+      const { shard: only } = c.req.valid("json");
+      const { epoch, shards } = await readTopology(deps);
+      const chosen = shards.filter(({ shard }) => only === undefined || shard === only);
+      if (chosen.length === 0) return problemReply(problem("unknown-shard", `there is no shard ${only}`));
+      const view: VerifyView = { epoch, shards: await Promise.all(chosen.map((shard) => verifyShard(deps, shard))) };
+      return jsonReply(view, {});
+    },
+  }),
+];
 
 async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes: Pick<StatusRequest, "wakes"> = {}) {
   const reports = await Promise.all(

@@ -19,35 +19,29 @@ import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import { parseLifetime } from "../../http/lifetime.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 
-/**
- * Reads the key from the URL. `path`: the part before the key. Default: /v1/kv/. A query is refused, except on routes
- * that have one.
- */
-export function readTarget(request: Request, path?: string, query?: "with a query"): Parsed<KeyTarget> {
+/** Reads the key from the URL. A query is refused, except on routes that have one. */
+export function readTarget(request: Request, query?: "with a query"): Parsed<KeyTarget> {
   const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
   if (!namespace.ok) return namespace;
   const { url } = request;
   const end = query === undefined ? -1 : url.indexOf("?");
-  const key = keyOf(end === -1 ? url : url.slice(0, end), path);
+  const key = keyOf(end === -1 ? url : url.slice(0, end));
   return key.ok ? parsed(targetIn(namespace.value, key.value)) : key;
 }
 
 /** Reads the name of a lock or a rate limit. Names follow the rules of keys. */
-export function readSystemTarget(request: Request, path: string, kind: "lock" | "limit"): Parsed<KeyTarget> {
+export function readSystemTarget(request: Request, kind: "lock" | "limit"): Parsed<KeyTarget> {
   const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
   if (!namespace.ok) return namespace;
-  const name = keyOf(request.url, path);
+  const name = keyOf(request.url);
   if (!name.ok) return name;
   const stored = systemKey(kind, namespace.value, name.value);
   return parsed({ slot: slotOf(stored), key: stored });
 }
 
-export const UNCONDITIONAL: Conditions = {};
-
 /** Reads If-Match and If-None-Match. An empty header counts as absent, because workerd does not tell the two apart. */
 function readVersionConditions(headers: Headers): Parsed<Conditions> {
   const [ifMatch, ifNoneMatch] = [headers.get("If-Match"), headers.get("If-None-Match")];
-  if (ifMatch === null && ifNoneMatch === null) return parsed(UNCONDITIONAL);
   const match = ifMatch === null ? parsed(undefined) : parseIfMatch(ifMatch);
   if (!match.ok) return match;
   const noneMatch = ifNoneMatch === null ? parsed(undefined) : parseIfNoneMatch(ifNoneMatch);
@@ -66,7 +60,6 @@ export function readReadConditions(headers: Headers): Parsed<ReadConditions> {
   // RFC 9110, section 13.2.2: a date is ignored beside entity tags.
   const unmodifiedSince = ifMatch === undefined ? headers.get("If-Unmodified-Since") : null;
   const modifiedSince = ifNoneMatch === undefined ? headers.get("If-Modified-Since") : null;
-  if (unmodifiedSince === null && modifiedSince === null) return versions;
   return parsed({
     ...versions.value,
     ifUnmodifiedSinceMs: unmodifiedSince === null ? undefined : parseHttpDateMs(unmodifiedSince, Date.now()),
@@ -80,7 +73,6 @@ export function readConditions(headers: Headers): Parsed<Conditions> {
   if (!versions.ok) return versions;
   const since = versions.value.ifMatch === undefined ? headers.get("If-Unmodified-Since") : null;
   const [value, source] = [headers.get("Halo-If-Value"), headers.get("Halo-Source-Version")];
-  if (since === null && value === null && source === null) return versions;
   const ifUnmodifiedSinceMs = since === null ? parsed(undefined) : parseUnmodifiedSince(since, Date.now());
   if (!ifUnmodifiedSinceMs.ok) return ifUnmodifiedSinceMs;
   const ifValue = value === null ? parsed(undefined) : parseExpectedValue(value);

@@ -5,14 +5,7 @@ import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts
 import type { MemoryBudget } from "../../../common/memory-budget.ts";
 import type { Provenance, ReplicaRole } from "../../../durable/wire/protocol.ts";
 import type { Settings } from "../../../settings/read.ts";
-import {
-  advanceFrom,
-  type Bookmark,
-  decodeBookmark,
-  encodeBookmark,
-  encodeSingle,
-  withEpoch,
-} from "../../http/bookmark.ts";
+import { advanceFrom, type Bookmark, decodeBookmark, encodeBookmark, withEpoch } from "../../http/bookmark.ts";
 import type { RequestMemory } from "../../memory/request-memory.ts";
 import type { ShardClient } from "../../shards/operations.ts";
 import type { Timers } from "../../shards/ports.ts";
@@ -34,10 +27,7 @@ export interface KvDeps {
 /** The dependencies that all requests of an isolate share. Each request adds its part of the budget. */
 export type Shared<Deps extends KvDeps> = Omit<Deps, "memory"> & { readonly budget: MemoryBudget };
 
-/**
- * What a handler reports about its request to the telemetry. Reading a header costs the edge more than counting a
- * request, so the telemetry does not read the headers again.
- */
+/** What a handler reports about its request to the telemetry. */
 export interface RequestNote {
   /** The consistency level that the request asks for. Undefined: the operation has none. */
   level?: ConsistencyLevel | undefined;
@@ -61,11 +51,7 @@ export function readBookmark({ bookmarkTag }: KvDeps, headers: Headers): Parsed<
 }
 
 export function bookmarkAfter(deps: KvDeps, bookmark: Bookmark | undefined, from: Provenance): string {
-  const { bookmarkTag, topology } = deps;
-  if (bookmark === undefined && topology.view.epoch === 0 && from.past === undefined) {
-    return encodeSingle(bookmarkTag, from.shard, { term: from.term, index: from.index });
-  }
-  return encodeBookmark(bookmarkTag, advanceFrom(seenSoFar(deps, bookmark), from));
+  return encodeBookmark(deps.bookmarkTag, advanceFrom(seenSoFar(deps, bookmark), from));
 }
 
 /**

@@ -7,7 +7,10 @@ import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import type { FillOk, FillState, ReadEntry } from "../../../durable/wire/protocol.ts";
 import { entryHeaders } from "../../http/entry-headers.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
-import { problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
+import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import { PROVENANCE, WRITE } from "../../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import type { FinalRefusal } from "../../shards/operations.ts";
 import { parseIdempotencyKey } from "./idempotency.ts";
 import { readReadConditions, readTarget } from "./key-request.ts";
@@ -42,16 +45,12 @@ export async function handleFill(
   fill: string,
   waitUntil: WaitUntil,
 ): Promise<Response> {
-  const target = readTarget(request);
-  if (!target.ok) return problemReply(target.problem);
-  const bookmark = readBookmark(deps, request.headers);
-  if (!bookmark.ok) return problemReply(bookmark.problem);
-  const conditions = readReadConditions(request.headers);
-  if (!conditions.ok) return problemReply(conditions.problem);
-  const wishes = parseFillHeaders(fill, request.headers);
-  if (!wishes.ok) return problemReply(wishes.problem);
-  const { beta, ...asked } = wishes.value;
-  const wish = { ...target.value, ...asked, isEarly: false };
+  const target = orThrow(readTarget(request));
+  const bookmark = orThrow(readBookmark(deps, request.headers));
+  const conditions = orThrow(readReadConditions(request.headers));
+  const wishes = orThrow(parseFillHeaders(fill, request.headers));
+  const { beta, ...asked } = wishes;
+  const wish = { ...target, ...asked, isEarly: false };
   let answer = await deps.client.fill(wish);
   if (answer.status === "ok" && beta !== undefined && isEarlyRefreshDue(answer, beta, deps.random())) {
     const early = await deps.client.fill({ ...wish, waitMs: 0, isEarly: true });
@@ -60,13 +59,13 @@ export async function handleFill(
   }
   if (answer.status !== "ok") return refusalReply(answer);
   const headers: ReplyHeaders = { ...entryHeaders(answer), ...fillHeaders(answer.fill) };
-  headers["Halo-Bookmark"] = bookmarkAfter(deps, bookmark.value, answer.from);
+  headers["Halo-Bookmark"] = bookmarkAfter(deps, bookmark, answer.from);
   const { entry } = answer;
   if (entry === undefined) return problemReply(problem("not-found", missed(answer.fill)), headers);
   if (entry.isAccessDue === true) {
-    waitUntil(deps.client.write({ kind: "touch", ...target.value, isAccess: true }));
+    waitUntil(deps.client.write({ kind: "touch", ...target, isAccess: true }));
   }
-  const decision = evaluateRead(conditions.value, entry);
+  const decision = evaluateRead(conditions, entry);
   if (decision === "precondition_failed") {
     delete headers.Age;
     return problemReply(preconditionFailed(entry.version).problem, headers);
@@ -75,7 +74,7 @@ export async function handleFill(
     delete headers["Content-Type"];
     return new Response(null, { status: 304, headers });
   }
-  const body = await bodyOf(deps, target.value, entry);
+  const body = await bodyOf(deps, target, entry);
   if (body instanceof ReadableStream || body instanceof Uint8Array)
     return new Response(body, { headers: { ...headers, "Content-Length": String(entry.size) } });
   return body === undefined
@@ -83,20 +82,33 @@ export async function handleFill(
     : refusalReply(body);
 }
 
-export const FILLS_PATH = "/v1/fills/";
-
-export async function handleFillRelease(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = readTarget(request, FILLS_PATH);
-  if (!target.ok) return problemReply(target.problem);
-  const token = parseFillToken(request.headers.get("Halo-Fill-Token"));
-  if (!token.ok) return problemReply(token.problem);
-  if (token.value === undefined) return problemReply(problem("malformed-fill", "Halo-Fill-Token: expected the token"));
-  const mutation = { kind: "release_fill", ...target.value, token: token.value } as const;
-  return change(deps, request, waitUntil, mutation, ({ outcome }, headers) => {
-    if (outcome.kind !== "fill_released") return undefined;
-    return new Response(null, { status: 204, headers: { ...headers, "Halo-Existed": String(outcome.existed) } });
-  });
-}
+export const fillRoutes = [
+  route({
+    method: "DELETE",
+    path: "/v1/fills/{key}",
+    id: "releaseFill",
+    summary: "Releases a fill lease, so that the next caller can load the value immediately.",
+    scope: "write",
+    headers: [...WRITE, "Halo-Fill-Token"],
+    responses: {
+      204: {
+        description: "The lease was released. Halo-Existed says whether it was still held.",
+        headers: [...PROVENANCE, "Halo-Existed"],
+      },
+    },
+    problems: WRITE_PROBLEMS,
+    handler(c) {
+      const target = orThrow(readTarget(c.req.raw));
+      const token = orThrow(parseFillToken(c.req.raw.headers.get("Halo-Fill-Token")));
+      if (token === undefined) return problemReply(problem("malformed-fill", "Halo-Fill-Token: expected the token"));
+      const mutation = { kind: "release_fill", ...target, token } as const;
+      return change(c, mutation, ({ outcome }, headers) => {
+        if (outcome.kind !== "fill_released") return undefined;
+        return new Response(null, { status: 204, headers: { ...headers, "Halo-Existed": String(outcome.existed) } });
+      });
+    },
+  }),
+];
 
 const TOKEN = /^[1-9][0-9]{0,15}$/;
 

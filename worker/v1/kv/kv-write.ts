@@ -8,18 +8,22 @@ import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { parseTags } from "../../../common/http/tags.ts";
 import { METADATA_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { metadataField, metadataOf } from "../../../common/keys/metadata.ts";
-import type { KeyMutation, PutMutation, ReturnedValue } from "../../../durable/wire/commands.ts";
+import type { KeyMutation, ReturnedValue } from "../../../durable/wire/commands.ts";
 import { parseBalance } from "../../http/balance.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
-import { problemReply, type ReplyHeaders } from "../../router/replies.ts";
+import { orThrow, type ReplyHeaders } from "../../router/replies.ts";
+import { type EdgeContext, route } from "../../router/route.ts";
+import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../../router/route-headers.ts";
+import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { writePatiently } from "../../shards/retrying-write.ts";
+import { trimmed } from "../schemas/mutations.ts";
 import { withIdempotency } from "./idempotency.ts";
 import { readConditions, readLifetime, readTarget } from "./key-request.ts";
-import { type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
+import { type KvDeps, readBookmark } from "./kv-context.ts";
 import { parseFillToken } from "./kv-fill.ts";
 import { receiveValue } from "./large-value.ts";
-import { endingRefusedFill } from "./refused-fill.ts";
+import { releaseRefusedFill } from "./refused-fill.ts";
 import { type WriteOk, writeReply } from "./write-reply.ts";
 
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
@@ -29,32 +33,69 @@ export const CONTENT_TYPE_CHARS_MAX = 255;
 export const LARGE_BYTES_MIN = 256 * 1024;
 const CONTENT_TYPE = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+\/[!#$%&'*+.^_`|~0-9A-Za-z-]+[ \t]*(?:;.*)?$/;
 
-export async function handleWrite(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const reply = await write(deps, request, waitUntil);
-  return request.headers.has("Halo-Fill-Token") ? endingRefusedFill(deps.client, request, waitUntil, reply) : reply;
-}
+const HEADERS = [...WRITE, "Halo-Consistency", "Halo-Balance", "Priority", ...CONDITIONS, "Halo-Return"] as const;
 
-async function write(deps: KvDeps, request: Request, waitUntil: WaitUntil): Promise<Response> {
-  const target = readTarget(request);
-  if (!target.ok) return problemReply(target.problem);
+export const putValue = route({
+  method: "PUT",
+  path: "/v1/kv/{key}",
+  id: "putValue",
+  summary: "Stores a value of up to 16 MiB.",
+  scope: "write",
+  acceptsSignedUrl: true,
+  headers: [...HEADERS, ...LIFETIME, "Cache-Tag", "Halo-Metadata", "Halo-Fill-Token"],
+  body: { schema: "bytes", isOptional: true },
+  responses: {
+    200: {
+      description: "The value was replaced. The body is the previous value, as requested by Halo-Return.",
+      body: "bytes",
+      headers: [...PROVENANCE, "Halo-Previous-Version"],
+    },
+    201: { description: "The key was created.", headers: PROVENANCE },
+    204: { description: "The value was replaced.", headers: PROVENANCE },
+  },
+  problems: [...WRITE_PROBLEMS, "fill-refused"],
+  middleware: [releaseRefusedFill],
+  handler: handleWrite,
+});
+
+export const deleteValue = route({
+  method: "DELETE",
+  path: "/v1/kv/{key}",
+  id: "deleteValue",
+  summary: "Deletes a value.",
+  scope: "write",
+  headers: HEADERS,
+  responses: {
+    200: {
+      description: "The value was deleted. The body is the previous value, as requested by Halo-Return.",
+      body: "bytes",
+      headers: [...PROVENANCE, "Halo-Existed", "Halo-Previous-Version"],
+    },
+    204: {
+      description: "The key no longer exists. Halo-Existed says whether it existed before.",
+      headers: [...PROVENANCE, "Halo-Existed"],
+    },
+  },
+  problems: [...WRITE_PROBLEMS, "value-too-large"],
+  handler: handleWrite,
+});
+
+export async function handleWrite(c: EdgeContext): Promise<Response> {
+  const { deps, waitUntil } = c.var;
+  const request = c.req.raw;
+  const target = orThrow(readTarget(request));
   // A write always reaches a majority, so the level has no effect. An invalid level is still refused, because the
   // client meant to say something else.
   const level = request.headers.get("Halo-Consistency");
-  const consistency = level === null ? undefined : parseConsistency(level);
-  if (consistency?.ok === false) return problemReply(consistency.problem);
-  const balance = parseBalance(request.headers.get("Halo-Balance"));
-  if (!balance.ok) return problemReply(balance.problem);
-  const bookmark = readBookmark(deps, request.headers);
-  if (!bookmark.ok) return problemReply(bookmark.problem);
-  const mutation = await mutationOf(deps, target.value, request);
-  if (!mutation.ok) return problemReply(mutation.problem);
-  const options = { balance: balance.value, urgency: parseUrgency(request.headers.get("Priority")) };
-  const written = isLarge(mutation.value)
-    ? writePatiently(deps, mutation.value, options)
-    : deps.client.write(mutation.value, options);
+  if (level !== null) orThrow(parseConsistency(level));
+  const balance = orThrow(parseBalance(request.headers.get("Halo-Balance")));
+  const bookmark = orThrow(readBookmark(deps, request.headers));
+  const mutation = orThrow(await mutationOf(deps, target, request));
+  const options = { balance, urgency: parseUrgency(request.headers.get("Priority")) };
+  const written = isLarge(mutation) ? writePatiently(deps, mutation, options) : deps.client.write(mutation, options);
   // The write must finish even if the client disconnects.
   waitUntil(written);
-  return writeReply(deps, bookmark.value, await written, outcomeReply);
+  return writeReply(deps, bookmark, await written, outcomeReply);
 }
 
 function isLarge(mutation: KeyMutation): boolean {
@@ -63,40 +104,20 @@ function isLarge(mutation: KeyMutation): boolean {
 
 async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Promise<Parsed<KeyMutation>> {
   const { headers, method } = request;
-  const conditions = readConditions(headers);
-  if (!conditions.ok) return conditions;
-  const returns = parseReturn(headers.get("Halo-Return"));
-  if (!returns.ok) return returns;
-  const shared = { ...target, ...conditions.value, ...(returns.value ? { returnPrevious: true } : {}) };
+  const conditions = orThrow(readConditions(headers));
+  const returnsPrevious = orThrow(parseReturn(headers.get("Halo-Return")));
+  const shared = { ...target, ...conditions, ...(returnsPrevious ? { returnPrevious: true } : {}) };
   if (method === "DELETE") return withIdempotency({ kind: "delete", ...shared }, headers);
-  const options = putOptions(headers);
-  if (!options.ok) return options;
-  // Reads the body last. If the value is large, its first parts are stored while the body still arrives.
-  const received = await receiveValue(deps, target, request);
-  if (!received.ok) return received;
-  const { digest, ...value } = received.value;
-  return withIdempotency({ kind: "put", ...shared, ...options.value, ...value }, headers, digest);
-}
-
-/** Reads the headers of a PUT that describe its value. */
-function putOptions(headers: Headers): Parsed<Omit<PutMutation, "kind" | "slot" | "key" | "value" | "parts">> {
-  const contentType = parseContentType(headers);
-  if (!contentType.ok) return contentType;
-  const lifetime = readLifetime(headers);
-  if (!lifetime.ok) return lifetime;
-  const tags = parseTags(headers.get("Cache-Tag"));
-  if (!tags.ok) return tags;
-  const metadata = parseMetadata(headers.get("Halo-Metadata"));
-  if (!metadata.ok) return metadata;
-  const fillToken = parseFillToken(headers.get("Halo-Fill-Token"));
-  if (!fillToken.ok) return fillToken;
-  return parsed({
-    contentType: contentType.value,
-    ...lifetime.value,
-    ...(tags.value === undefined ? {} : { tags: tags.value }),
-    ...(metadata.value === undefined ? {} : { metadata: metadata.value }),
-    ...(fillToken.value === undefined ? {} : { fillToken: fillToken.value }),
+  const options = trimmed({
+    contentType: orThrow(parseContentType(headers)),
+    ...orThrow(readLifetime(headers)),
+    tags: orThrow(parseTags(headers.get("Cache-Tag"))),
+    metadata: orThrow(parseMetadata(headers.get("Halo-Metadata"))),
+    fillToken: orThrow(parseFillToken(headers.get("Halo-Fill-Token"))),
   });
+  // Reads the body last. If the value is large, its first parts are stored while the body still arrives.
+  const { digest, ...value } = orThrow(await receiveValue(deps, target, request));
+  return withIdempotency({ kind: "put", ...shared, ...options, ...value }, headers, digest);
 }
 
 export function parseContentType(headers: Headers): Parsed<string> {

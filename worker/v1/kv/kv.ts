@@ -7,7 +7,7 @@
 import { parseMaxStaleMs } from "../../../common/http/cache-control.ts";
 import { evaluateRead, type ReadConditions } from "../../../common/http/conditional.ts";
 import { type Consistency, parseConsistency } from "../../../common/http/consistency.ts";
-import { type Parsed, parsed, problem } from "../../../common/http/problem.ts";
+import { problem } from "../../../common/http/problem.ts";
 import { type ByteRange, contentRange, isRangeWanted, parseRange } from "../../../common/http/range.ts";
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
@@ -16,15 +16,16 @@ import type { Bookmark } from "../../http/bookmark.ts";
 import { entryHeaders, type FoundAnswer } from "../../http/entry-headers.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
-import { PlainRequest } from "../../router/plain-request.ts";
-import { problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
-import type { ClientRead, ReadResult } from "../../shards/operations.ts";
-import { readReadConditions, readTarget, UNCONDITIONAL } from "./key-request.ts";
-import { bookmarkAfter, type KvDeps, type RequestNote, readBookmark, type WaitUntil } from "./kv-context.ts";
+import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
+import { type EdgeContext, route } from "../../router/route.ts";
+import { FILL, FILL_STATE, PROVENANCE, READ, VALUE } from "../../router/route-headers.ts";
+import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
+import type { ClientRead } from "../../shards/operations.ts";
+import { readReadConditions, readTarget } from "./key-request.ts";
+import { bookmarkAfter, type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
 import { handleFill } from "./kv-fill.ts";
 import { streamParts } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
-import { wholeValueReply } from "./whole-value.ts";
 
 /** Headers that describe the value. Replies without the value leave them out. */
 const HEADERS_OF_THE_VALUE = ["Content-Type", "Content-Length", "X-Content-Type-Options"];
@@ -41,82 +42,67 @@ interface KvRead extends KeyTarget {
   readonly ifRange: string | null;
   readonly balance: BalancePolicy | undefined;
   readonly urgency: number | undefined;
-  /** Whether the request is a plain object. The reply to it should be one too. */
-  readonly isPlain: boolean;
 }
 
-/** Handles GET and HEAD. */
-export function handleRead(
-  deps: KvDeps,
-  request: Request,
-  waitUntil: WaitUntil,
-  note: RequestNote,
-): Response | Promise<Response> {
-  const isHead = request.method === "HEAD";
-  const fill = isHead ? null : request.headers.get("Halo-Fill");
-  return fill === null
-    ? handlePlainRead(deps, request, isHead, waitUntil, note)
-    : handleFill(deps, request, fill, waitUntil);
+const FOUND = [...PROVENANCE, ...VALUE];
+const NOT_MODIFIED = "The value has not changed since the version or date in the request.";
+
+export const getValue = route({
+  method: "GET",
+  path: "/v1/kv/{key}",
+  id: "getValue",
+  summary: "Reads a value or a byte range of it. With Halo-Fill, a miss also requests a fill lease.",
+  head: {
+    id: "headValue",
+    summary: "Returns the headers of a value without its body.",
+    headers: READ,
+    responses: {
+      200: { description: "The key exists.", headers: FOUND },
+      304: { description: NOT_MODIFIED, headers: FOUND },
+    },
+  },
+  scope: "read",
+  acceptsSignedUrl: true,
+  headers: [...READ, ...FILL],
+  responses: {
+    200: { description: "The key exists. The body is its value.", body: "bytes", headers: [...FOUND, ...FILL_STATE] },
+    206: { description: "The body is the requested byte range.", body: "bytes", headers: [...FOUND, "Content-Range"] },
+    304: { description: NOT_MODIFIED, headers: [...FOUND, ...FILL_STATE] },
+  },
+  problems: [...SHARD_PROBLEMS, "not-found", "table-full"],
+  handler: handleRead,
+});
+
+export async function handleRead(c: EdgeContext): Promise<Response> {
+  const { deps, note, waitUntil } = c.var;
+  const isHead = c.req.method === "HEAD";
+  const fill = isHead ? undefined : c.req.header("Halo-Fill");
+  if (fill !== undefined) return handleFill(deps, c.req.raw, fill, waitUntil);
+  const read = readRequest(deps, c.req.raw);
+  note.level = read.consistency.level;
+  const result = await deps.client.read(clientRead(read, isHead));
+  if (result.status !== "ok") return refusalReply(result);
+  note.role = result.from.role;
+  note.isCopy = result.nearCacheAgeMs !== undefined;
+  note.replicaMs = result.tookMs;
+  return readReply(deps, read, result, isHead, waitUntil);
 }
 
-/**
- * Handles a read without a fill. If a copy in NearCache has the answer, returns the reply itself instead of a promise. The
- * reply then leaves in the same turn of the event loop.
- */
-function handlePlainRead(
-  deps: KvDeps,
-  request: Request,
-  isHead: boolean,
-  waitUntil: WaitUntil,
-  note: RequestNote,
-): Response | Promise<Response> {
-  const read = readRequest(deps, request);
-  if (!read.ok) return problemReply(read.problem);
-  note.level = read.value.consistency.level;
-  const reply = (result: ReadResult) => {
-    if (result.status !== "ok") return refusalReply(result);
-    note.role = result.from.role;
-    note.isCopy = result.nearCacheAgeMs !== undefined;
-    note.replicaMs = result.tookMs;
-    return readReply(deps, read.value, result, isHead, waitUntil);
-  };
-  const result = deps.client.read(clientRead(read.value, isHead));
-  return result instanceof Promise ? result.then(reply) : reply(result);
-}
-
-function readRequest(deps: KvDeps, request: Request): Parsed<KvRead> {
+function readRequest(deps: KvDeps, request: Request): KvRead {
   const { headers } = request;
-  const target = readTarget(request);
-  if (!target.ok) return target;
   const level = headers.get("Halo-Consistency");
-  const consistency = level === null ? parsed(deps.settings.HALO_DEFAULT_CONSISTENCY) : parseConsistency(level);
-  if (!consistency.ok) return consistency;
-  const bookmark = readBookmark(deps, headers);
-  if (!bookmark.ok) return bookmark;
-  const conditions = readReadConditions(headers);
-  if (!conditions.ok) return conditions;
   const cacheControl = headers.get("Cache-Control");
-  const maxStaleMs = cacheControl === null ? parsed(undefined) : parseMaxStaleMs(cacheControl);
-  if (!maxStaleMs.ok) return maxStaleMs;
-  const balance = parseBalance(headers.get("Halo-Balance"));
-  if (!balance.ok) return balance;
-  const range = headers.get("Range");
-  return parsed({
-    ...target.value,
-    consistency: consistency.value,
-    conditions: conditions.value,
-    bookmark: bookmark.value,
-    maxStaleMs: maxStaleMs.value,
-    range,
-    // Without a Range header, If-Range has no effect (RFC 9110, section 13.1.5).
-    ifRange: range === null ? null : headers.get("If-Range"),
-    balance: balance.value,
-    // Replicas use the priority only if they have a limit. Without a limit, the edge does not read the header.
-    urgency: Number.isFinite(deps.settings.HALO_REPLICA_REQUESTS_PER_SECOND)
-      ? parseUrgency(headers.get("Priority"))
-      : undefined,
-    isPlain: request instanceof PlainRequest,
-  });
+  return {
+    ...orThrow(readTarget(request)),
+    consistency: level === null ? deps.settings.HALO_DEFAULT_CONSISTENCY : orThrow(parseConsistency(level)),
+    bookmark: orThrow(readBookmark(deps, headers)),
+    conditions: orThrow(readReadConditions(headers)),
+    maxStaleMs: cacheControl === null ? undefined : orThrow(parseMaxStaleMs(cacheControl)),
+    balance: orThrow(parseBalance(headers.get("Halo-Balance"))),
+    urgency: parseUrgency(headers.get("Priority")),
+    range: headers.get("Range"),
+    ifRange: headers.get("If-Range"),
+  };
 }
 
 function clientRead(read: KvRead, isHead: boolean): ClientRead {
@@ -150,9 +136,6 @@ function readReply(
   const { slot, key } = read;
   if (entry?.isAccessDue === true) waitUntil(deps.client.write({ kind: "touch", slot, key, isAccess: true }));
   const wantsBookmark = read.bookmark !== undefined || read.consistency.level === "session";
-  const isPlain = read.conditions === UNCONDITIONAL && read.range === null && !wantsBookmark && !isHead;
-  if (isPlain && entry !== undefined && entry.extras === undefined) return wholeValueReply(answer, entry, read.isPlain);
-
   const headers: ReplyHeaders = entryHeaders(answer);
   if (wantsBookmark) headers["Halo-Bookmark"] = bookmarkAfter(deps, read.bookmark, answer.from);
   if (entry === undefined) return problemReply(problem("not-found", "the key does not exist or has expired"), headers);

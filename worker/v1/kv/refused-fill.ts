@@ -1,10 +1,12 @@
 // Releases the fill lease of a refused write before its caller hears of the refusal. Otherwise, other callers would
 // wait until the lease ends. A 503 keeps the lease: the caller repeats the write and still needs it.
 
+import { createMiddleware } from "hono/factory";
 import { isCount } from "../../../durable/wire/commands.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../durable/wire/protocol.ts";
 import { checkKey } from "../../http/key.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
+import type { EdgeEnv } from "../../router/context.ts";
 import type { ShardClient } from "../../shards/operations.ts";
 import type { ApiOperation } from "../schemas/operations.ts";
 import type { ApiResult } from "../schemas/schemas.ts";
@@ -14,21 +16,15 @@ import { parseFillToken } from "./kv-fill.ts";
 
 type Writer = Pick<ShardClient, "write">;
 
-/** Returns the reply to a PUT. If the PUT was refused, releases its lease first. */
-export async function endingRefusedFill(
-  client: Writer,
-  request: Request,
-  waitUntil: WaitUntil,
-  reply: Response,
-): Promise<Response> {
-  if (!isRefused(reply.status)) return reply;
-  const token = parseFillToken(request.headers.get("Halo-Fill-Token"));
-  if (!token.ok || token.value === undefined) return reply;
+/** Releases the lease of a PUT that was refused, by the handler or by the token's rate limit. */
+export const releaseRefusedFill = createMiddleware<EdgeEnv>(async (c, next) => {
+  await next();
+  const token = parseFillToken(c.req.raw.headers.get("Halo-Fill-Token"));
+  if (!isRefused(c.res.status) || !token.ok || token.value === undefined) return;
   // An unexpected query may be the reason for the refusal, so the target is read in spite of it.
-  const target = readTarget(request, undefined, "with a query");
-  if (target.ok) await release(client, waitUntil, target.value, token.value);
-  return reply;
-}
+  const target = readTarget(c.req.raw, "with a query");
+  if (target.ok) await release(c.get("client"), c.get("waitUntil"), target.value, token.value);
+});
 
 /** Releases the leases of refused operations in a batch. `results`: one for each operation. */
 export function endingRefusedFills(

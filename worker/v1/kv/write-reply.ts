@@ -5,15 +5,17 @@ import { problem } from "../../../common/http/problem.ts";
 import type { KeyMutation } from "../../../durable/wire/commands.ts";
 import type { Bookmark } from "../../http/bookmark.ts";
 import {
+  orThrow,
   problemReply,
   provenanceHeaders,
   type ReplyHeaders,
   refusalReply,
   unknownReply,
 } from "../../router/replies.ts";
+import type { EdgeContext } from "../../router/route.ts";
 import type { WriteResult } from "../../shards/operations.ts";
 import { withIdempotency } from "./idempotency.ts";
-import { bookmarkAfter, type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
+import { bookmarkAfter, type KvDeps, readBookmark } from "./kv-context.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 
 export type WriteOk = Extract<WriteResult, { status: "ok" }>;
@@ -21,21 +23,14 @@ export type WriteOk = Extract<WriteResult, { status: "ok" }>;
 export type WriteAnswer = (result: WriteOk, headers: ReplyHeaders) => Response | undefined;
 
 /** Handles a write of one mutation, from the headers to the reply. */
-export async function change(
-  deps: KvDeps,
-  request: Request,
-  waitUntil: WaitUntil,
-  mutation: KeyMutation,
-  answer: WriteAnswer,
-): Promise<Response> {
-  const bookmark = readBookmark(deps, request.headers);
-  if (!bookmark.ok) return problemReply(bookmark.problem);
-  const recognisable = await withIdempotency(mutation, request.headers);
-  if (!recognisable.ok) return problemReply(recognisable.problem);
-  const write = deps.client.write(recognisable.value);
+export async function change(c: EdgeContext, mutation: KeyMutation, answer: WriteAnswer): Promise<Response> {
+  const { deps, waitUntil } = c.var;
+  const bookmark = orThrow(readBookmark(deps, c.req.raw.headers));
+  const recognisable = orThrow(await withIdempotency(mutation, c.req.raw.headers));
+  const write = deps.client.write(recognisable);
   // The write must finish even if the client disconnects.
   waitUntil(write);
-  return writeReply(deps, bookmark.value, await write, answer);
+  return writeReply(deps, bookmark, await write, answer);
 }
 
 export function writeReply(

@@ -2,7 +2,7 @@
 
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { HaloRequest } from "../../../../client/transport.ts";
-import { isFromInside } from "../../../../worker/auth/binding-callers.ts";
+import { isFromBinding } from "../../../../worker/auth/binding-callers.ts";
 import { answerBinding } from "../../../../worker/entrypoint.ts";
 
 /** Every reply about a key has these headers. */
@@ -11,7 +11,7 @@ const OF_A_KEY = { ETag: '"1"', "Halo-Consistency": "strong" };
 let kept: { readonly body: ArrayBuffer; readonly headers: [string, string][] } | undefined;
 
 async function handle(request: Request): Promise<Response> {
-  if (!isFromInside(request)) return new Response(null, { status: 401 });
+  if (!isFromBinding(request)) return new Response(null, { status: 401 });
   if (request.method === "PUT") {
     kept = { body: await request.arrayBuffer(), headers: [...request.headers] };
     return new Response(null, { status: 201, headers: OF_A_KEY });

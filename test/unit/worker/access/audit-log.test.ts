@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { rangesOf } from "../../../../common/keys/keyspace.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { ROOT } from "../../../../settings/principal.ts";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import {
   AUDIT_DETAIL_CHARS_MAX,
   AUDIT_ENTRIES_MAX,
@@ -21,6 +20,7 @@ import type { AuditRecord } from "../../../../worker/audit/audit-record.ts";
 import { DAY_MS } from "../../../../worker/auth/token-limits.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { FakeClock, from, settle } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { StoreClient } from "./store-client.ts";
 import { bearer, scoped, tokensVariable } from "./tokens.ts";
 

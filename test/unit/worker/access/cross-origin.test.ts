@@ -1,10 +1,10 @@
 // Pages of other origins: which of them may read replies, and that preflights need no token.
 
 import { describe, expect, test } from "vitest";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { documented } from "../documented-headers.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { bearer, exampleOf } from "./tokens.ts";
 
 const ORIGIN = "https://app.example.com";
@@ -28,7 +28,7 @@ function edge(origins: string) {
 }
 
 function listed(reply: Response, name: string): string[] {
-  return reply.headers.get(name)?.split(", ") ?? [];
+  return reply.headers.get(name)?.split(",") ?? [];
 }
 
 describe("a preflight", () => {
@@ -37,7 +37,7 @@ describe("a preflight", () => {
     const reply = await preflight("/v1/kv/k");
     expect([reply.status, await reply.text()]).toEqual([204, ""]);
     expect(reply.headers.get(ALLOW)).toBe(ORIGIN);
-    expect(reply.headers.get("Access-Control-Allow-Methods")).toBe("GET, HEAD, PUT, DELETE");
+    expect(reply.headers.get("Access-Control-Allow-Methods")).toBe("GET,HEAD,PUT,DELETE");
     // Tracing libraries send the last three. If one is not allowed, the browser blocks the request.
     const asked = [...documented("request"), "Authorization", "Content-Type", "traceparent", "tracestate", "baggage"];
     expect(listed(reply, "Access-Control-Allow-Headers")).toEqual(expect.arrayContaining(asked));

@@ -2,10 +2,10 @@
 
 import { describe, expect, test } from "vitest";
 import { partKey, storedKey, systemKey } from "../../../../common/keys/keyspace.ts";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { statusOf } from "../api/statuses.ts";
 import { setUp } from "../fake-edge.ts";
 import { from, readOk } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { bearer, scoped, tokensVariable } from "./tokens.ts";
 
 const RATES = { readsPerSecond: 400, writesPerSecond: 3 };

@@ -3,9 +3,9 @@
 import { describe, expect, test, vi } from "vitest";
 import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { connectionLost, from, readOk } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { bearer, exampleOf, scoped, tokensVariable } from "./tokens.ts";
 
 const watcher = scoped("watcher", { scopes: ["observe"] });

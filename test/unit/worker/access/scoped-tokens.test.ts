@@ -3,9 +3,9 @@
 import { describe, expect, test } from "vitest";
 import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { bearer, exampleOf, scoped, tokensVariable } from "./tokens.ts";
 
 const reader = scoped("reader", { scopes: ["read"] });

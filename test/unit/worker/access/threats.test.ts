@@ -4,16 +4,14 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
-import { CONSOLE_PATH } from "../../../../worker/admin/console/serve-console.ts";
-import { operatorRoutes } from "../../../../worker/admin/operator-routes.ts";
-import type { RouteOperation } from "../../../../worker/router/route.ts";
-import { createOtherRoutes } from "../../../../worker/v1/other-routes.ts";
+import type { Operation } from "../../../../worker/router/route.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 import { PROOFS } from "./threat-proofs.ts";
 import { bearer, exampleOf, OTHER_SIGNING_KEY, SIGNING_KEY, scoped, signed, tokensVariable } from "./tokens.ts";
 
+const CONSOLE_PATH = "/console";
 const root = path.join(import.meta.dirname, "../../../..");
 const threats = readFileSync(path.join(root, "docs/operate/security.md"), "utf8");
 const operations = ROUTES.flatMap(({ path: route, methods }) =>
@@ -25,7 +23,7 @@ const operations = ROUTES.flatMap(({ path: route, methods }) =>
 );
 
 /** Bodies of bytes or JSON. Streamed bodies have limits for each line instead. */
-function hasBoundedBody({ body }: RouteOperation): boolean {
+function hasBoundedBody({ body }: Operation): boolean {
   return body !== undefined && (typeof body.schema !== "string" || body.schema === "bytes");
 }
 
@@ -53,14 +51,9 @@ describe("without a token", () => {
   test.each([TOKEN, ""])("only the paths that the page names answer (HALO_TOKEN: %j)", async (token) => {
     const consoleFiles = JSON.stringify({ version: "1", page: "p", script: "s", style: "c", icon: "i" });
     const { app } = setUp({ HALO_TOKEN: token }, { consoleFiles });
-    const others = [createOtherRoutes, operatorRoutes(consoleFiles)].flatMap(
-      (create) =>
-        create(
-          () => new Response(),
-          () => new Response(),
-        ).app.routes,
-    );
-    const paths = new Set([...app.routes, ...others].map((route) => route.path));
+    const paths = new Set(app.routes.map((route) => route.path.replace(/\*$/, "")));
+    // Middleware for every path is registered at the root.
+    paths.delete("/");
     const open = new Set<string>();
     for (const served of paths) {
       const isConsole = served.startsWith(CONSOLE_PATH);

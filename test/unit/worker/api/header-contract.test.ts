@@ -2,11 +2,10 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
-import { templateOf } from "../../../../worker/router/route.ts";
 import { documented, documentedOf } from "../documented-headers.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
 import { settle } from "../fake-world.ts";
+import { ROUTES } from "../routes.ts";
 
 const ROOT = new URL("../../../../", import.meta.url);
 /** What serves clients. The console is a page, the proxy serves the origin's paths, and the table is what is compared. */
@@ -68,7 +67,7 @@ describe("the contract", () => {
 describe("every operation", () => {
   const ASKED = { "Halo-Fill": "lease", Range: "bytes=0-1" };
   const operations = ROUTES.flatMap((route) =>
-    Object.keys(route.methods).map((method) => [method, templateOf(route), route.path] as const),
+    Object.keys(route.methods).map((method) => [method, route.template, route.path] as const),
   );
 
   test.each(operations)("%s %s reads only headers that it documents", async (method, template, path) => {

@@ -3,11 +3,10 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, test } from "vitest";
 import { PROBLEMS } from "../../../../common/http/problem.ts";
-import { ROUTES } from "../../../../worker/admin/all-routes.ts";
 import { openApiDocument } from "../../../../worker/admin/openapi.ts";
-import { templateOf } from "../../../../worker/router/route.ts";
 import { SCAN_LIMIT_MAX } from "../../../../worker/v1/schemas/schemas.ts";
 import { setUp } from "../fake-edge.ts";
+import { ROUTES } from "../routes.ts";
 
 interface Operation {
   readonly operationId: string;
@@ -40,7 +39,7 @@ describe("/openapi.json", () => {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
     );
     const registered = ROUTES.flatMap((route) =>
-      Object.keys(route.methods).map((method) => `${method} ${templateOf(route)}`),
+      Object.keys(route.methods).map((method) => `${method} ${route.template}`),
     );
     expect(described).toEqual(registered);
   });

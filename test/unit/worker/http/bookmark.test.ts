@@ -11,7 +11,6 @@ import {
   clusterTag,
   decodeBookmark,
   encodeBookmark,
-  encodeSingle,
   epochOf,
   mergeBookmarks,
   withEpoch,
@@ -53,12 +52,6 @@ describe("the bookmark's text", () => {
     );
   });
 
-  it("has the same text for one shard, whichever function made it", () => {
-    expect(encodeSingle(TAG, 2, { term: 3, index: 4 })).toBe(
-      encodeBookmark(TAG, new Map([[2, { term: 3, index: 4 }]])),
-    );
-  });
-
   it("fits a header at the largest cluster, with terms and indexes of years", () => {
     const position = { term: 36 ** 4 - 1, index: 36 ** 9 - 1 };
     const largest = new Map(Array.from({ length: 256 }, (_, shard) => [shard, position]));
@@ -87,7 +80,7 @@ describe("the epoch in a bookmark", () => {
 
 describe("a bookmark that cannot be used", () => {
   it("is refused as foreign if another cluster made it", () => {
-    const text = encodeSingle(clusterTag("other"), 0, { term: 1, index: 1 });
+    const text = encodeBookmark(clusterTag("other"), new Map([[0, { term: 1, index: 1 }]]));
     expect(decodeBookmark(TAG, text)).toMatchObject({ ok: false, problem: { slug: "foreign-bookmark" } });
   });
 

@@ -4,10 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import type { ReadRequest, WriteRequest } from "../../../../durable/wire/protocol.ts";
-import { objectSettings } from "../../../../settings/read.ts";
-import { telemetryOf } from "../../../../settings/telemetry-config.ts";
 import { EdgeMetrics, SERIES_MAX } from "../../../../worker/telemetry/edge-metrics.ts";
-import { EdgeTelemetry, LOG_LINES_PER_SECOND_MAX, UNSEEN } from "../../../../worker/telemetry/edge-telemetry.ts";
+import { LOG_LINES_PER_SECOND_MAX } from "../../../../worker/telemetry/edge-telemetry.ts";
 import { FamilySet } from "../../../../worker/telemetry/families.ts";
 import { setUp } from "../fake-edge.ts";
 import { connectionLost, from, readOk, stored } from "../fake-world.ts";
@@ -274,19 +272,13 @@ describe("a request", () => {
   });
 
   test("whose handler throws before it waits for anything is counted, too", async () => {
-    const config = telemetryOf(objectSettings({}));
-    const times = { now: () => 0, random: () => 0 };
-    const telemetry = new EdgeTelemetry(
-      { ...UNSEEN, ...times, config, cluster: "c" },
-      () => ({ epoch: 0, breakers: [] }),
-      () => ({ namespace: null, key: null }),
-    );
-    const throwing = () => {
+    const { call, services } = setUp();
+    services.client.read = () => {
       throw new TypeError("at once");
     };
-    expect(() => telemetry.observe("getValue", new Request("http://halo/v1/kv/k"), throwing)).toThrow("at once");
-    const requests = telemetry.families(0).find(({ name }) => name === "halo_edge_requests_total");
-    expect(requests?.points).toEqual([{ labels: { operation: "getValue", status: "500" }, value: 1 }]);
+    expect((await call("GET", "/v1/kv/k")).status).toBe(500);
+    const requests = services.telemetry.families(0).find(({ name }) => name === "halo_edge_requests_total");
+    expect(requests?.points).toMatchObject([{ labels: { operation: "getValue", status: "500" }, value: 1 }]);
   });
 
   test("counts its calls by their cause", async () => {

@@ -84,8 +84,9 @@ describe("GET /metrics", () => {
     ["application/openmetrics-text;q=0", false],
     ["application/openmetrics-text;version=0.0.1", false],
     ["application/openmetrics-text;version=2.0.0", false],
-    ["application/openmetrics-text;q=high", false],
-    ["application/openmetrics-text;q=1.1", false],
+    // A weight that is not valid counts as 1.
+    ["application/openmetrics-text;q=high", true],
+    ["application/openmetrics-text;q=1.1", true],
     ["application/openmetrics-texture", false],
     ["text/plain", false],
     ["*/*", false],

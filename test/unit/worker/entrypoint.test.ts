@@ -1,0 +1,17 @@
+// Reads through a service binding.
+
+import { expect, test } from "vitest";
+import { answerBinding } from "../../../worker/entrypoint.ts";
+import { setUp } from "./fake-edge.ts";
+import { from, readOk } from "./fake-world.ts";
+
+const ENTRY = { version: 7, contentType: "text/plain", size: 3, modifiedMs: 1_000 };
+
+test("a caller that changes its bytes does not change the stored value", async () => {
+  const { app, port } = setUp();
+  const value = new Uint8Array([1, 2, 3]);
+  port.onRead = () => readOk(from(0), { entry: { ...ENTRY, value } });
+  const { body } = await answerBinding(app.fetch, { method: "GET", path: "/v1/kv/k", headers: {} });
+  (body as Uint8Array).fill(0);
+  expect(value).toEqual(new Uint8Array([1, 2, 3]));
+});

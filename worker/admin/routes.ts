@@ -1,0 +1,36 @@
+// All routes of the API: those for clients, then those for operators.
+
+import type { Route } from "../router/route.ts";
+import { CLIENT_ROUTES } from "../v1/routes.ts";
+import { auditRoutes } from "./routes/audit.ts";
+import { backgroundRoutes } from "./routes/background.ts";
+import { clusterRoutes } from "./routes/cluster.ts";
+import { costRoutes } from "./routes/cost.ts";
+import { eventRoutes } from "./routes/events.ts";
+import { keyRoutes } from "./routes/keys.ts";
+import { metricsRoutes } from "./routes/metrics.ts";
+import { regionRoutes } from "./routes/regions.ts";
+import { shardRoutes } from "./routes/shards.ts";
+import { slowLogRoutes } from "./routes/slow-log.ts";
+import { standbyRoutes } from "./routes/standbys.ts";
+import { topologyRoutes } from "./routes/topology.ts";
+import { backupRoutes } from "./routes/transfer.ts";
+import { verifyRoutes } from "./routes/verify.ts";
+
+export const ROUTES: readonly Route[] = [
+  CLIENT_ROUTES,
+  metricsRoutes,
+  clusterRoutes,
+  eventRoutes,
+  shardRoutes,
+  keyRoutes,
+  backgroundRoutes,
+  backupRoutes,
+  slowLogRoutes,
+  standbyRoutes,
+  costRoutes,
+  regionRoutes,
+  topologyRoutes,
+  verifyRoutes,
+  auditRoutes,
+].flat();

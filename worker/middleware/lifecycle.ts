@@ -1,0 +1,32 @@
+// The resources of a request: its background work, its body and its share of the isolate's memory (../memory/).
+
+import { createMiddleware } from "hono/factory";
+import { budgetedClient } from "../memory/budgeted-client.ts";
+import { RequestMemory } from "../memory/request-memory.ts";
+import { releasing } from "../memory/streams.ts";
+import type { EdgeEnv } from "../router/context.ts";
+import { discardUnreadBody } from "../router/unread-body.ts";
+import { tracedClient } from "../shards/shard-client.ts";
+
+/** Provides `c.var.waitUntil`, and holds the response back until the client has sent the whole request. */
+export const lifecycle = createMiddleware<EdgeEnv>(async (c, next) => {
+  c.set("waitUntil", (promise) => c.executionCtx.waitUntil(promise));
+  await next();
+  await discardUnreadBody(c.env.timers, c.req.raw);
+});
+
+/** Provides `c.var.deps`, whose memory is released when the client has read the response. */
+export const reserveMemory = createMiddleware<EdgeEnv>(async (c, next) => {
+  const { caller, client, trace } = c.var;
+  const { principal } = caller;
+  const memory = new RequestMemory(c.env, principal.id);
+  const traced = trace === undefined ? client : tracedClient(client, trace.traceparent);
+  c.set("deps", { ...c.env, principal, memory, client: budgetedClient(traced, memory) });
+  const response = await releasing(memory, async () => {
+    await next();
+    // An error response contains none of the values for which the handler reserved memory.
+    if (c.error !== undefined) memory.settle("reply", 0);
+    return c.res;
+  });
+  if (response !== c.res) c.res = response;
+});

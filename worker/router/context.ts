@@ -1,0 +1,83 @@
+// The Hono context of the edge: `c.env` has the services of the isolate, and `c.var` what middleware sets for a request.
+
+import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
+import type { HealthView } from "../../durable/wire/health-protocol.ts";
+import type { ReadReplicaReport } from "../../durable/wire/protocol.ts";
+import type { Standbys } from "../../durable/wire/status.ts";
+import type { ChangeReply } from "../../durable/wire/topology-replies.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import type { TopologyChange } from "../../routing/topology/topology-change.ts";
+import type { Variables } from "../../settings/read.ts";
+import type { OpenStreams } from "../admin/routes/open-streams.ts";
+import type { AccessDeps } from "../audit/audit.ts";
+import type { Authenticator, Caller } from "../auth/authenticator.ts";
+import type { VerifySignedUrl } from "../auth/signed-urls.ts";
+import type { TokenLimits } from "../auth/token-limits.ts";
+import type { ShardClient } from "../shards/operations.ts";
+import type { AdminPort, ReplicaAddress, ReplicaPort } from "../shards/ports.ts";
+import type { TopologyHolder } from "../shards/topology-holder.ts";
+import type { ActiveTrace, EdgeTelemetry } from "../telemetry/edge-telemetry.ts";
+import type { KvDeps, RequestNote, Shared, WaitUntil } from "../v1/kv/kv-context.ts";
+
+/** Calls to the Directory. They reject if it is unreachable. */
+export interface TopologyAdmin {
+  read(): Promise<Topology>;
+  change(change: TopologyChange, expectedEpoch: number): Promise<ChangeReply>;
+  /** Records a pause of background work. Resolves with the end of the pause, in milliseconds since the Unix epoch. */
+  pauseBackground(forMs: number): Promise<number>;
+}
+
+/** What administrative routes use to inspect and change the cluster. Tests may leave out the optional members. */
+export interface AdminDeps {
+  readonly admin: TopologyAdmin;
+  readonly replicas: AdminPort;
+  /** The unparsed settings, for exports. */
+  readonly variables?: Variables | undefined;
+  /** Asks the Directory which replicas are healthy. */
+  readonly readHealth?: (() => Promise<HealthView>) | undefined;
+  readonly readSlowLog?: ((address: ReplicaAddress) => Promise<readonly SlowEntry[]>) | undefined;
+  /** Reads the state of the standbys in a region. */
+  readonly readStandbys?: ((known: Topology, region: Region) => Promise<Standbys>) | undefined;
+  /** Asks an object whether it is a read replica, without making it one. */
+  readonly findReadReplica?: ((address: ReplicaAddress) => Promise<ReadReplicaReport | null>) | undefined;
+}
+
+/** The dependencies of a handler. `client` enforces the caller's permissions and the request's memory budget. */
+export interface EdgeDeps extends KvDeps, AccessDeps, AdminDeps {
+  /** The client that checks no permissions and reserves no memory. Only administrative routes use it. */
+  readonly unguarded: ShardClient;
+  readonly port: ReplicaPort;
+  readonly topology: TopologyHolder;
+  readonly telemetry: EdgeTelemetry;
+  readonly streams: OpenStreams;
+  /** The name of this cluster. */
+  readonly cluster: string;
+  now(): number;
+}
+
+/** What all requests of an isolate share. */
+export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
+  readonly authenticate: Authenticator;
+  /** Undefined: the deployment has no signing key, so it accepts no signed URLs. */
+  readonly verifySignedUrl: VerifySignedUrl | undefined;
+  readonly limits: TokenLimits;
+  readonly onInternalError: (name: string) => void;
+}
+
+export interface EdgeEnv {
+  readonly Bindings: EdgeServices;
+  readonly Variables: {
+    /** Keeps the isolate working on a promise after the response has been sent. */
+    waitUntil: WaitUntil;
+    /** Set by `authenticate`. */
+    caller: Caller;
+    /** The shard client with the caller's permissions. Set by `authorize`. */
+    client: ShardClient;
+    /** Set by `observe`, as is `trace`. */
+    note: RequestNote;
+    trace: ActiveTrace | undefined;
+    /** Set by `reserveMemory`. */
+    deps: EdgeDeps;
+  };
+}

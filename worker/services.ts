@@ -1,0 +1,102 @@
+// Creates the services that the requests of an isolate share. Everything they need is in `deps`, so that tests can run
+// the application on a scripted cluster.
+
+import { DEFAULT_NAMESPACE } from "../common/keys/keyspace.ts";
+import { MemoryBudget } from "../common/memory-budget.ts";
+import type { SlowEntry } from "../common/telemetry/slow-log.ts";
+import { EVENT_STREAMS, OpenStreams } from "./admin/routes/open-streams.ts";
+import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
+import { createAuthenticator } from "./auth/authenticator.ts";
+import { createSignedTokens } from "./auth/signed-tokens.ts";
+import { createSignedUrls } from "./auth/signed-urls.ts";
+import { TokenLimits } from "./auth/token-limits.ts";
+import type { EdgeConfig } from "./config.ts";
+import { clusterTag } from "./http/bookmark.ts";
+import { keyOf } from "./http/key.ts";
+import { createNearClient, type NearClientDeps } from "./near-cache/near-client.ts";
+import type { AdminDeps, EdgeServices } from "./router/context.ts";
+import type { ShardClient } from "./shards/operations.ts";
+import { createShardClient, type ShardClientDeps, type ShardClientOptions } from "./shards/shard-client.ts";
+import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
+
+export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {
+  readonly config: EdgeConfig;
+  /** The memory budget of the isolate. Absent: this edge has one of its own. */
+  readonly budget?: MemoryBudget;
+  /** Replaces default times, for tests and experiments. The deadline is a setting. */
+  readonly options?: Partial<Omit<ShardClientOptions, "deadlineMs">>;
+  /** The near cache for hot keys. Absent: this edge has none. */
+  readonly nearCache?: Pick<NearClientDeps, "shared" | "background"> | undefined;
+  /** Where telemetry is sent. Absent: it is not sent, and can only be read from this isolate. */
+  readonly telemetry?: Omit<EdgeTelemetryDeps, "config" | "cluster" | "now" | "random"> | undefined;
+  /** Replaces the cluster's own audit log, for tests. */
+  readonly auditLog?: AuditLog;
+  /** Called for every administrative act. */
+  readonly onAuditRecord?: AuditLogDeps["onRecord"];
+  /** Called for each record that could not be written to the cluster's audit log. */
+  readonly onAuditUnwritten?: AuditLogDeps["onUnwritten"];
+  /** Called when a token's quota could not be checked. */
+  readonly onUnmetered?: (principal: string) => void;
+  /** Called for unexpected errors. It gets only the error's name, because the message can contain secrets. */
+  readonly onInternalError: (name: string) => void;
+}
+
+export function createServices(deps: ServiceDeps): EdgeServices {
+  const { config, nearCache } = deps;
+  const { settings } = config;
+  const telemetry: EdgeTelemetry = new EdgeTelemetry(
+    {
+      ...(deps.telemetry ?? UNSEEN),
+      config: config.telemetry,
+      cluster: config.cluster.cluster,
+      now: () => deps.now(),
+      random: () => deps.random(),
+    },
+    () => ({ epoch: deps.topology.view.epoch, breakers: shards.breakers() }),
+    keyOfRequest,
+  );
+  const counts = telemetry.metrics.calls;
+  const options = { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS };
+  const shards = createShardClient({ ...deps, counts, options });
+  const client =
+    nearCache === undefined || settings.HALO_NEAR_CACHE_MS === 0
+      ? shards
+      : createNearClient(shards, { ...deps, ...nearCache, counts, eventualMs: settings.HALO_NEAR_CACHE_MS });
+  const auditLog = deps.auditLog ?? clusterAuditLog(deps, shards);
+  return {
+    ...deps,
+    ...createVerifiers(config, deps.now),
+    budget: deps.budget ?? new MemoryBudget(() => deps.now()),
+    client,
+    unguarded: client,
+    telemetry,
+    streams: new OpenStreams(EVENT_STREAMS),
+    cluster: config.cluster.cluster,
+    settings,
+    bookmarkTag: clusterTag(config.cluster.cluster),
+    audit: auditLog.append,
+    auditLog,
+    limits: new TokenLimits({ client: shards, now: deps.now, onUnmetered: (id) => deps.onUnmetered?.(id) }),
+  };
+}
+
+function createVerifiers({ tokens, scopedTokens, signingKeys: keys, cluster }: EdgeConfig, now: () => number) {
+  const signedTokens = keys.length === 0 ? undefined : createSignedTokens({ keys, cluster: cluster.cluster, now });
+  return {
+    authenticate: createAuthenticator(tokens, { scopedTokens, signedTokens, now }),
+    verifySignedUrl: keys.length === 0 ? undefined : createSignedUrls({ keys, now }),
+  };
+}
+
+function clusterAuditLog(deps: ServiceDeps, client: ShardClient): AuditLog {
+  const { timers, now, onAuditRecord, onAuditUnwritten } = deps;
+  const [onRecord, onUnwritten] = [onAuditRecord ?? (() => {}), onAuditUnwritten ?? (() => {})];
+  return createAuditLog({ client, timers, now, onRecord, onUnwritten });
+}
+
+/** Returns the namespace and key of a request, for the slow log. */
+function keyOfRequest(request: Request): Pick<SlowEntry, "namespace" | "key"> {
+  const key = keyOf(request.url);
+  if (!key.ok) return { namespace: null, key: null };
+  return { namespace: request.headers.get("Halo-Namespace") ?? DEFAULT_NAMESPACE, key: key.value };
+}

@@ -1,0 +1,35 @@
+// The routes for clients, in the order in which the documentation lists them.
+
+import { statusRoutes } from "../admin/routes/status.ts";
+import type { Route } from "../router/route.ts";
+import { appendRoutes } from "./append.ts";
+import { batchRoutes } from "./batch.ts";
+import { counterRoutes } from "./counters.ts";
+import { getValue } from "./kv/kv.ts";
+import { fillRoutes } from "./kv/kv-fill.ts";
+import { deleteValue, putValue } from "./kv/kv-write.ts";
+import { limitRoutes } from "./limits.ts";
+import { lockRoutes } from "./locks.ts";
+import { purgeRoutes } from "./purge.ts";
+import { scanRoutes } from "./scan.ts";
+import { touchRoutes } from "./touch.ts";
+import { transactionRoutes } from "./transactions.ts";
+import { unstorageRoutes } from "./unstorage.ts";
+import { whoAmIRoutes } from "./whoami.ts";
+
+export const CLIENT_ROUTES: readonly Route[] = [
+  [getValue, putValue, deleteValue],
+  touchRoutes,
+  fillRoutes,
+  counterRoutes,
+  appendRoutes,
+  batchRoutes,
+  scanRoutes,
+  purgeRoutes,
+  lockRoutes,
+  limitRoutes,
+  transactionRoutes,
+  unstorageRoutes,
+  statusRoutes,
+  whoAmIRoutes,
+].flat();
