@@ -1,4 +1,4 @@
-// Pure. Settings that control access: root tokens, tokens with limited rights, signing keys, and the origins of web
+// Pure. Settings that control access: root tokens, scoped tokens, signing keys, and the origins of web
 // pages.
 
 import * as z from "zod";
@@ -66,7 +66,7 @@ export const signingKey: Kind<SigningKey> = {
   },
 };
 
-/** The most tokens with limited rights. About as many fit into a variable, which holds 5 kB. */
+/** The most scoped tokens. About as many fit into a variable, which holds 5 kB. */
 export const SCOPED_TOKENS_MAX = 64;
 /**
  * The most tokens with the same id. Two, because the old and the new token are both valid while one replaces the other.
@@ -120,13 +120,13 @@ const entrySchema = () =>
     })
     .refine(
       isClusterUnlimited,
-      "admin and observe apply to the whole cluster; expected no namespaces and no prefixes with them",
+      "admin and observe apply to the whole cluster; they cannot be combined with namespaces or prefixes",
     );
 
 export type TokenEntry = z.infer<ReturnType<typeof entrySchema>>;
 
 /**
- * False for a token of an administrator or observer that lists namespaces or prefixes. Such limits would have no
+ * False for an `admin` or `observe` token that lists namespaces or prefixes. Such limits would have no
  * effect, because these tokens see the whole cluster.
  */
 export function isClusterUnlimited({
@@ -142,7 +142,7 @@ export function isClusterUnlimited({
   return !isOfCluster || (namespaces === undefined && prefixes === undefined);
 }
 
-/** The tokens with limited rights. Errors name an entry by its position and never quote its content. */
+/** The scoped tokens. Errors name an entry by its position and never quote its content. */
 export const scopedTokens: Kind<readonly TokenEntry[]> = json(
   () =>
     z

@@ -21,7 +21,7 @@ export interface NamespaceSettings {
    * only its own entries. Set for the proxy; HALO_NAMESPACES has no such field.
    */
   readonly spareBytesMax?: number | undefined;
-  /** Whether entries may be evicted. If false, a write without room is refused. Default: true. */
+  /** Whether entries may be evicted. If false, a write to a full namespace is rejected. Default: true. */
   readonly evict?: boolean | undefined;
   /** How the edge chooses a replica if several may answer. */
   readonly balance?: BalancePolicy | undefined;

@@ -1,15 +1,15 @@
-// Pure. The sender of a request, and its rights. Its scopes limit the kinds of operations. Its namespaces and prefixes
-// limit the keys. The authenticator recognises the sender, and guarded-client.ts enforces the rights.
+// Pure. The sender of a request, and its permissions. Its scopes limit the kinds of operations. Its namespaces and prefixes
+// limit the keys. The authenticator recognises the sender, and guarded-client.ts enforces the permissions.
 
 /**
- * The kinds of rights that a token can have. `admin` and `observe` cover the whole cluster, so they cannot be limited
+ * The kinds of permissions that a token can have. `admin` and `observe` cover the whole cluster, so they cannot be limited
  * to namespaces or prefixes. `observe` reads the state and the logs of the cluster, which contain names of keys, but no
  * values. `responses` lets a token with `write` store whole responses, which browsers run as pages.
  */
 export const SCOPES = ["read", "write", "purge", "responses", "observe", "admin"] as const;
 export type Scope = (typeof SCOPES)[number];
 
-/** The scopes for routes that observers may use. Either one is enough. */
+/** The scopes for read-only admin routes. Either one is enough. */
 export const OBSERVING = ["observe", "admin"] as const satisfies readonly Scope[];
 
 export const PRINCIPAL_KINDS = ["root", "token", "signed_token", "signed_url"] as const;
@@ -44,7 +44,7 @@ export function principalWith({ id, kind, scopes, namespaces, prefixes }: Permis
   return { id, kind, scopes: new Set(scopes), allows: isWithin, allowsPrefix: isWithin };
 }
 
-/** A principal with rights to exactly one key. */
+/** A principal with access to exactly one key. */
 export function principalOfKey(id: string, scope: Scope, namespace: string, key: string): Principal {
   const allows = (otherNamespace: string, other: string) => otherNamespace === namespace && other === key;
   return { id, kind: "signed_url", scopes: new Set([scope]), allows, allowsPrefix: () => false };

@@ -25,7 +25,7 @@ export interface ReplicaTiming {
    * group.
    */
   readonly campaignMs: number;
-  /** How long the group stays awake without a client's request. */
+  /** How long the group stays active without a client request before it becomes quiescent. */
   readonly quiesceAfterMs: number;
 }
 

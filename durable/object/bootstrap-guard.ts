@@ -76,7 +76,7 @@ export class BootstrapGuard {
         ? undefined
         : bootstrapConfigProblem(bootstrapped, this.#variables, this.#ports.areRegionsApart);
     if (reason === undefined) return;
-    console.error(JSON.stringify({ event: "misfounded", reason }));
-    this.#refusal = { status: "invalid", reason, code: "misfounded" };
+    console.error(JSON.stringify({ event: "bootstrap_mismatch", reason }));
+    this.#refusal = { status: "invalid", reason, code: "bootstrap_mismatch" };
   }
 }

@@ -198,11 +198,11 @@ export type Refusal =
   | { readonly status: "invalid"; readonly reason: string; readonly code?: InvalidCode | undefined };
 
 /**
- * Why a request is `invalid`. `misfounded`: the deployment's settings are wrong, not the request. `value_too_large`:
+ * Why a request is `invalid`. `bootstrap_mismatch`: the deployment's settings are wrong, not the request. `value_too_large`:
  * the value is larger than its namespace allows. `foreign_bookmark`: `after` is a position that this cluster's log
  * never reached. `too_many_shards`: of a transaction. Absent: another reason.
  */
-export type InvalidCode = "misfounded" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
+export type InvalidCode = "bootstrap_mismatch" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
 
 export interface ReadOk {
   readonly status: "ok";

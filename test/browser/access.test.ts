@@ -57,7 +57,7 @@ async function everywhere(page: Page, look: (name: string) => Promise<void>): Pr
   await look("a key");
   await showView(page, "Maintenance");
   await page.getByRole("button", { name: "Compare", exact: true }).click();
-  await page.getByRole("region", { name: "What the replicas hold" }).waitFor();
+  await page.getByRole("region", { name: "Comparison results" }).waitFor();
   await look("replicas compared");
   const dialogs = [
     ["Keys", "Purge"],
@@ -112,13 +112,13 @@ test("a choice of colours lasts, and choosing back follows the system again", as
   const { page } = opened;
   const theme = () => page.evaluate("document.documentElement.dataset.theme");
   expect(await theme()).toBe("light");
-  await page.getByRole("button", { name: "Dark colours" }).click();
+  await page.getByRole("button", { name: "Dark theme" }).click();
   await page.reload();
   expect(await theme()).toBe("dark");
   await signIn(page, cluster.token);
-  await page.getByRole("button", { name: "Light colours" }).click();
+  await page.getByRole("button", { name: "Light theme" }).click();
   await page.emulateMedia({ colorScheme: "dark" });
-  await page.getByRole("button", { name: "Light colours" }).waitFor();
+  await page.getByRole("button", { name: "Light theme" }).waitFor();
   expect(await theme()).toBe("dark");
 });
 

@@ -126,15 +126,15 @@ describe("an operator", () => {
     await page.getByRole("button", { name: "Edit", exact: true }).click();
     await dialog.getByLabel("Value").fill("edited in the console");
     await put("orders/1", "written meanwhile");
-    await dialog.getByRole("button", { name: "Write" }).click();
-    await dialog.getByRole("alert").filter({ hasText: "written meanwhile" }).waitFor();
+    await dialog.getByRole("button", { name: "Save" }).click();
+    await dialog.getByRole("alert").filter({ hasText: "modified in the meantime" }).waitFor();
     await dialog.getByRole("button", { name: "Cancel" }).click();
 
     await searchKeys(page, "orders/");
     await openKey(page, "orders/1");
     await page.getByRole("button", { name: "Edit", exact: true }).click();
     await dialog.getByLabel("Value").fill("edited in the console");
-    await dialog.getByRole("button", { name: "Write" }).click();
+    await dialog.getByRole("button", { name: "Save" }).click();
     await dialog.waitFor({ state: "detached" });
     const edited = await call("GET", "/v1/kv/orders%2F1");
     expect([await edited.text(), edited.headers.get("Content-Type")]).toEqual(["edited in the console", "text/plain"]);
@@ -145,9 +145,9 @@ describe("an operator", () => {
     const confirm = dialog.getByRole("button", { name: "Purge" });
     expect(await confirm.isDisabled()).toBe(true);
     expect(await statusOf("orders/1")).toBe(200);
-    await dialog.getByLabel("This is what I want").check();
+    await dialog.getByLabel("I understand").check();
     await confirm.click();
-    await page.getByText("No key starts with that.").waitFor();
+    await page.getByText("No keys match this prefix.").waitFor();
     expect([await statusOf("orders/1"), await statusOf("orders/2"), await statusOf("invoices/1")]).toEqual([
       404, 404, 200,
     ]);
@@ -204,7 +204,7 @@ describe("an operator", () => {
     const { page } = opened;
     await showView(page, "Traffic");
     await page.getByText("home: weur").waitFor();
-    await page.getByText("No region has a read replica").waitFor();
+    await page.getByText("No read replicas").waitFor();
   });
 
   test("adds a shard after having seen the plan, and watches its slots arrive", async () => {
@@ -226,7 +226,7 @@ describe("an operator", () => {
     await showView(page, "Overview");
     await shardRow(page, 2).filter({ hasText: "active" }).waitFor();
     await page.getByRole("img", { name: /shard 2 owns \d+/ }).waitFor();
-    await page.getByText("all slots are where they are to be", { exact: true }).waitFor();
+    await page.getByText("no migrations in progress", { exact: true }).waitFor();
   });
 
   test("hands a shard's leadership to another replica, and finds it in the audit log", async () => {
@@ -267,13 +267,13 @@ describe("an operator", () => {
       .filter({ hasText: new RegExp(others) })
       .waitFor();
     await shardRow(page, 0)
-      .getByText(/no answer|dead/)
+      .getByText(/unreachable|dead/)
       .waitFor();
     await page.locator(".feed .leader").filter({ hasText: "shard 0" }).first().waitFor();
 
     await cluster.restart(region);
     await shardRow(page, 0)
-      .getByText(/no answer|dead|suspect/)
+      .getByText(/unreachable|dead|suspect/)
       .waitFor({ state: "detached" });
   });
 

@@ -72,8 +72,8 @@ describe("an operator", () => {
     const { page } = opened;
     await showView(page, "Maintenance");
     await page.getByRole("button", { name: "Compare", exact: true }).click();
-    await page.getByTestId("comparison").getByText("3 replicas agree with the others of the shard.").waitFor();
-    const table = page.getByRole("region", { name: "What the replicas hold" });
+    await page.getByTestId("comparison").getByText("3 replicas are consistent.").waitFor();
+    const table = page.getByRole("region", { name: "Comparison results" });
     expect(await table.getByRole("row").filter({ hasText: "yes" }).count()).toBe(3);
   });
 
@@ -102,10 +102,10 @@ describe("an operator", () => {
     const state = page.getByTestId("background");
     await page.getByRole("button", { name: "Pause" }).click();
     const dialog = page.getByRole("dialog", { name: "Pause background work" });
-    await dialog.getByLabel("For").selectOption("4 hours");
+    await dialog.getByLabel("Duration").selectOption("4 hours");
     await dialog.getByRole("button", { name: "Pause" }).click();
     await dialog.waitFor({ state: "detached" });
-    await state.getByText("It resumes by itself in 4 h").waitFor();
+    await state.getByText("It resumes automatically in 4 h").waitFor();
     await page.getByRole("button", { name: "Resume" }).click();
     await state.getByText("Background work is running.").waitFor();
   });
@@ -118,7 +118,7 @@ describe("an operator", () => {
     expect(await dialog.getByRole("button", { name: "Preview" }).isDisabled()).toBe(true);
     await dialog.getByRole("combobox").selectOption("1");
     await dialog.getByRole("button", { name: "Preview" }).click();
-    await dialog.getByTestId("plan").getByText("No slots move.").waitFor();
+    await dialog.getByTestId("plan").getByText("No slots will move.").waitFor();
     expect((await readStatus(cluster)).shards[0]?.replicas).toHaveLength(3);
     await dialog.getByRole("button", { name: "Set replicas" }).click();
     await dialog.waitFor({ state: "detached" });
@@ -137,7 +137,7 @@ describe("somebody who may only look", () => {
   test("sees every view, and no button that changes anything can be pressed; each says why", async () => {
     opened = await openSignedIn(browser, { url: cluster.url, token: watcher.token });
     const { page } = opened;
-    await page.getByTestId("read-only").getByText("Read only: token:watcher may observe.").waitFor();
+    await page.getByTestId("read-only").getByText("Read only: token:watcher has the scopes observe.").waitFor();
     const enabled: string[] = [];
     for (const view of VIEWS) {
       await showView(page, view);
@@ -147,19 +147,22 @@ describe("somebody who may only look", () => {
         if (PAGERS.includes(text)) continue;
         if (await button.isEnabled()) enabled.push(text);
         else
-          expect([text, await button.getAttribute("title")]).toEqual([text, expect.stringMatching(/lacks the scope/)]);
+          expect([text, await button.getAttribute("title")]).toEqual([
+            text,
+            expect.stringMatching(/Requires the \w+ scope/),
+          ]);
       }
     }
     expect(enabled).toEqual(["Compare"]);
     await page.getByRole("button", { name: "Compare", exact: true }).click();
-    await page.getByTestId("comparison").getByText("with the others of the shard").waitFor();
+    await page.getByTestId("comparison").getByText("consistent").waitFor();
   });
 
   test("finds and reads keys with the scope read beside it", async () => {
     opened = await openSignedIn(browser, { url: cluster.url, token: reader.token });
     const { page } = opened;
     await showView(page, "Keys");
-    await page.getByLabel("Keys that start with").fill("city/1");
+    await page.getByLabel("Key prefix").fill("city/1");
     await page.getByRole("button", { name: "Search" }).click();
     await page.getByRole("button", { name: "city/10", exact: true }).click();
     await page.getByTestId("value").filter({ hasText: "value 10" }).waitFor();
@@ -172,7 +175,7 @@ describe("somebody who may only look", () => {
     opened = await openConsole(browser, cluster);
     const { page } = opened;
     await signIn(page, writer.token);
-    await page.getByRole("alert").filter({ hasText: "expected the scope admin, or observe" }).waitFor();
+    await page.getByRole("alert").filter({ hasText: "requires the admin or observe scope" }).waitFor();
     expect(await page.getByRole("navigation").count()).toBe(0);
   });
 });

@@ -94,7 +94,7 @@ async function take(browser: Browser, cluster: RegionCluster): Promise<void> {
   await save(phone.page, "console-phone");
   await showView(wide.page, "Maintenance");
   await wide.page.getByRole("button", { name: "Compare", exact: true }).click();
-  await wide.page.getByRole("region", { name: "What the replicas hold" }).waitFor();
+  await wide.page.getByRole("region", { name: "Comparison results" }).waitFor();
   await save(wide.page, "console-maintenance");
   await showView(dark.page, "Traffic");
   await save(dark.page, "console-traffic");

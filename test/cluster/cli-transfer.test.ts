@@ -37,7 +37,10 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     await halo.set("large", LARGE, bytes);
     await halo.namespace("shop").set("\u001b[2J", "y", text);
     const done = await run(from, ["export", file]);
-    expect([done.status, done.stdout], done.stderr).toEqual([EXIT.ok, `23 entries in ${file}, complete and checked\n`]);
+    expect([done.status, done.stdout], done.stderr).toEqual([
+      EXIT.ok,
+      `23 entries in ${file}, complete and verified\n`,
+    ]);
   });
 
   afterAll(async () => {
@@ -75,16 +78,13 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const altered = path.join(directory, "altered.ndjson");
     await writeFile(altered, (await readFile(file, "utf8")).replace('"tags":["one"]', '"tags":["two"]'));
     const { status, stderr } = await run(to, ["import", altered]);
-    expect([status, stderr]).toEqual([EXIT.failed, expect.stringMatching(/another digest.*nothing was sent/)]);
+    expect([status, stderr]).toEqual([EXIT.failed, expect.stringMatching(/checksum mismatch.*nothing was sent/)]);
     expect(await new Halo(to).count()).toBe(0);
   });
 
   test("everything arrives, with what belongs to it, and a second time changes nothing", async () => {
     const first = await run(to, ["import", file]);
-    expect([first.status, first.stdout], first.stderr).toEqual([
-      EXIT.ok,
-      "23 stored, 0 kept as they were, 0 had expired\n",
-    ]);
+    expect([first.status, first.stdout], first.stderr).toEqual([EXIT.ok, "23 stored, 0 skipped, 0 expired\n"]);
     const halo = new Halo(to);
     expect(await halo.count()).toBe(SMALL_KEYS + 2);
     expect(await halo.get("small/7", text)).toBe("value 7");

@@ -60,7 +60,7 @@ describe("halo", () => {
       const { status, stdout } = await halo(["status"]);
       expect(status).toBe(EXIT.ok);
       expect(stdout).toMatch(/^cluster\s+halo, version 0\.1\.0, epoch 0$/m);
-      expect(stdout).toMatch(/^replicas\s+6 of 6 answer, 2 shards$/m);
+      expect(stdout).toMatch(/^replicas\s+6 of 6 reachable, 2 shards$/m);
       expect(stdout.split("\n").filter((line) => /^ +[01] {2}active/.test(line))).toHaveLength(2);
       // Not a terminal: nothing is coloured.
       expect(stdout).not.toContain("\u001b");
@@ -193,7 +193,7 @@ describe("halo", () => {
   describe("the shape of the cluster", () => {
     test("is planned without being changed, changed while somebody watches, and changed back", async () => {
       const plan = await halo(["shard", "add", "--weight", "0.02", "--dry-run"]);
-      expect(plan.stdout).toMatch(/slots would move; the shares demand \d/);
+      expect(plan.stdout).toMatch(/slots would move; the weights require \d/);
       expect(plan.stdout).toContain("nothing was changed");
       expect((await haloJson<{ epoch: number }>(["status"])).epoch).toBe(0);
 
@@ -207,7 +207,7 @@ describe("halo", () => {
       await halo(["set", "chosen", "x"]);
       const { slot } = await haloJson<KeyView>(["inspect", "chosen"]);
       const chosen = await halo(["shard", "move", "--to", "2", "--key", "chosen", "--dry-run"]);
-      expect(chosen.stdout).toMatch(/1 slot would move[\s\S]*2 {2}.*1 {2}chosen/);
+      expect(chosen.stdout).toMatch(/1 slot would move[\s\S]*2 {2}.*1 {2}requested/);
       expect((await halo(["shard", "move", "--to", "2", "--slots", String(slot), "--wait"])).status).toBe(EXIT.ok);
       expect((await haloJson<KeyView>(["inspect", "chosen"])).shard).toBe(2);
       const again = await halo(["shard", "move", "--to", "2", "--key", "chosen"]);
@@ -227,7 +227,7 @@ describe("halo", () => {
         [["shard", "move", "--to", "9", "--slots", "1"], EXIT.usage, /unknown-shard/],
         [["shard", "move", "--to", "1", "--slots", "8-1"], EXIT.usage, /"8-1" is not a slot/],
         [["shard", "move", "--to", "1", "--slots", "1-1024"], EXIT.usage, /0 to 1023/],
-        [["shard", "move", "--to", "1", "--slots", "1-3,2"], EXIT.usage, /slot 2 is named twice/],
+        [["shard", "move", "--to", "1", "--slots", "1-3,2"], EXIT.usage, /slot 2 is listed twice/],
         [["shard", "move", "--to", "1"], EXIT.usage, /--slots or --key/],
         [["shard", "move", "--slots", "1"], EXIT.usage, /--to/],
         [["shard", "add", "--regions", "mars"], EXIT.usage, /"mars" is not a region/],
@@ -303,7 +303,7 @@ describe("halo", () => {
       expect(checks.at(-1)).toMatchObject({
         name: "token",
         verdict: "fail",
-        advice: expect.stringMatching(/scope observe or admin/),
+        advice: expect.stringMatching(/observe or admin scope/),
       });
       const environment = { HALO_URL: `http://127.0.0.1:${await freePort()}` };
       const gone = await halo(["doctor"], { environment });
@@ -318,7 +318,7 @@ describe("halo", () => {
     await halo(["shard", "weight", "0", "1", "--yes"]);
     const { entries } = await haloJson<{ entries: { principal: string; action: string }[] }>(["audit"]);
     expect(entries[0]).toMatchObject({ principal: "root", action: "topology.change" });
-    expect((await halo(["audit", "--limit", "1"])).stdout).toMatch(/^WHEN .*\n\S+Z +root +topology\.change /);
+    expect((await halo(["audit", "--limit", "1"])).stdout).toMatch(/^TIME .*\n\S+Z +root +topology\.change /);
   });
 
   test("what it costs is said from its own counters, and what took long with where it was measured", async () => {
@@ -337,7 +337,7 @@ describe("halo", () => {
     const shown = await halo(["slow-log"]);
     expect([shown.status, `${shown.stdout}${shown.stderr}`]).toEqual([
       EXIT.ok,
-      expect.stringMatching(/^WHEN +MS |no slow requests/),
+      expect.stringMatching(/^TIME +MS |no slow requests/),
     ]);
     expect((await halo(["slow-log", "--limit", "0"])).status).toBe(EXIT.usage);
   });
@@ -345,7 +345,7 @@ describe("halo", () => {
   test("background work is held up for a while, seen by the doctor, and goes on", async () => {
     expect((await halo(["pause", "--for", "10m"])).stderr).toMatch(/paused until \d{4}-/);
     expect((await halo(["doctor"])).stdout).toMatch(/background work is paused/);
-    expect((await halo(["resume"])).stderr).toMatch(/background work continues/);
+    expect((await halo(["resume"])).stderr).toMatch(/background work resumed/);
     expect((await halo(["doctor"])).stdout).not.toMatch(/background work is paused/);
   });
 

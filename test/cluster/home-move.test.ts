@@ -89,5 +89,5 @@ test("a cluster in use moves to another region, even if the command is stopped o
   expect(Math.max(readMs, writeMs)).toBeLessThan(WAIT_MS_MAX);
   expect(await Promise.all(KEYS.map((key) => halo.get(key, text)))).toEqual(KEYS);
   expect(await halo.count({ prefix: "counted/" })).toBe(writes.calls);
-  expect((await run(MOVE)).stdout).toBe("nothing to change: all replicas are there\n");
+  expect((await run(MOVE)).stdout).toBe("nothing to change: all replicas are already in place\n");
 });

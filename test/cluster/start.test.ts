@@ -33,7 +33,7 @@ describe("npm start", () => {
     // Not the registry of the user who runs the tests.
     const registry = { CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry") };
     started = new Command("npm", ["start", "--", ...options], { ...registry, ...environment });
-    await started.untilOutput(/Ctrl-C ends it/);
+    await started.untilOutput(/Ctrl-C to stop/);
     return started.output.split("\n").filter((line) => line.trim().startsWith("curl "));
   }
 

@@ -96,7 +96,7 @@ try {
     const shortToken = await ownedDirectory("short-token");
     await writeFile(path.join(shortToken, "token"), "short\n");
     const cases: readonly [Partial<ContainerOptions>, RegExp][] = [
-      [{ data, environment: free }, /another Halo uses \/data: stop it first/],
+      [{ data, environment: free }, /\/data is in use by another Halo instance: stop it first/],
       [{ data: empty, environment: { PORT: String(port) } }, /port \d+ is in use/],
       [{ data: empty, environment: { ...free, HALO_TOKEN: "short" } }, /HALO_TOKEN is invalid: expected 16 to 512/],
       [{ data: empty, environment: { ...free, HALO_TOKEN: "" } }, /HALO_TOKEN is empty: set it/],
@@ -215,7 +215,7 @@ try {
     });
     assert.match(container.run("halo", "get", "slow"), new RegExp(UPLOADED));
     assert.equal(container.run("sh", "-c", 'grep -rlF -e "$HALO_TOKEN" /data || true'), "");
-    assert.match(container.run("halo", "export", "--force", "/data/tmp/backup.ndjson"), /complete and checked/);
+    assert.match(container.run("halo", "export", "--force", "/data/tmp/backup.ndjson"), /complete and verified/);
   });
   console.log("the container works");
 } catch (error) {

@@ -101,6 +101,6 @@ export function checked<S extends z.ZodType>(schema: S, what: string, found: unk
 }
 
 function malformed(what: string, problem: string): HaloServerError {
-  const detail = `the reply of ${what} is not what this version expects: ${problem}`;
+  const detail = `unexpected response from ${what}: ${problem}`;
   return new HaloServerError({ slug: "malformed-reply", status: 0, detail });
 }

@@ -44,7 +44,7 @@ export function chooseTarget(
     // Uses the running cluster's own token. HALO_TOKEN belongs to the cluster in HALO_URL.
     if (running !== undefined) return targetOf(running, "running on this machine", options);
     throw usageError(
-      "no cluster is chosen: set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
+      "no cluster selected: set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
     );
   }
   const profile = named(profiles, profiles.current);
@@ -59,10 +59,7 @@ function targetOf({ url, token, namespace }: Profile, source: string, options: T
 function tokenFor(url: string, known: readonly Profile[], source: string): string {
   const same = known.find((profile) => profile.url === url);
   if (same !== undefined) return same.token;
-  throw new CliError(
-    EXIT.unauthorized,
-    `${source} says where the cluster is, and nothing says the token: set HALO_TOKEN`,
-  );
+  throw new CliError(EXIT.unauthorized, `no token for the cluster given by ${source}: set HALO_TOKEN`);
 }
 
 function named({ profiles }: Profiles, name: string): Profile {

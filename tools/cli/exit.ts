@@ -54,7 +54,7 @@ export function endingOf(error: unknown, secrets: readonly string[] = []): { exi
   const message = error instanceof Error ? error.message : String(error);
   const redacted = secrets.reduce((text, secret) => text.replaceAll(secret, "[token]"), message);
   const isOther = error instanceof HaloError && error.slug === "http-404";
-  const advice = isOther ? ": there is no Halo at this URL: check it, and its path" : "";
+  const advice = isOther ? ": Halo was not found at this URL: check the host and path" : "";
   return { exitCode: exitCodeOf(error), line: `halo: ${printable(redacted)}${advice}` };
 }
 

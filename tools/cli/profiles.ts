@@ -16,7 +16,7 @@ export type { Profile, Profiles };
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const NONE: Profiles = { version: 1, profiles: {} };
-const OTHERS_MAY = 0o077;
+const GROUP_AND_OTHER_BITS = 0o077;
 
 export function profilesPath(environment: Environment): string {
   return path.join(userDirectory(environment), "profiles.json");
@@ -26,7 +26,7 @@ export async function readProfiles(file: string): Promise<Profiles> {
   let text: string;
   try {
     const { mode } = await stat(file);
-    if (process.platform !== "win32" && (mode & OTHERS_MAY) !== 0) {
+    if (process.platform !== "win32" && (mode & GROUP_AND_OTHER_BITS) !== 0) {
       throw new CliError(EXIT.failed, `${file} holds tokens, but other users can read it: run chmod 600 ${file}`);
     }
     text = await readFile(file, "utf8");

@@ -47,18 +47,18 @@ const COMMANDS: readonly Add[] = [
 ];
 
 const MORE = `
-Which cluster: HALO_URL and HALO_TOKEN, or a profile (\`npx halo-cache profile add\`), or the one that \`npm start\` runs here.
+Select a cluster with HALO_URL and HALO_TOKEN or a profile (\`npx halo-cache profile add\`). Default: the local cluster of \`npm start\`.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
 export function createProgram(surroundings: Surroundings): Command {
   const program = new Command("halo")
-    .description("Reads, changes and operates a Halo cluster")
+    .description("Read, write and operate a Halo cluster")
     .version(VERSION, "-V, --version")
-    .option("--json", "prints JSON")
-    .option("--url <url>", "URL of the cluster; default: HALO_URL, or the profile in use")
-    .option("--profile <name>", "uses the cluster of this profile")
+    .option("--json", "print JSON")
+    .option("--url <url>", "URL of the cluster; default: HALO_URL, or the default profile")
+    .option("--profile <name>", "use the cluster of this profile")
     .option("-n, --namespace <name>", "namespace of keys and tags")
-    .option("-y, --yes", "skips the confirmation of irreversible changes")
+    .option("-y, --yes", "skip the confirmation of irreversible changes")
     .addHelpText("after", MORE)
     .exitOverride()
     .showSuggestionAfterError()

@@ -1,6 +1,6 @@
-// `halo recover`: gives up a home that is lost for good, and begins a new era (routing/topology/incarnation.ts) with the copies that another
-// region has. All that it changes are variables. Isolates and objects that start with them do the rest, so nothing has to
-// reach the lost home or its Directory. If the command is stopped before it has deployed, running it again continues.
+// `halo recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
+// standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so the
+// lost region and its Directory are not needed. If the command is interrupted before it deploys, run it again.
 
 import type { Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
@@ -27,7 +27,9 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   const { out } = session;
   const region = STANDBY_REGIONS.find((known) => known === options.from);
   if (region === undefined)
-    throw usageError(`"${options.from}" is no region with objects: expected one of ${STANDBY_REGIONS.join(", ")}`);
+    throw usageError(
+      `"${options.from}" is not a region that hosts Durable Objects: expected one of ${STANDBY_REGIONS.join(", ")}`,
+    );
   const isLocal = isLoopback((await session.target()).url);
   const configuration = isLocal || options.dryRun === true ? undefined : await configurationOf(options);
   const view = await standbysIn(session, region);
@@ -36,7 +38,9 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   const shown = { from: region, ...view, variables };
   if (options.dryRun === true) return out.isJson ? out.json(shown) : out.note("nothing was changed");
   refuseWithoutStandbys(view, region);
-  await session.confirm(`Give up the present home for good, with ${lossText(view)}, and continue in ${region}?`);
+  await session.confirm(
+    `Permanently abandon the current home region and recover in ${region}? You may lose ${lossText(view)}.`,
+  );
   if (configuration === undefined) {
     if (out.isJson) return out.json(shown);
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
@@ -49,11 +53,11 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   await untilAllAnswer(session);
   if (out.isJson) return out.json(shown);
   out.line(
-    `era ${view.incarnation + 1} has begun in ${region}: commit the changed configuration, and deploy only with it`,
+    `recovered in ${region} as incarnation ${view.incarnation + 1}: commit the changed configuration and use it for all deployments`,
   );
 }
 
-/** Pure. The variables of the new era. Every isolate and every object that starts with them ignores the lost home. */
+/** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */
 export function variablesFor(incarnation: number, region: Region): Readonly<Record<string, string>> {
   if (incarnation > INCARNATIONS_MAX)
     throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
@@ -69,14 +73,14 @@ const COLUMNS = [
   { title: "SHARD", align: "right" },
   { title: "POSITION", align: "right" },
   { title: "KEYS", align: "right" },
-  { title: "LAST WRITE THERE" },
-  { title: "MISSING AT MOST" },
+  { title: "LAST REPLICATED WRITE" },
+  { title: "MAXIMUM DATA LOSS" },
 ] as const;
 
 function printStandbys({ out }: Session, { atMs, copies, slotsAtRisk }: StandbysView): void {
   const rows = copies.map(({ shard, index, keys, writtenMs }) =>
     index === 0
-      ? [shard, "-", "-", { text: "nothing is there", paint: out.paint("red") }, "everything, if it was ever written"]
+      ? [shard, "-", "-", { text: "no data", paint: out.paint("red") }, "everything, if it was ever written"]
       : [shard, index, formatCount(keys), new Date(writtenMs).toISOString(), missingText(atMs - writtenMs)],
   );
   out.table(COLUMNS, rows);
@@ -84,7 +88,7 @@ function printStandbys({ out }: Session, { atMs, copies, slotsAtRisk }: Standbys
   if (slotsAtRisk.length > 0) out.line(slotsAtRiskText(slotsAtRisk));
 }
 
-/** Pure. Names the slots about which the copies disagree, by the shard that will own them. */
+/** Pure. Names the slots on which the standbys disagree, by the shard that will own them. */
 function slotsAtRiskText(slots: StandbysView["slotsAtRisk"]): string {
   const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
     ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
@@ -101,7 +105,7 @@ function missingText(ms: number): string {
 export function refuseWithoutStandbys({ copies }: Pick<StandbysView, "copies">, region: Region): void {
   if (copies.some(({ index }) => index > 0)) return;
   const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
-  throw new CliError(EXIT.notFound, `${region} has no copy of any shard: ${advice}`);
+  throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
 }
 
 /** Pure. What may be lost at most, for the question. */
@@ -133,7 +137,7 @@ async function change(
 /** Always set. The others already have the right value if they are absent. */
 const NEEDED: readonly string[] = ["HALO_INCARNATION", "HALO_HOME"];
 
-/** Pure. The changes of the configuration that begin the new era. */
+/** Pure. The changes of the configuration that begin the new incarnation. */
 export function changesFor(
   config: Config,
   environment: string | undefined,
@@ -148,7 +152,7 @@ export function changesFor(
 const ATTEMPTS_MAX = 60;
 const PAUSE_MS = 1_000;
 
-/** Counts all keys, which needs every shard: its first replica then takes over the copy. */
+/** Counts all keys, which needs every shard: its first replica then restores from the standby. */
 async function untilAllAnswer(session: Session): Promise<void> {
   const halo = await session.halo();
   for (let attempt = 1; ; attempt++) {
@@ -158,7 +162,7 @@ async function untilAllAnswer(session: Session): Promise<void> {
     } catch (error) {
       session.signal.throwIfAborted();
       if (attempt === ATTEMPTS_MAX) throw error;
-      session.out.note("waiting for the new home …");
+      session.out.note("waiting for the new home region …");
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   }

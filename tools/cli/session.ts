@@ -106,7 +106,7 @@ export class Session {
     const { refusal } = this.#reach;
     if (refusal === undefined || error instanceof CliError || this.#target === undefined) return error;
     const { url, source } = this.#target;
-    return new CliError(EXIT.unreachable, `not-reachable: ${url} (${source}) does not answer: ${refusal}`);
+    return new CliError(EXIT.unreachable, `not-reachable: cannot connect to ${url} (${source}): ${refusal}`);
   }
 
   /** Asks for confirmation of an irreversible change. Without a terminal, the user must pass --yes. */

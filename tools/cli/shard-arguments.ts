@@ -2,13 +2,13 @@
 
 import { REGIONS, type Region } from "../../routing/regions/region.ts";
 import { usageError } from "./exit.ts";
-import { parseWhole } from "./terminal/units.ts";
+import { parseInteger } from "./terminal/units.ts";
 
 /** The largest shard number, replica number or epoch. Epochs have up to nine digits after recoveries. */
 const NUMBER_MAX = 999_999_999;
 
 export function parseNumber(text: string): number {
-  return parseWhole(text, { min: 0, max: NUMBER_MAX });
+  return parseInteger(text, { min: 0, max: NUMBER_MAX });
 }
 
 export function parseRegion(text: string): Region {

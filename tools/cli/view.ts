@@ -17,8 +17,8 @@ export function waitingText({ waiting = [] }: ClusterView["moves"]): string | un
 export function followerText(replica: ReplicaView): string {
   if (replica.error !== null) return `${replica.region} ${replica.health}`;
   const role = replica.role === "follower" ? "" : ` ${replica.role}`;
-  const doubt = replica.health === "alive" ? "" : ` ${replica.health}`;
-  return `${placeOf(replica)}${role}${doubt} (${replica.lag ?? "?"})`;
+  const health = replica.health === "alive" ? "" : ` ${replica.health}`;
+  return `${placeOf(replica)}${role}${health} (${replica.lag ?? "?"})`;
 }
 
 export function placeOf({ region, colo }: ReplicaView): string {

@@ -61,12 +61,12 @@ async function* oneStream(admin: Admin, { intervalMs, signal }: WatchOptions): A
   const decoder = new TextDecoder();
   try {
     for await (const chunk of body) {
-      silence.broken();
+      silence.reset();
       parser.feed(decoder.decode(chunk, { stream: true }));
       yield* found.splice(0);
     }
   } finally {
-    silence.over();
+    silence.stop();
   }
 }
 
@@ -92,16 +92,16 @@ class Silence {
     return this.#controller.signal;
   }
 
-  broken(): void {
+  reset(): void {
     this.#timer.refresh();
   }
 
-  over(): void {
+  stop(): void {
     clearTimeout(this.#timer);
   }
 
   #start(): NodeJS.Timeout {
-    const detail = `nothing was heard for ${SILENCE_MS_MAX / 1_000} s`;
+    const detail = `no data received for ${SILENCE_MS_MAX / 1_000} s`;
     const error = new HaloError({ slug: "silent-stream", status: 0, detail });
     return setTimeout(() => this.#controller.abort(error), SILENCE_MS_MAX);
   }

@@ -3,7 +3,7 @@
 #   HALO_TOKEN=$(openssl rand -base64 32) docker compose -f tools/container/compose.yaml up
 services:
   app:
-    # Replace image and command by your own.
+    # Replace the image and command with your own.
     image: curlimages/curl
     command: ["-fsS", "-H", "Authorization: Bearer ${HALO_TOKEN}", "http://halo:8787/v1/status"]
     environment:

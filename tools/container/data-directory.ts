@@ -99,7 +99,7 @@ function lock(directory: string): () => void {
   } catch (error) {
     database.close();
     if ((error as { readonly errcode?: number }).errcode !== SQLITE_BUSY) throw error;
-    throw new ConfigError(`another Halo uses ${directory}: stop it first, or give this one its own volume`);
+    throw new ConfigError(`${directory} is in use by another Halo instance: stop it first, or use a separate volume`);
   }
   return () => database.close();
 }
@@ -123,7 +123,7 @@ async function checkShape(directory: string, shape: Shape): Promise<string> {
   const kept = (await readFile(path.join(directory, "shape"), "utf8").catch(ignoreMissing))?.trim() ?? wanted;
   if (kept === wanted) return wanted;
   throw new ConfigError(
-    `${directory} was created with ${kept}: start with these, then use the commands \`shard add\` or \`replica count\``,
+    `${directory} was created with ${kept}: start with these settings, then use the commands \`shard add\` or \`replica count\``,
   );
 }
 

@@ -42,7 +42,9 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
     for (let crashes = 0; crashes < CRASHES_MAX; crashes += 1) {
       if ((await run(options, asked, tokenFile)) === "stopped") return log("stopped");
     }
-    throw new ConfigError(`the runtime has crashed ${CRASHES_MAX} times: see the lines above, and the limit of memory`);
+    throw new ConfigError(
+      `the runtime has crashed ${CRASHES_MAX} times: see the lines above, and check the memory limit`,
+    );
   } finally {
     data.release();
   }
@@ -60,7 +62,7 @@ async function run(
   try {
     const first = await until("ready", () => Promise.race([end, probe(port)]), { timeoutMs: READY_TIMEOUT_MS }).catch(
       ({ cause }: Error) => {
-        throw new ConfigError(`the cluster does not start (${cause}): the lines above may say why`);
+        throw new ConfigError(`the cluster failed to start (${cause}): see the log lines above`);
       },
     );
     if (first === true) log("started", { version: VERSION, port, pid: runtime.pid, tokenFile });

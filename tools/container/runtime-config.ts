@@ -5,7 +5,7 @@ import { SETTING_NAMES } from "../../settings/read.ts";
 import type { WorkerConfig } from "../local/worker-config.ts";
 
 /**
- * A Cache API that keeps nothing. Halo uses that API to share copies between isolates, and a container has only one. The
+ * A Cache API that keeps nothing. Halo uses that API to share near cache entries between isolates, and a container has only one. The
  * runtime asks with GET, PUT and PURGE, and expects these replies.
  */
 const EMPTY_CACHE = `export default {

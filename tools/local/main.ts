@@ -54,8 +54,8 @@ ${processes.join("\n")}
 
   curl ${cluster.url}/v1/status -H 'Authorization: Bearer ${cluster.token}'
 
-\`kill -9 <node>\` ends a machine for good; a workerd that is killed alone is respawned.
-Ctrl-C ends everything.`);
+\`kill -9 <node>\` stops a machine permanently; killing only its workerd makes it respawn.
+Press Ctrl-C to stop all processes.`);
     await asked;
   } finally {
     await withdraw();
@@ -64,7 +64,7 @@ Ctrl-C ends everything.`);
   return 0;
 }
 
-const USAGE = `npm run cluster -- [options]    a cluster of several processes, to be broken by hand
+const USAGE = `npm run cluster -- [options]    a multi-process cluster for manual failure testing
 
   --regions NAMES or N          of the replicas of a shard; default: as the settings say
   --shards N                    default: what wrangler.toml says

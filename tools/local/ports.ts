@@ -39,10 +39,10 @@ export async function freePort(): Promise<number> {
   throw new Error(`no free port on ${LOOPBACK}`);
 }
 
-/** Returns `wished` if that port is free, otherwise the next free port. */
-export async function freePortFrom(wished: number): Promise<number> {
-  for (let port = wished; port < wished + PORTS_TRIED; port += 1) {
+/** Returns `preferred` if that port is free, otherwise the next free port. */
+export async function freePortFrom(preferred: number): Promise<number> {
+  for (let port = preferred; port < preferred + PORTS_TRIED; port += 1) {
     if (await isFree(port)) return port;
   }
-  throw new Error(`no free port from ${wished} to ${wished + PORTS_TRIED - 1} on ${LOOPBACK}`);
+  throw new Error(`no free port from ${preferred} to ${preferred + PORTS_TRIED - 1} on ${LOOPBACK}`);
 }

@@ -55,10 +55,10 @@ async function main(): Promise<number> {
   return 0;
 }
 
-async function choosePort(wished: number | undefined): Promise<number> {
-  if (wished === undefined) return await freePortFrom(PORT_DEFAULT);
-  if (await isFree(wished)) return wished;
-  throw new UsageError(`--port ${wished} is in use by another program: choose another port, or omit the option`);
+async function choosePort(preferred: number | undefined): Promise<number> {
+  if (preferred === undefined) return await freePortFrom(PORT_DEFAULT);
+  if (await isFree(preferred)) return preferred;
+  throw new UsageError(`--port ${preferred} is in use by another program: choose another port, or omit the option`);
 }
 
 function welcome(url: string, token: string, shape: string): string {
@@ -67,22 +67,22 @@ function welcome(url: string, token: string, shape: string): string {
   return `Halo is running: ${shape}
 
   URL      ${url}
-  Console  ${isProxied ? "closed on a host that serves HALO_ORIGIN" : `${url}/console`}
+  Console  ${isProxied ? "disabled on a host that serves HALO_ORIGIN" : `${url}/console`}
   Token    ${token}
 
   curl -X PUT ${url}/v1/kv/greeting ${authorization} -H 'Content-Type: text/plain' --data 'Hello, Halo'
   curl -i ${url}/v1/kv/greeting ${authorization}
   curl ${url}/v1/status ${authorization}
 
-\`npx halo-cache status\` in another terminal finds it. Ctrl-C ends it.`;
+\`npx halo-cache status\` in another terminal connects to it. Press Ctrl-C to stop.`;
 }
 
 const USAGE = `npm start -- [options]      a replicated cluster on this machine, with durable data
 
-  --shards N                default: what wrangler.toml says, as for the next two
-  --replicas N              1, 3 or 5 of each shard
+  --shards N                default: from wrangler.toml, as for the next two
+  --replicas N              1, 3 or 5 per shard
   --regions NAMES or N      between commas
-  --port N                  default: 8787, or the next that is free
+  --port N                  default: 8787, or the next free port
   --data DIR                where data, token and log are kept; default: .halo
 
 Settings (docs/operate/settings.md) are taken from the environment: HALO_LEASE_MS=500 npm start`;

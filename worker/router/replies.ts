@@ -24,7 +24,7 @@ const RETRY_AFTER_SECONDS = 1;
 export const TABLE_RETRY_AFTER_SECONDS = 5;
 
 const INVALID_PROBLEMS = {
-  misfounded: "misconfigured",
+  bootstrap_mismatch: "misconfigured",
   value_too_large: "value-too-large",
   too_many_shards: "too-many-shards",
   foreign_bookmark: "foreign-bookmark",

@@ -65,7 +65,7 @@ export function shardRow(page: Page, shard: number): Locator {
 export async function searchKeys(page: Page, prefix: string, namespace = ""): Promise<void> {
   await showView(page, "Keys");
   await page.getByLabel("Namespace").fill(namespace);
-  await page.getByLabel("Keys that start with").fill(prefix);
+  await page.getByLabel("Key prefix").fill(prefix);
   await page.getByRole("button", { name: "Search" }).click();
 }
 

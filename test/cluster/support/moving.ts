@@ -97,5 +97,5 @@ async function copyData(from: Endpoint, to: Endpoint, settings: string, deploy: 
   } finally {
     stdin.end();
   }
-  assert.doesNotMatch((await script).stderr, /other values/);
+  assert.doesNotMatch((await script).stderr, /different values/);
 }

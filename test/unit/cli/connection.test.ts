@@ -66,7 +66,7 @@ describe("the cluster of a command", () => {
   });
 
   test("is required: without one, the command fails and explains the options", () => {
-    expect(() => chooseTarget({}, {}, NONE)).toThrow(/no cluster is chosen/);
+    expect(() => chooseTarget({}, {}, NONE)).toThrow(/no cluster selected/);
     expect(() => chooseTarget({ profile: "toString" }, {}, PROFILES)).toThrow(/there is no profile/);
     expect(() => chooseTarget({ profile: "live", url: "https://a.example" }, {}, PROFILES)).toThrow(
       /expected either --profile or --url/,

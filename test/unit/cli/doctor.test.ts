@@ -49,7 +49,7 @@ describe("a healthy cluster", () => {
     expect(checkCluster(findings()).filter(({ verdict }) => verdict !== "pass")).toEqual([]);
   });
 
-  test("passes while it sleeps", () => {
+  test("passes while it is quiescent", () => {
     const replicas = [0, 1, 2].map((replica) => replicaView({ replica, role: "follower", quiesced: true, lag: null }));
     expect(check("leaders", { shards: [shardView({ replicas }), shardView({ shard: 1 })] })).toMatchObject({
       verdict: "pass",
@@ -60,30 +60,30 @@ describe("a healthy cluster", () => {
 
 describe("what is wrong", () => {
   const CASES: readonly [string, Partial<ClusterView>, Partial<ClusterFindings>, Check["verdict"], RegExp][] = [
-    ["version", { version: "0.2.0" }, {}, "warn", /deployment is 0\.2\.0, this command is 0\.1\.0/],
-    ["shape", { cluster: "other" }, {}, "fail", /"other".*"halo"/],
-    ["shape", { shards: [shardView()] }, {}, "fail", /1 shard, HALO_SHARDS here is 2/],
-    ["shape", { shards: [shardView({ weight: 2 }), shardView({ shard: 1 })] }, {}, "fail", /HALO_WEIGHTS/],
-    ["replication", { underReplicated: [{ shard: 1, missing: ["r"] }] }, {}, "fail", /shard 1 lacks r/],
+    ["version", { version: "0.2.0" }, {}, "warn", /deployment runs 0\.2\.0, but this CLI is 0\.1\.0/],
+    ["topology", { cluster: "other" }, {}, "fail", /"other".*"halo"/],
+    ["topology", { shards: [shardView()] }, {}, "fail", /1 shard, but the local HALO_SHARDS is 2/],
+    ["topology", { shards: [shardView({ weight: 2 }), shardView({ shard: 1 })] }, {}, "fail", /HALO_WEIGHTS/],
+    ["replication", { underReplicated: [{ shard: 1, missing: ["r"] }] }, {}, "fail", /shard 1 is missing r/],
     [
       "replicas",
       withReplica({ health: "dead", error: "no answer" }),
       {},
       "fail",
-      /5 of 6 are well; dead: .*r2:g1 \(no answer\)/,
+      /5 of 6 healthy; dead: .*r2:g1 \(no answer\)/,
     ],
-    ["replicas", withReplica({ health: "suspect" }), {}, "warn", /in doubt/],
-    ["leaders", { shards: [shardView({ leader: null }), shardView({ shard: 1 })] }, {}, "fail", /none in shard 0/],
+    ["replicas", withReplica({ health: "suspect" }), {}, "warn", /suspect: /],
+    ["leaders", { shards: [shardView({ leader: null }), shardView({ shard: 1 })] }, {}, "fail", /no leader in shard 0/],
     ["lag", withReplica({ lag: 1_001 }), {}, "warn", /1001 entries behind/],
     [
-      "moves",
+      "migrations",
       { moves: { pending: [{ from: 0, to: 1, epoch: 1, slots: 9 }], cancelled: [] } },
       {},
       "warn",
-      /9 slots to move/,
+      /9 slots to migrate/,
     ],
     [
-      "moves",
+      "migrations",
       {
         moves: {
           pending: [{ from: 0, to: 1, epoch: 1, slots: 9 }],
@@ -96,7 +96,7 @@ describe("what is wrong", () => {
       },
       {},
       "warn",
-      /no room: slot 7 from shard 0 to 1: too much, and 1 more/,
+      /is full: slot 7 from shard 0 to 1: too much, and 1 more/,
     ],
     ["slot ownership", { ownership: { unowned: [3, 7, 8, 9], conflicting: [] } }, {}, "fail", /listed shard: 3,7-9$/],
     [
@@ -107,12 +107,12 @@ describe("what is wrong", () => {
       /^owned by another shard: 0-1$/,
     ],
     ["background", { background: { paused: true, untilMs: null } }, {}, "warn", /paused/],
-    ["last sweep", {}, { healthCheck: { atMs: 0 } }, "warn", /ago/],
-    ["last sweep", {}, { healthCheck: undefined }, "warn", /none yet/],
-    ["last sweep", {}, { healthCheck: null }, "warn", /did not say/],
+    ["last health check", {}, { healthCheck: { atMs: 0 } }, "warn", /ago/],
+    ["last health check", {}, { healthCheck: undefined }, "warn", /not run yet/],
+    ["last health check", {}, { healthCheck: null }, "warn", /did not respond/],
     ["capacity", { shards: [shardView({ bytes: 901 }), shardView({ shard: 1 })] }, {}, "warn", /901 B of 1000 B/],
-    ["clock", {}, { askedMs: clusterView().atMs + 2_001 }, "warn", /2s apart/],
-    ["clock", {}, { answeredMs: clusterView().atMs - 31_000 }, "fail", /31s apart/],
+    ["clock", {}, { askedMs: clusterView().atMs + 2_001 }, "warn", /2s of skew/],
+    ["clock", {}, { answeredMs: clusterView().atMs - 31_000 }, "fail", /31s of skew/],
   ];
   for (const [name, view, changed, verdict, text] of CASES) {
     test(`${name}: ${text.source}, with what to do`, () => {
@@ -136,7 +136,7 @@ describe("what is wrong", () => {
   });
 
   test("different variables are ignored once the Directory stores the topology", () => {
-    expect(check("shape", { epoch: 7, shards: [shardView()] }).verdict).toBe("pass");
+    expect(check("topology", { epoch: 7, shards: [shardView()] }).verdict).toBe("pass");
   });
 });
 
@@ -162,12 +162,17 @@ describe("where the voters live", () => {
     [
       ["weur", "weur", "weur"],
       { HALO_HOME: "enam" },
-      /^HALO_HOME says enam, but the voters live in weur$/,
+      /^HALO_HOME is enam, but the voters run in weur$/,
       /`npx halo-cache home move enam`, or set HALO_HOME to weur/,
     ],
     [["weur", "enam", "apac"], {}, /spread over weur, enam, apac/, /`npx halo-cache home move weur`/],
-    [["weur", "weur", "weur"], { HALO_PLACEMENT: "spread" }, /says spread/, /`npx halo-cache home move weur --spread`/],
-    [["enam", "enam", "enam"], { HALO_REGIONS: ["weur"] }, /when the cluster was founded/, /HALO_HOME = enam/],
+    [
+      ["weur", "weur", "weur"],
+      { HALO_PLACEMENT: "spread" },
+      /PLACEMENT is spread/,
+      /`npx halo-cache home move weur --spread`/,
+    ],
+    [["enam", "enam", "enam"], { HALO_REGIONS: ["weur"] }, /when the cluster was created/, /HALO_HOME = enam/],
   ])("%j with %j is explained", (regions, variables, text, advice) => {
     expect(home(placed(...regions), variables)).toMatchObject({
       verdict: "warn",
@@ -176,7 +181,7 @@ describe("where the voters live", () => {
     });
   });
 
-  test("is doubtful if two share an isolate", () => {
+  test("gets a warning if two share an isolate", () => {
     const replicas = [0, 1, 2].map((replica) => replicaView({ replica, isolate: replica === 0 ? "a" : "b" }));
     const found = check("placement", { shards: [shardView({ replicas }), shardView({ shard: 1 })] });
     expect(found).toMatchObject({ verdict: "warn", text: expect.stringContaining("shard 0 share an isolate") });
@@ -238,14 +243,16 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
       configuration: "pass: 2 shards × 3 replicas in weur, enam, apac",
       classes: "pass: HaloReplica and HaloDirectory are declared",
       entry: "pass: index.ts exports Halo's classes",
-      healthCheck: "pass: planned: */10 * * * *",
+      "health check": "pass: scheduled: */10 * * * *",
     });
   });
 
-  test("warns if no sweep comes", async () => {
-    expect((await verdicts(SHAPE, "")).healthCheck).toMatch(/^warn: no cron trigger/);
+  test("warns if no health check runs", async () => {
+    expect((await verdicts(SHAPE, ""))["health check"]).toMatch(/^warn: no cron trigger/);
     await writeFile(path.join(directory, "index.ts"), ENTRY.replace("default, ", ""));
-    expect((await verdicts(SHAPE)).healthCheck).toMatch(/^warn: the handler `scheduled` in index.ts does not start it/);
+    expect((await verdicts(SHAPE))["health check"]).toMatch(
+      /^warn: the `scheduled` handler in index.ts does not call Halo/,
+    );
   });
 
   test("fails with the line to add if the entry or the configuration lacks the classes, or the date is too old", async () => {
@@ -289,7 +296,7 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
 
   test("describes the cluster, and warns of a single replica's price", async () => {
     const one = 'HALO_SHARDS = "2"\nHALO_REPLICAS = "1"\n';
-    expect((await verdicts(one)).configuration).toMatch(/^pass: .*while a shard's object is down/);
+    expect((await verdicts(one)).configuration).toMatch(/^pass: .*unavailable while its object is down/);
     expect((await verdicts(SHAPE)).configuration).toBe("pass: 2 shards × 3 replicas in weur, enam, apac");
   });
 
@@ -307,7 +314,7 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     await writeFile(secrets, "HALO_TOKEN=long-enough-for-a-token\n", { mode: 0o600 });
     expect((await verdicts(SHAPE))["development secrets"]).toMatch(/^pass/);
     await chmod(secrets, 0o644);
-    expect((await verdicts(SHAPE))["development secrets"]).toMatch(/^warn: others may read/);
+    expect((await verdicts(SHAPE))["development secrets"]).toMatch(/^warn: .* readable by other users/);
     await writeFile(secrets, "HALO_TOKEN=x\n");
     expect((await verdicts(SHAPE))["development secrets"]).toMatch(/^fail: .*HALO_TOKEN is invalid: expected 16/);
     await writeFile(secrets, "OTHER=1\n");

@@ -27,7 +27,7 @@ describe("an error", () => {
   }
 
   test("of a 404 that Halo did not send says that the URL is wrong", () => {
-    expect(endingOf(errorOf("http-404", 404, {})).line).toMatch(/no Halo at this URL/);
+    expect(endingOf(errorOf("http-404", 404, {})).line).toMatch(/Halo was not found at this URL/);
   });
 
   test("of an unexpected kind is one line without a stack", () => {

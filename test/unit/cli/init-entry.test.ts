@@ -84,7 +84,7 @@ describe("the user's scheduled job", () => {
     const entry = `${CLASSES}import ${names} from "halo-cache/worker";\nexport default { ${members} };`;
     const project = await createProject({ triggers: { crons: ["*/10 * * * *"] } }, { "src/index.ts": entry });
     const { stdout } = await halo(["doctor", "--offline", "--config", project.file]);
-    expect(stdout.includes("does not start it")).toBe(isNeeded);
+    expect(stdout.includes("does not call Halo")).toBe(isNeeded);
   });
 
   test("needs no more advice once it calls Halo", async () => {

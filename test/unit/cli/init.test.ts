@@ -192,7 +192,7 @@ describe("at a terminal", () => {
     const answers = ["pro", "paid", "2", "mars", "enam", "n", "y"];
     const { status, stderr } = await init("wrangler.jsonc", [], answers);
     expect([status, stderr]).toEqual([EXIT.ok, expect.stringContaining('"pro" is not a plan: expected free or paid')]);
-    expect(stderr).toContain("Cloudflare keeps its data on several machines");
+    expect(stderr).toContain("Data is durable");
     expect(stderr).toContain('HALO_HOME is "mars": expected one of wnam, enam');
     expect(parseJsonc(await read("wrangler.jsonc"))).toMatchObject({
       vars: { HALO_SHARDS: "2", HALO_REPLICAS: "3", HALO_HOME: "enam" },
@@ -254,7 +254,10 @@ describe("bad input", () => {
     await write("wrangler.jsonc", JSONC);
     await write("src/index.ts", "export class HaloReplica extends DurableObject {}\n");
     const { status, stderr } = await init("wrangler.jsonc");
-    expect([status, stderr]).toEqual([EXIT.usage, expect.stringContaining("src/index.ts has a class HaloReplica")]);
+    expect([status, stderr]).toEqual([
+      EXIT.usage,
+      expect.stringContaining("src/index.ts already defines a class named HaloReplica"),
+    ]);
     expect(await read("wrangler.jsonc")).toBe(JSONC);
   });
 

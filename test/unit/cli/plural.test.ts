@@ -23,7 +23,7 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
   const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
   const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };
   const moment = { view, rates: undefined, changes: [], stale: undefined };
-  const paints = { title: String, bad: String, soso: String };
+  const paints = { title: String, bad: String, warning: String };
   return [
     viewLine(moment),
     ...screenLines(moment, paints, 24),

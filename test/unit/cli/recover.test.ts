@@ -53,7 +53,7 @@ test("it names the slots that may have lost data, by the shard that keeps them",
 });
 
 test("it refuses a region that has no data at all", () => {
-  expect(() => refuseWithoutStandbys({ copies: [copy(0, 0, 0), copy(1, 0, 0)] }, "oc")).toThrow("oc has no copy");
+  expect(() => refuseWithoutStandbys({ copies: [copy(0, 0, 0), copy(1, 0, 0)] }, "oc")).toThrow("oc has no standby");
   expect(() => refuseWithoutStandbys({ copies: [copy(0, 0, 0), copy(1, 3, 9)] }, "oc")).not.toThrow();
 });
 
@@ -62,12 +62,12 @@ test("its variables are valid settings of a cluster that lives in the new home",
   expect(read.ok && clusterOf(read.settings)).toMatchObject({ incarnation: 2, regions: ["enam", "enam", "enam"] });
 });
 
-test("it never deploys an era that the settings refuse", () => {
+test("it never deploys an incarnation that the settings refuse", () => {
   expect(readSettings(variablesFor(INCARNATIONS_MAX, "enam")).ok).toBe(true);
   expect(() => variablesFor(INCARNATIONS_MAX + 1, "enam")).toThrow("at most 199 times");
 });
 
-test("--epoch accepts the epochs of the last era", () => {
+test("--epoch accepts the epochs of the last incarnation", () => {
   const last = firstEpochOf(INCARNATIONS_MAX + 1) - 1;
   expect(parseNumber(String(last))).toBe(last);
 });
@@ -106,7 +106,9 @@ test("it deploys with the project's own Wrangler, and fails if that does", async
 test("doctor fails if the next deployment would return to the lost home", () => {
   const view = { epoch: firstEpochOf(2) + 3 };
   const local = { cluster: "halo", replicas: 3, regions: ["enam"], weights: [1] } as const;
-  expect(checkIncarnation(view, local)).toMatchObject([{ verdict: "fail", text: expect.stringContaining("era 2") }]);
+  expect(checkIncarnation(view, local)).toMatchObject([
+    { verdict: "fail", text: expect.stringContaining("incarnation 2") },
+  ]);
   expect(checkIncarnation(view, { ...local, incarnation: 2 })).toEqual([]);
   expect(checkIncarnation(view, undefined)).toEqual([]);
 });

@@ -21,6 +21,6 @@ test("read replicas are listed with their age and their lag", () => {
     { region: "oc", shards: 1, readMs: AT_MS - 5 * HOUR_MS, lag: null, usdPerDay: null },
   ];
   expect(check(readReplicas).text).toBe(
-    "apac has 4 shards (read 2s ago, 0 entries behind, $0.12 a day); oc has 1 shard (read 5h ago, asleep)",
+    "apac has 4 shards (read 2s ago, 0 entries behind, $0.12 per day); oc has 1 shard (read 5h ago, quiescent)",
   );
 });

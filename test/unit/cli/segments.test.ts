@@ -41,7 +41,7 @@ describe("a file of an export", () => {
   });
 
   test.each([1, 100, 5_000])("is faulty if its last %i bytes are missing", async (missing) => {
-    expect((await surveySegments(new Blob([text]).slice(0, -missing))).fault).toMatch(/cut/);
+    expect((await surveySegments(new Blob([text]).slice(0, -missing))).fault).toMatch(/truncated/);
   });
 
   test.each([
@@ -49,13 +49,13 @@ describe("a file of an export", () => {
     ["its first line", () => lines().slice(1)],
     ["a line in the middle", () => lines().toSpliced(700, 1)],
   ])("is faulty without %s", async (_what, altered) => {
-    expect((await surveyOf(altered().join(""))).fault).toMatch(/cut|missing/);
+    expect((await surveyOf(altered().join(""))).fault).toMatch(/truncated|missing/);
   });
 
   test("is faulty if one byte was altered, from the next digest on", async () => {
     const altered = text.replace('key 3"', 'key 4"');
     expect(altered).not.toBe(text);
-    expect((await surveyOf(altered)).fault).toMatch(/^line \d+ has another digest/);
+    expect((await surveyOf(altered)).fault).toMatch(/^line \d+ has a checksum mismatch/);
   });
 
   test("is faulty in its first line if its format version is newer", async () => {
@@ -65,18 +65,18 @@ describe("a file of an export", () => {
 
   test("is faulty from the second segment on if that does not continue the first, which stays valid", async () => {
     const { segments, fault } = await surveyOf(text + text);
-    expect([segments.length, fault]).toEqual([1, expect.stringContaining("begins a segment at another cursor")]);
+    expect([segments.length, fault]).toEqual([1, expect.stringContaining("does not continue the previous one")]);
   });
 
   test("is faulty if a block is longer than the importing cluster accepts", async () => {
     expect(BLOCK_BYTES_MAX).toBe(IMPORT_BLOCK_BYTES_MAX);
     const [header = ""] = lines();
     const content = `${"x".repeat(1_000_000)}\n`;
-    expect((await surveyOf(header + content.repeat(5))).fault).toBe("line 6 comes too long after the last digest");
+    expect((await surveyOf(header + content.repeat(5))).fault).toBe("line 6 is too far from the previous checksum");
   });
 
   test.each(["", "\n", "{}\n", "not a file of ours", "null\n"])("is not %j", async (other) => {
-    expect((await surveyOf(other)).fault).toMatch(/no export/);
+    expect((await surveyOf(other)).fault).toMatch(/not an export/);
   });
 });
 
@@ -85,7 +85,7 @@ test("a received segment is refused if it begins elsewhere than requested, or en
   const [segment] = survey.segments;
   if (segment === undefined) throw new Error("no segment");
   expect(receivedSegment(survey, null)).toBe(segment);
-  expect(receivedSegment(survey, "elsewhere")).toContain("another cursor");
+  expect(receivedSegment(survey, "elsewhere")).toContain("does not start at the requested cursor");
   const stuck = { ...segment, next: null, stopped: "shard 0 does not answer" };
   expect(receivedSegment({ segments: [stuck], fault: undefined }, null)).toBe("shard 0 does not answer");
   expect(receivedSegment({ segments: [segment], fault: "line 7 is cut" }, null)).toBe("line 7 is cut");

@@ -8,8 +8,8 @@ import {
   formatBytes,
   formatDuration,
   formatRate,
+  parseInteger,
   parseSeconds,
-  parseWhole,
 } from "../../../tools/cli/terminal/units.ts";
 
 /** What a terminal acts on, or what makes a line look like another one. */
@@ -122,7 +122,7 @@ describe("numbers", () => {
     for (const text of ["", "-1", "1.5h", "1w", "5 m", "constructor"]) {
       expect(() => parseSeconds(text)).toThrow(/expected seconds/);
     }
-    expect(() => parseWhole("11", { min: 1, max: 10 })).toThrow(/from 1 to 10/);
-    expect(() => parseWhole("1e3", { min: 1, max: 10_000 })).toThrow(/whole number/);
+    expect(() => parseInteger("11", { min: 1, max: 10 })).toThrow(/from 1 to 10/);
+    expect(() => parseInteger("1e3", { min: 1, max: 10_000 })).toThrow(/whole number/);
   });
 });

@@ -9,7 +9,7 @@ import { clusterView, replicaView, shardView } from "./view.ts";
 const PLAIN = {
   title: (text: string) => text,
   bad: (text: string) => `!${text}!`,
-  soso: (text: string) => `?${text}?`,
+  warning: (text: string) => `?${text}?`,
 };
 
 describe("a screen", () => {
@@ -30,7 +30,7 @@ describe("a screen", () => {
     const lines = screenLines(moment({ view, stale: "\u001b[2Jgone" }), PLAIN, 24);
     expect(lines).toContainEqual(expect.stringContaining("!enam (0)  apac dead!"));
     expect(lines).toContain("!stale since 12:00:00: \\x1b[2Jgone!");
-    expect(viewLine(moment({ view }))).toContain("in doubt: halo:halo:s0:r2:g1 dead");
+    expect(viewLine(moment({ view }))).toContain("suspect: halo:halo:s0:r2:g1 dead");
   });
 
   test("distinguishes a sleeping group from one that has lost its leader", () => {

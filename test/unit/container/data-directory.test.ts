@@ -22,7 +22,9 @@ afterEach(async () => {
 test("only one Halo can use a directory at a time", async () => {
   const first = await openDataDirectory(directory, SHAPE);
   await writeFile(path.join(first.temporary, "mine"), "");
-  await expect(openDataDirectory(directory, SHAPE)).rejects.toThrow(/another Halo uses .*: stop it first/);
+  await expect(openDataDirectory(directory, SHAPE)).rejects.toThrow(
+    /is in use by another Halo instance: stop it first/,
+  );
   expect(await readdir(first.temporary)).toEqual(["mine"]);
   first.release();
   const second = await openDataDirectory(directory, SHAPE);

@@ -102,7 +102,8 @@ describe("the cluster", () => {
         return clusterChangeSchema.safeParse(event?.data).data;
       },
       // Of another shard, or that nobody leads for now, may be said as well.
-      (found) => found?.kind === "leader" && found.shard === shard.shard && / leads in term \d+$/.test(found.text),
+      (found) =>
+        found?.kind === "leader" && found.shard === shard.shard && / is the leader in term \d+$/.test(found.text),
     );
     expect(shard.replicas.map(({ name }) => name)).toContain(change?.text.split(" ")[0]);
     await events.return(undefined);

@@ -49,7 +49,7 @@ export class BenchWorkloads {
     return {
       next: () => ({ method: "GET", path: pathOf(this.#random.below(keys)), headers }),
       check: (_request, reply) => {
-        if (reply.status !== 200) return complaint(reply);
+        if (reply.status !== 200) return describeFailure(reply);
         const { length } = reply.text();
         return length === valueBytes ? undefined : `${length} bytes, expected ${valueBytes}`;
       },
@@ -67,9 +67,9 @@ function pathOf(key: number): string {
 }
 
 function checkWrite(_request: LoadRequest, reply: HttpReply): string | undefined {
-  return reply.status === 201 || reply.status === 204 ? undefined : complaint(reply);
+  return reply.status === 201 || reply.status === 204 ? undefined : describeFailure(reply);
 }
 
-function complaint(reply: HttpReply): string {
+function describeFailure(reply: HttpReply): string {
   return `status ${reply.status} ${/"type":"\/problems\/([a-z-]+)"/.exec(reply.text())?.[1] ?? ""}`.trim();
 }

@@ -5,7 +5,7 @@ import { AUDIT_LOGS, AUDIT_PAGE_MAX } from "../../../worker/audit/audit.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
-import { parseWhole } from "../terminal/units.ts";
+import { parseInteger } from "../terminal/units.ts";
 
 interface AuditOptions {
   readonly log?: string;
@@ -16,10 +16,10 @@ interface AuditOptions {
 export function addAudit(program: Command, start: Start): void {
   program
     .command("audit")
-    .description("shows who did what to the cluster, newest first")
-    .addOption(new Option("--log <log>", "which log").choices(AUDIT_LOGS))
-    .option("--limit <count>", "number of entries", (text) => parseWhole(text, { min: 1, max: AUDIT_PAGE_MAX }))
-    .option("--cursor <cursor>", "continues after an earlier page")
+    .description("show the audit log")
+    .addOption(new Option("--log <log>", "log to show").choices(AUDIT_LOGS))
+    .option("--limit <count>", "number of entries", (text) => parseInteger(text, { min: 1, max: AUDIT_PAGE_MAX }))
+    .option("--cursor <cursor>", "continue after an earlier page")
     .action(start(audit));
 }
 
@@ -35,7 +35,14 @@ async function audit(session: Session, options: AuditOptions): Promise<void> {
   if (out.isJson) return out.json(page);
   if (page.entries.length === 0) return out.note("the log is empty");
   out.table(
-    [{ title: "WHEN" }, { title: "WHO" }, { title: "ACT" }, { title: "ON" }, { title: "OUTCOME" }, { title: "DETAIL" }],
+    [
+      { title: "TIME" },
+      { title: "PRINCIPAL" },
+      { title: "ACTION" },
+      { title: "TARGET" },
+      { title: "OUTCOME" },
+      { title: "DETAIL" },
+    ],
     page.entries.map(({ atMs, principal, action, target, outcome, detail }) => [
       new Date(atMs).toISOString(),
       principal,

@@ -8,12 +8,12 @@ import { parseSeconds } from "../terminal/units.ts";
 export function addBackgroundCommands(program: Command, start: Start): void {
   program
     .command("pause")
-    .description("pauses background work: new moves of slots, and the removal of expired keys")
-    .option("--for <time>", "for how long: 30m, 2h, at most 24h; default: 1h", parseSeconds)
+    .description("pause new migrations and expiry cleanup")
+    .option("--for <time>", "duration, such as 30m or 2h, up to 24h; default: 1h", parseSeconds)
     .action(start((session: Session, options: { for?: number }) => change(session, true, options.for)));
   program
     .command("resume")
-    .description("resumes background work")
+    .description("resume background work")
     .action(start((session: Session) => change(session, false)));
 }
 
@@ -25,7 +25,7 @@ async function change(session: Session, paused: boolean, seconds?: number): Prom
   const { out } = session;
   if (out.isJson) return out.json(reply);
   out.note(
-    reply.untilMs === null ? "background work continues" : `paused until ${new Date(reply.untilMs).toISOString()}`,
+    reply.untilMs === null ? "background work resumed" : `paused until ${new Date(reply.untilMs).toISOString()}`,
   );
-  if (reply.unreachable.length > 0) out.note(`not reached, so unchanged: ${reply.unreachable.join(", ")}`);
+  if (reply.unreachable.length > 0) out.note(`unreachable and not updated: ${reply.unreachable.join(", ")}`);
 }

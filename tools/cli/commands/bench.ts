@@ -8,7 +8,7 @@ import { CliError, EXIT } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
-import { formatCount, parseWhole } from "../terminal/units.ts";
+import { formatCount, parseInteger } from "../terminal/units.ts";
 import { parseConsistency } from "./values.ts";
 
 interface BenchOptions {
@@ -25,12 +25,12 @@ const NAMESPACE = "halo-bench";
 const TIMEOUT_MS = 10_000;
 
 export function addBench(program: Command, start: Start): void {
-  const whole = (min: number, max: number) => (text: string) => parseWhole(text, { min, max });
+  const whole = (min: number, max: number) => (text: string) => parseInteger(text, { min, max });
   program
     .command("bench")
-    .description("measures reads and writes from here: rate, p50 and p99")
+    .description("measure throughput and latency from this machine")
     .option("--seconds <count>", "duration of each of the two phases", whole(1, 600), 5)
-    .option("--connections <count>", "connections, each with one request at a time", whole(1, 256), 8)
+    .option("--connections <count>", "number of concurrent connections", whole(1, 256), 8)
     .option("--keys <count>", "number of keys", whole(1, 100_000), 500)
     .option("--value-bytes <count>", "size of each value", whole(1, 1_048_576), 100)
     .option(
@@ -38,7 +38,7 @@ export function addBench(program: Command, start: Start): void {
       "consistency level of the reads",
       (text: string) => parseConsistency(text) && text,
     )
-    .option("--keep", "keeps the keys; they expire after an hour")
+    .option("--keep", "keep the keys; they expire after an hour")
     .action(start(bench));
 }
 
@@ -49,7 +49,7 @@ interface Phase {
 
 async function bench(session: Session, options: BenchOptions): Promise<void> {
   const { url, token, namespace = NAMESPACE } = await session.target();
-  if (!isLoopback(url)) await session.confirm(`Send as many requests as ${url} answers, which are paid for?`);
+  if (!isLoopback(url)) await session.confirm(`Run a load test against ${url}? Its requests are billed.`);
   const { runClosedLoop } = await import("../../load/loops.ts");
   // Makes the command fail before any load if the cluster does not answer or refuses the token.
   const halo = await session.halo(NAMESPACE);
@@ -104,6 +104,6 @@ function report({ out }: Session, phases: readonly Phase[]): void {
   const errors = failed.reduce((sum, { result }) => sum + result.errors, 0);
   throw new CliError(
     EXIT.failed,
-    `${formatCount(errors)} requests went wrong, such as: ${failed[0]?.result.errorSamples[0]}`,
+    `${formatCount(errors)} requests failed, for example: ${failed[0]?.result.errorSamples[0]}`,
   );
 }

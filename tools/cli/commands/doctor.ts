@@ -7,12 +7,12 @@ import type { Start } from "../run.ts";
 export function addDoctor(program: Command, start: Start): void {
   program
     .command("doctor")
-    .description("checks configuration, secrets, versions, placement and health, and says what to do")
+    .description("check configuration, secrets and cluster health")
     .option("--config <file>", "configuration to check; default: the one in this folder")
-    .option("--env <name>", "environment of the configuration to check")
-    .option("--plan <plan>", "paid: skips the comparison with the limits of the free plan")
-    .option("--offline", "checks only this machine")
-    .option("--strict", "fails on warnings too")
+    .option("--env <name>", "Wrangler environment to check")
+    .option("--plan <plan>", "pass paid to skip the free plan's limit checks")
+    .option("--offline", "check only local files")
+    .option("--strict", "fail on warnings too")
     .action(
       start(async (session, options: DoctorOptions) => {
         // Imported on demand, because this module loads Wrangler, which would slow down every other command.

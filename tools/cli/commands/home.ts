@@ -23,11 +23,11 @@ interface MoveOptions {
 export function addHomeCommands(program: Command, start: Start): void {
   program
     .command("home")
-    .description("changes the region where the cluster lives")
+    .description("manage the home region")
     .command("move <region>")
-    .description("moves all replicas to a region, one after the other; run it again if it was stopped")
-    .option("--spread", "leaves one replica of each shard there, and moves the others to the nearest regions")
-    .option("--dry-run", "shows the plan and changes nothing")
+    .description("move all replicas to a region")
+    .option("--spread", "place one replica per shard there and the others in the nearest regions")
+    .option("--dry-run", "show the plan without applying it")
     .action(start((session, region: string, options: MoveOptions) => moveHome(session, parseRegion(region), options)));
 }
 
@@ -57,7 +57,7 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
     if (placement === "spread") await leadFrom(session, home, shard);
   }
   if (out.isJson) return out.json({ epoch, home, placement, replicas: isDryRun ? total : done, dryRun: isDryRun });
-  if (total === 0) return out.line("nothing to change: all replicas are there");
+  if (total === 0) return out.line("nothing to change: all replicas are already in place");
   const settings = `HALO_HOME to ${home} and HALO_PLACEMENT to ${placement}`;
   out.note(
     isDryRun
@@ -93,12 +93,12 @@ async function moveReplica(
     return epoch;
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new CliError(EXIT.interrupted, "stopped; the same command moves the other replicas");
+    throw new CliError(EXIT.interrupted, "interrupted: run the same command to move the remaining replicas");
   }
 }
 
 interface Led {
-  /** Name of the leader. Null: the group sleeps, or elects one. */
+  /** Name of the leader. Null: the group is quiescent or in an election. */
   readonly leader: string | null;
   readonly replicas: readonly { readonly name: string; readonly replica: number; readonly region: string }[];
 }

@@ -7,21 +7,21 @@ import type { Start } from "../run.ts";
 export function addInit(program: Command, start: Start): void {
   program
     .command("init")
-    .description("adds to your Wrangler configuration what Halo needs, and says what to do next")
+    .description("add Halo to your Wrangler configuration")
     .option("--plan <plan>", "free: one replica; paid: three")
-    .option("--beside", "writes a Worker for Halo alone into the folder halo/, and binds yours to it")
-    .option("--http", "creates tokens for access over HTTP, which the console and this command need")
-    .option("--env <name>", "environment of the configuration to change")
+    .option("--beside", "create a separate Worker for Halo in halo/ and bind yours to it")
+    .option("--http", "create tokens for HTTP access, which the console and the CLI need")
+    .option("--env <name>", "Wrangler environment to change")
     .option("--config <file>", "configuration to change; default: the one in this folder")
-    .option("--dry-run", "shows the difference and changes nothing")
+    .option("--dry-run", "show the diff without writing it")
     .option("--name <name>", "name of the Worker")
     .option("--cluster <name>", "name of the cluster, which is part of every object's name")
     .option("--shards <count>", "number of shards, 1 to 256")
     .option("--replicas <count>", "replicas of each shard: 1, 3 or 5")
-    .option("--home <region>", "region where the cluster lives, near most writers")
-    .option("--placement <form>", "home: all replicas live there; spread: the others in the nearest regions")
+    .option("--home <region>", "home region, close to most writers")
+    .option("--placement <form>", "home: all replicas in the home region; spread: across the nearest regions")
     .option("--consistency <level>", "default consistency level of reads")
-    .option("--force", "replaces the existing root tokens; other secrets stay")
+    .option("--force", "replace the existing root tokens and keep other secrets")
     .action(
       start(async (session, options: InitOptions) => {
         // Imported on demand: it loads parsers that no other command needs.

@@ -3,20 +3,17 @@
 import type { Command } from "commander";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
-import { formatCount, parseWhole } from "../terminal/units.ts";
+import { formatCount, parseInteger } from "../terminal/units.ts";
 
 const SLOW_ENTRIES_MAX = 1_000;
 
 export function addInsightCommands(program: Command, start: Start): void {
   program
     .command("slow-log")
-    .description("shows slow requests, at the edge and at replicas, newest first")
-    .option("--limit <count>", "number of entries", (text) => parseWhole(text, { min: 1, max: SLOW_ENTRIES_MAX }))
+    .description("show recent slow requests")
+    .option("--limit <count>", "number of entries", (text) => parseInteger(text, { min: 1, max: SLOW_ENTRIES_MAX }))
     .action(start(slowLog));
-  program
-    .command("cost")
-    .description("estimates what the cluster costs at list prices, from its own counters")
-    .action(start(cost));
+  program.command("cost").description("estimate the cluster's cost").action(start(cost));
 }
 
 async function slowLog(session: Session, { limit }: { limit?: number }): Promise<void> {
@@ -32,7 +29,7 @@ async function slowLog(session: Session, { limit }: { limit?: number }): Promise
   if (entries.length === 0) return out.note("no slow requests");
   out.table(
     [
-      { title: "WHEN" },
+      { title: "TIME" },
       { title: "MS", align: "right" },
       { title: "OPERATION" },
       { title: "KEY" },
@@ -61,23 +58,23 @@ async function cost(session: Session): Promise<void> {
   noteUnanswered(session, view.unanswered);
   out.pairs([
     ["today so far", `$${view.today.toFixed(2)}`],
-    ["30 days", `$${view.month.toFixed(2)} at ${formatCount(view.requestsPerDay)} requests a day`],
-    ["a million requests", view.perMillion === null ? "not known yet" : `$${view.perMillion.toFixed(2)}`],
+    ["30 days", `$${view.month.toFixed(2)} at ${formatCount(view.requestsPerDay)} requests per day`],
+    ["per million requests", view.perMillion === null ? "not known yet" : `$${view.perMillion.toFixed(2)}`],
     ["prices", `${view.prices.plan}, ${view.prices.asOf}`],
   ]);
   out.line();
   out.table(
-    [{ title: "WHAT" }, { title: "A DAY", align: "right" }, { title: "UNIT" }, { title: "USD", align: "right" }],
+    [{ title: "ITEM" }, { title: "PER DAY", align: "right" }, { title: "UNIT" }, { title: "USD", align: "right" }],
     view.lines.map(({ what, units, unit, usd }) => [what, formatCount(units), unit, usd.toFixed(4)]),
   );
   if (view.causes.length === 0) return;
   out.line();
   out.table(
-    [{ title: "DEAREST" }, { title: "SHARE", align: "right" }, { title: "TO MAKE IT CHEAPER" }],
+    [{ title: "LARGEST COSTS" }, { title: "SHARE", align: "right" }, { title: "HOW TO REDUCE" }],
     view.causes.map(({ what, share, advice }) => [what, `${Math.round(100 * share)} %`, advice]),
   );
 }
 
 function noteUnanswered({ out }: Session, names: readonly string[]): void {
-  if (names.length > 0) out.note(`without ${names.join(", ")}: no answer`);
+  if (names.length > 0) out.note(`excludes unreachable replicas: ${names.join(", ")}`);
 }

@@ -11,9 +11,9 @@ import { formatBytes, formatCount, formatDuration } from "../terminal/units.ts";
 export function addKeyCommands(program: Command, start: Start): void {
   program
     .command("inspect <key>")
-    .description("shows a key's slot and shard, its state at the leader, and its version at each replica")
+    .description("show a key's shard and its version on each replica")
     .action(start(inspect));
-  program.command("hot-keys").description("shows the keys that are read or written most").action(start(hotKeys));
+  program.command("hot-keys").description("show the most accessed keys").action(start(hotKeys));
 }
 
 async function inspect(session: Session, key: string): Promise<void> {
@@ -51,7 +51,7 @@ function keyPairs({ key, namespace, slot, shard, entry }: KeyView): (readonly [s
   if (entry === null) return [...where, ["entry", "none"]];
   const { version, size, contentType, modifiedMs, expiresMs, stale, tags, metadata, sourceVersion } = entry;
   where.push(
-    ["version", sourceVersion === null ? String(version) : `${version}, the source's ${sourceVersion}`],
+    ["version", sourceVersion === null ? String(version) : `${version}, source version ${sourceVersion}`],
     ["size", `${formatBytes(size)} of ${contentType}`],
     ["written", `${formatDuration(nowMs - modifiedMs)} ago`],
     ["expires", expiresMs === null ? "never" : `in ${formatDuration(expiresMs - nowMs)}`],

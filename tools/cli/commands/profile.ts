@@ -17,18 +17,16 @@ import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 
 export function addProfileCommands(program: Command, start: Start): void {
-  const profile = program
-    .command("profile")
-    .description("manages named clusters and their tokens, in a file that only you can read");
+  const profile = program.command("profile").description("manage saved cluster URLs and tokens");
   profile
     .command("add <name>")
-    .description("adds or changes a cluster; asks for the token, or reads it from standard input")
-    .option("--token-from <file>", "file with only the token, or with secrets as JSON, such as .halo/secrets.json")
-    .option("--use", "makes it the default for all commands; the first profile always is")
+    .description("save a cluster, reading its token from a prompt or stdin")
+    .option("--token-from <file>", "read the token from a text file or a JSON secrets file, such as .halo/secrets.json")
+    .option("--use", "make it the default profile; the first one becomes the default automatically")
     .action(start(add));
-  profile.command("use <name>").description("makes this cluster the default for all commands").action(start(use));
-  profile.command("list").description("lists all profiles, without their tokens").action(start(list));
-  profile.command("remove <name>").description("removes a cluster and its token").action(start(remove));
+  profile.command("use <name>").description("set the default profile").action(start(use));
+  profile.command("list").description("list profiles").action(start(list));
+  profile.command("remove <name>").description("remove a profile").action(start(remove));
 }
 
 interface AddOptions {
@@ -47,9 +45,9 @@ async function add(session: Session, name: string, { use, tokenFrom }: AddOption
   const inUse = use === true || current === undefined ? name : current;
   await writeProfiles(file, { ...rest, current: inUse, profiles: { ...profiles, [name]: profile } });
   if (out.isJson) return out.json({ name, url: profile.url, current: inUse });
-  out.line(`${name} is ${profile.url}${inUse === name ? ", and in use" : ""}`);
+  out.line(`saved profile ${name}: ${profile.url}${inUse === name ? " (default)" : ""}`);
   if (/^http:/.test(profile.url) && !isLoopback(profile.url)) {
-    out.note("this URL has no encryption, so others on the network can read the token: use https");
+    out.note("this URL is unencrypted and exposes the token on the network: use https");
   }
 }
 
@@ -92,7 +90,7 @@ async function use(session: Session, name: string): Promise<void> {
     throw usageError(`there is no profile "${name}": \`npx halo-cache profile list\` shows them`);
   await writeProfiles(file, { ...rest, current: name, profiles });
   if (out.isJson) return out.json({ name, url: profile.url, current: name });
-  out.line(`${name} is in use: ${profile.url}`);
+  out.line(`default profile is now ${name}: ${profile.url}`);
 }
 
 async function list({ profilesFile, out }: Session): Promise<void> {
@@ -116,5 +114,5 @@ async function remove(session: Session, name: string): Promise<void> {
   const { [name]: _removed, ...kept } = profiles;
   await writeProfiles(file, { ...rest, ...(current === name ? {} : { current }), profiles: kept });
   if (out.isJson) return out.json({ removed: name });
-  out.line(`${name} is forgotten`);
+  out.line(`removed profile ${name}`);
 }

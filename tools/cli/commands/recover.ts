@@ -5,11 +5,11 @@ import type { Start } from "../run.ts";
 export function addRecover(program: Command, start: Start): void {
   program
     .command("recover")
-    .description("gives up a home that is lost for good, and makes a new one of the copies in another region")
-    .requiredOption("--from <region>", "the region with the copies, which becomes the new home")
+    .description("fail over to the standby after losing the home region")
+    .requiredOption("--from <region>", "region to recover from, which becomes the new home region")
     .option("-c, --config <file>", "the Wrangler configuration; default: the one in this folder")
-    .option("--env <name>", "the environment in it")
-    .option("--dry-run", "shows what the region has, and changes nothing")
+    .option("--env <name>", "Wrangler environment to change")
+    .option("--dry-run", "show the possible data loss without recovering")
     .action(
       start(async (session, options: RecoverOptions) => {
         const { recover } = await import("../recover.ts");

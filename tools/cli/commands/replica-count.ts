@@ -22,15 +22,11 @@ interface CountOptions {
 export function addReplicaCount(replica: Command, start: Start): void {
   replica
     .command("count <replicas>")
-    .description("gives every shard 1, 3 or 5 replicas, and waits until each has caught up")
-    .option("--dry-run", "shows the plan and changes nothing")
-    .option("--epoch <epoch>", "changes nothing if the topology has another epoch", parseNumber)
+    .description("set the number of replicas per shard")
+    .option("--dry-run", "show the plan without applying it")
+    .option("--epoch <epoch>", "fail unless the topology is at this epoch", parseNumber)
     .option("--shard <shard>", "only this shard", parseNumber)
-    .option(
-      "--regions <list>",
-      "regions of the new replicas: one for each, or one for all; default: the shard's home",
-      parseRegions,
-    )
+    .option("--regions <list>", "one region, or one per new replica; default: the shard's home region", parseRegions)
     .action(
       start((session, replicas: string, options: CountOptions) => setCount(session, parseNumber(replicas), options)),
     );
@@ -46,7 +42,7 @@ async function setCount(session: Session, replicas: number, options: CountOption
   const resized = meant.filter((shard) => shard.replicas.length !== replicas);
   if (resized.length > 0 && !isDryRun) {
     const which = options.shard === undefined ? "every shard" : `shard ${options.shard}`;
-    await session.confirm(`Give ${which} ${plural(replicas, "replica")}?`);
+    await session.confirm(`Scale ${which} to ${plural(replicas, "replica")}?`);
   }
   let { epoch } = view;
   for (const [at, shard] of resized.entries()) {

@@ -27,16 +27,12 @@ export interface ChangeOptions {
 }
 
 export function addShardCommands(program: Command, start: Start): void {
-  const shard = program.command("shard").description("changes the shards, and which slots they own");
+  const shard = program.command("shard").description("manage shards and slots");
 
   changing(shard.command("add"))
-    .description("adds a shard and moves its share of the slots to it")
+    .description("add a shard and migrate slots to it")
     .option("--replicas <count>", "number of replicas: 1, 3 or 5", parseNumber, 3)
-    .option(
-      "--regions <list>",
-      "one region for each replica, or one for all; default: like the other shards",
-      parseRegions,
-    )
+    .option("--regions <list>", "one region, or one per replica; default: same as the other shards", parseRegions)
     .option("--weight <weight>", "its share of the slots, relative to the other shards", parseWeight)
     .action(
       start(async (session, options: AddOptions) => {
@@ -46,25 +42,25 @@ export function addShardCommands(program: Command, start: Start): void {
     );
 
   changing(shard.command("drain <shard>"))
-    .description("moves all slots of a shard to the other shards")
+    .description("migrate all slots off a shard")
     .action(
       start(async (session, shard: string, options: ChangeOptions) => {
-        await confirm(session, options, `Move everything away from shard ${parseNumber(shard)}?`);
+        await confirm(session, options, `Migrate all slots off shard ${parseNumber(shard)}?`);
         await change(session, { kind: "drain_shard", shard: parseNumber(shard) }, options);
       }),
     );
 
   changing(shard.command("remove <shard>"))
-    .description("removes a shard that owns no slots")
+    .description("remove a drained shard")
     .action(
       start(async (session, shard: string, options: ChangeOptions) => {
-        await confirm(session, options, `Remove shard ${parseNumber(shard)} for good?`);
+        await confirm(session, options, `Permanently remove shard ${parseNumber(shard)}?`);
         await change(session, { kind: "remove_shard", shard: parseNumber(shard) }, options);
       }),
     );
 
   changing(shard.command("weight <shard> <weight>"))
-    .description("changes a shard's share of the slots: a weight from 0 to 8")
+    .description("set a shard's weight, from 0 to 8")
     .action(
       start(async (session, shard: string, weight: string, options: ChangeOptions) => {
         const to = { shard: parseNumber(shard), weight: parseWeight(weight) };
@@ -73,11 +69,11 @@ export function addShardCommands(program: Command, start: Start): void {
     );
 
   changing(shard.command("rebalance"))
-    .description("moves slots until every shard has its share")
+    .description("redistribute slots by weight")
     .action(start((session, options: ChangeOptions) => change(session, { kind: "rebalance" }, options)));
 
   changing(shard.command("move"))
-    .description("moves chosen slots to a shard; a later rebalance may move them again")
+    .description("migrate specific slots to a shard")
     .requiredOption("--to <shard>", "target shard", parseNumber)
     .option("--slots <list>", "slots as numbers and ranges: 1-8,17", parseSlots)
     .option("--key <key>", "the slot of this key")
@@ -89,7 +85,7 @@ export function addShardCommands(program: Command, start: Start): void {
     );
 
   changing(shard.command("cancel"))
-    .description("cancels all pending moves")
+    .description("cancel pending migrations")
     .action(start((session, options: ChangeOptions) => change(session, { kind: "cancel_moves" }, options)));
 }
 
@@ -106,10 +102,10 @@ interface AddOptions extends ChangeOptions {
 }
 
 export function addReplicaCommands(program: Command, start: Start): void {
-  const replica = program.command("replica").description("changes the replicas of shards");
+  const replica = program.command("replica").description("manage replicas");
 
   changing(replica.command("replace <shard> <replica>"))
-    .description("replaces a replica that is dead or in the wrong region by a new object")
+    .description("replace a replica with a new Durable Object")
     .option(
       "--region <region>",
       "region of the new replica; default: the region configured for the old one",
@@ -122,16 +118,13 @@ export function addReplicaCommands(program: Command, start: Start): void {
         await confirm(
           session,
           options,
-          `Replace replica ${at.replica} of shard ${at.shard} by a new one in ${region}?`,
+          `Replace replica ${at.replica} of shard ${at.shard} with a new one in ${region}?`,
         );
         await change(session, { kind: "replace_replica", ...at, region }, options);
       }),
     );
 
-  replica
-    .command("transfer <shard> <replica>")
-    .description("transfers the shard's leadership to this replica")
-    .action(start(transfer));
+  replica.command("transfer <shard> <replica>").description("transfer leadership to a replica").action(start(transfer));
 
   addReplicaCount(replica, start);
 }
@@ -143,7 +136,7 @@ async function transfer(session: Session, shardText: string, replicaText: string
   const admin = await session.admin();
   const reply = await admin.post(`/admin/v1/shards/${shard}/transfer`, { to }, transferReplySchema, { signal });
   if (out.isJson) out.json(reply);
-  else out.line(printable(`${reply.leader} leads in term ${reply.term}`));
+  else out.line(printable(`${reply.leader} is the leader in term ${reply.term}`));
 }
 
 interface ReplaceOptions extends ChangeOptions {
@@ -152,9 +145,9 @@ interface ReplaceOptions extends ChangeOptions {
 
 function changing(command: Command): Command {
   return command
-    .option("--dry-run", "shows the plan and changes nothing")
-    .option("--wait", "waits until the change is complete")
-    .option("--epoch <epoch>", "changes nothing if the topology has another epoch", parseNumber);
+    .option("--dry-run", "show the plan without applying it")
+    .option("--wait", "wait until the change is complete")
+    .option("--epoch <epoch>", "fail unless the topology is at this epoch", parseNumber);
 }
 
 /** Asks for confirmation, unless the change is only planned. */
@@ -184,14 +177,14 @@ function printChange(out: Output, { dryRun, epoch, plan, unreachable = [] }: Cha
   const { movedSlots, idealSlots, moves, shards } = plan;
   if (movedSlots > 0) {
     out.line(
-      `${plural(movedSlots, "slot")} ${dryRun ? "would" : "will"} move; the shares demand ${idealSlots.toFixed(1)}`,
+      `${plural(movedSlots, "slot")} ${dryRun ? "would" : "will"} move; the weights require ${idealSlots.toFixed(1)}`,
     );
     out.table(
       [
         { title: "FROM", align: "right" },
         { title: "TO", align: "right" },
         { title: "SLOTS", align: "right" },
-        { title: "WHY" },
+        { title: "REASON" },
       ],
       moves.map(({ from, to, slots, reason }) => [from, to, slots.length, REASONS[reason]]),
     );
@@ -209,15 +202,16 @@ function printChange(out: Output, { dryRun, epoch, plan, unreachable = [] }: Cha
   }
   if (dryRun) out.line(`nothing was changed: without --dry-run it would be epoch ${epoch}`);
   else out.line(`published as epoch ${epoch}`);
-  if (unreachable.length > 0) out.note(printable(`not reached; other replicas will inform: ${unreachable.join(", ")}`));
+  if (unreachable.length > 0)
+    out.note(printable(`unreachable, will be updated by other replicas: ${unreachable.join(", ")}`));
 }
 
 const REASONS: Readonly<Record<ChangeReply["plan"]["moves"][number]["reason"], string>> = {
-  drained: "the shard is drained",
-  above_bound: "more than a shard may own",
-  above_share: "more than its share",
-  below_share: "to one that has less than its share",
-  chosen: "chosen",
+  drained: "source is draining",
+  above_bound: "source exceeds the load bound",
+  above_share: "source is above its share",
+  below_share: "target is below its share",
+  chosen: "requested",
 };
 
 async function regionOf(session: Session, at: { shard: number; replica: number }): Promise<Region> {
@@ -241,7 +235,7 @@ export function parseSlots(text: string): readonly number[] {
     return Array.from({ length: to - from + 1 }, (_, at) => from + at);
   });
   const twice = slots.find((slot, at) => slots.indexOf(slot) !== at);
-  if (twice !== undefined) throw usageError(`slot ${twice} is named twice`);
+  if (twice !== undefined) throw usageError(`slot ${twice} is listed twice`);
   return slots;
 }
 

@@ -12,8 +12,8 @@ import { followerText, lateStandbys, placeOf, slotsOf, standbyRegions, waitingTe
 export function addStatus(program: Command, start: Start): void {
   program
     .command("status")
-    .description("shows the cluster's shards, replicas, leaders and lag")
-    .option("--replicas", "shows one line for each replica")
+    .description("show shards, leaders and lag")
+    .option("--replicas", "show one line for each replica")
     .action(
       start(async (session, { replicas }: { replicas?: boolean }) => {
         const admin = await session.admin();
@@ -45,14 +45,13 @@ export function summaryOf(view: ClusterView): readonly (readonly [string, string
   const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
   const pairs: [string, string][] = [
     ["cluster", `${cluster}, version ${version}, epoch ${epoch}`],
-    ["replicas", `${replicas.length - silent} of ${replicas.length} answer, ${plural(shards.length, "shard")}`],
-    ["holds", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
+    ["replicas", `${replicas.length - silent} of ${replicas.length} reachable, ${plural(shards.length, "shard")}`],
+    ["data", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
     ["defaults", `${defaults.consistency}, ${defaults.balance}`],
   ];
-  if (pending + cancelled > 0)
-    pairs.push(["moving", `${plural(pending, "slot")}, ${cancelled} of cancelled moves to confirm`]);
+  if (pending + cancelled > 0) pairs.push(["migrating", `${plural(pending, "slot")}, ${cancelled} being cancelled`]);
   const waiting = waitingText(moves);
-  if (waiting !== undefined) pairs.push(["no room for", waiting]);
+  if (waiting !== undefined) pairs.push(["target full", waiting]);
   if (underReplicated.length > 0) {
     pairs.push([
       "under-replicated",
@@ -93,21 +92,21 @@ function shardRow(out: Output): (shard: ShardView) => Cell[] {
       formatBytes(shard.bytes),
       shard.term ?? "-",
       leader === undefined ? { text: shardStatus(shard), paint: out.paint("yellow") } : placeOf(leader),
-      others.some(isInDoubt)
+      others.some(isSuspect)
         ? { text: others.map(followerText).join("  "), paint: out.paint("red") }
         : others.map(followerText).join("  "),
     ];
   };
 }
 
-function isInDoubt({ health, error }: ReplicaView): boolean {
+function isSuspect({ health, error }: ReplicaView): boolean {
   return health !== "alive" || error !== null;
 }
 
 const REPLICA_COLUMNS = [
   { title: "SHARD", align: "right" },
   { title: "REPLICA", align: "right" },
-  { title: "PLACE" },
+  { title: "LOCATION" },
   { title: "ROLE" },
   { title: "HEALTH" },
   { title: "TERM", align: "right" },

@@ -11,18 +11,18 @@ import { writePrivately } from "../profiles.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
-import { collected, parseSeconds, parseWhole, plural } from "../terminal/units.ts";
+import { collected, parseInteger, parseSeconds, plural } from "../terminal/units.ts";
 
 const SECRET_BYTES = 32;
 const RATE_MAX = 100_000;
 const QUOTA_MAX = 1_000_000_000;
 
 export function addTokenCommands(program: Command, start: Start): void {
-  const token = program.command("token").description("creates tokens, on this machine only");
+  const token = program.command("token").description("generate tokens locally");
 
   token
     .command("root")
-    .description("creates the root token, for the secret HALO_TOKEN")
+    .description("generate a value for HALO_TOKEN")
     .action(
       start(async ({ out }) => {
         const made = newRootToken();
@@ -33,16 +33,18 @@ export function addTokenCommands(program: Command, start: Start): void {
 
   token
     .command("new <id>")
-    .description("creates a token with limited rights, and its entry for HALO_TOKENS, which has only the hash")
+    .description("generate a scoped token and its HALO_TOKENS entry")
     .addOption(
-      new Option("-s, --scope <scope>", "what it may do; may be repeated").choices(SCOPES).argParser(parseScope),
+      new Option("-s, --scope <scope>", "scope to grant; may be repeated").choices(SCOPES).argParser(parseScope),
     )
-    .option("--for-namespace <name>", "allows only this namespace; may be repeated", collected)
-    .option("--prefix <prefix>", "allows only keys with this prefix; may be repeated", collected)
-    .option("--expires <time>", "expires after 90d or 12h, or at 2027-01-31T00:00:00Z", parseExpiry)
-    .option("--rate <per second>", "requests allowed per second", (text) => parseWhole(text, { min: 1, max: RATE_MAX }))
-    .option("--quota <per day>", "requests allowed per day", (text) => parseWhole(text, { min: 1, max: QUOTA_MAX }))
-    .option("--list <file>", "adds the entry to this file; creates the file if it is missing")
+    .option("--for-namespace <name>", "allow only this namespace; may be repeated", collected)
+    .option("--prefix <prefix>", "allow only keys with this prefix; may be repeated", collected)
+    .option("--expires <time>", "expire after 90d or 12h, or at 2027-01-31T00:00:00Z", parseExpiry)
+    .option("--rate <per second>", "requests allowed per second", (text) =>
+      parseInteger(text, { min: 1, max: RATE_MAX }),
+    )
+    .option("--quota <per day>", "requests allowed per day", (text) => parseInteger(text, { min: 1, max: QUOTA_MAX }))
+    .option("--list <file>", "add the entry to this file; create the file if it is missing")
     .action(start(newToken));
 }
 
@@ -77,7 +79,7 @@ async function newToken({ out }: Session, id: string, options: NewOptions): Prom
   if (out.isJson) return out.json({ token, entry });
   out.line(token);
   out.note("");
-  if (list === undefined) out.note(`Its entry for the list in HALO_TOKENS:\n\n  ${printable(JSON.stringify(entry))}`);
+  if (list === undefined) out.note(`Add this entry to HALO_TOKENS:\n\n  ${printable(JSON.stringify(entry))}`);
   else
     out.note(
       `${printable(list)} has ${plural(entries.length, "entry", "entries")} now. Next:\n\n  npx wrangler secret put HALO_TOKENS < ${printable(list)}`,

@@ -12,7 +12,7 @@ import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { sampleBetween } from "../shared/rates.ts";
 import { printable } from "../terminal/escape.ts";
-import { parseWhole } from "../terminal/units.ts";
+import { parseInteger } from "../terminal/units.ts";
 import { changeLine, type Moment, screenLines, viewLine } from "../top/frame.ts";
 import type { WatchEvent } from "../watch.ts";
 
@@ -22,15 +22,15 @@ const CHANGES_KEPT = 100;
 export function addTop(program: Command, start: Start): void {
   program
     .command("top")
-    .description("shows rates, roles and lag live; q or Ctrl-C ends it")
+    .description("show live rates, roles and lag; q quits")
     .option(
       "-i, --interval <ms>",
-      "time between two views",
-      (text) => parseWhole(text, { min: EVENTS_INTERVAL_MS_MIN, max: EVENTS_INTERVAL_MS_MAX }),
+      "refresh interval",
+      (text) => parseInteger(text, { min: EVENTS_INTERVAL_MS_MIN, max: EVENTS_INTERVAL_MS_MAX }),
       EVENTS_INTERVAL_MS_DEFAULT,
     )
-    .option("--count <views>", "ends after this number of views", (text) =>
-      parseWhole(text, { min: 1, max: COUNT_MAX }),
+    .option("--count <updates>", "exit after this many updates", (text) =>
+      parseInteger(text, { min: 1, max: COUNT_MAX }),
     )
     .action(start(top));
 }
@@ -42,10 +42,10 @@ interface TopOptions {
 
 async function top(session: Session, { interval, count = Number.POSITIVE_INFINITY }: TopOptions): Promise<void> {
   const { watchCluster } = await import("../watch.ts");
-  const seenEnough = new AbortController();
-  const signal = AbortSignal.any([session.signal, seenEnough.signal]);
+  const quit = new AbortController();
+  const signal = AbortSignal.any([session.signal, quit.signal]);
   const events = watchCluster(await session.admin(), { intervalMs: interval, signal });
-  const show = showFor(session, seenEnough);
+  const show = showFor(session, quit);
   let views = 0;
   try {
     for await (const event of events) {
@@ -66,11 +66,11 @@ interface Show {
   end(): void;
 }
 
-function showFor(session: Session, seenEnough: AbortController): Show {
+function showFor(session: Session, quit: AbortController): Show {
   const { out, surroundings } = session;
   if (out.isJson) return { event: (event) => out.jsonLine(event), end: () => undefined };
   const isDrawable = out.stdout.isTTY && surroundings.environment.TERM !== "dumb";
-  return isDrawable ? new Screen(session, seenEnough) : new Lines(session);
+  return isDrawable ? new Screen(session, quit) : new Lines(session);
 }
 
 /** Keeps the latest view and the latest changes. */
@@ -128,18 +128,18 @@ const HEIGHT_DEFAULT = 24;
 
 class Screen implements Show {
   readonly #session: Session;
-  readonly #seenEnough: AbortController;
+  readonly #quit: AbortController;
   readonly #history = new History();
   #moment: Moment | undefined;
   readonly #onKey = (keys: Buffer) => {
     const text = keys.toString();
-    if (text.includes("q") || text.includes(CTRL_C)) this.#seenEnough.abort();
+    if (text.includes("q") || text.includes(CTRL_C)) this.#quit.abort();
   };
   readonly #onResize = () => this.#draw();
 
-  constructor(session: Session, seenEnough: AbortController) {
+  constructor(session: Session, quit: AbortController) {
     this.#session = session;
-    this.#seenEnough = seenEnough;
+    this.#quit = quit;
     const { stdin, stdout } = session.surroundings;
     stdout.write(ENTER);
     stdout.on("resize", this.#onResize);
@@ -168,7 +168,7 @@ class Screen implements Show {
   #draw(): void {
     if (this.#moment === undefined) return;
     const { out, surroundings } = this.#session;
-    const paints = { title: out.paint("bold"), bad: out.paint("red"), soso: out.paint("yellow") };
+    const paints = { title: out.paint("bold"), bad: out.paint("red"), warning: out.paint("yellow") };
     const lines = screenLines(this.#moment, paints, (surroundings.stdout.rows || HEIGHT_DEFAULT) - 1);
     surroundings.stdout.write(
       `${HOME}${lines.map((line) => `${line}${CLEAR_TO_END_OF_LINE}\r\n`).join("")}${CLEAR_BELOW}`,

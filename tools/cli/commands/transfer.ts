@@ -3,7 +3,7 @@
 
 import { type Command, Option } from "commander";
 import type { Start } from "../run.ts";
-import { parseWhole } from "../terminal/units.ts";
+import { parseInteger } from "../terminal/units.ts";
 import type { ExportOptions } from "../transfer/export.ts";
 import type { ImportOptions } from "../transfer/import.ts";
 
@@ -13,9 +13,9 @@ const MODES = ["if-absent", "if-newer", "overwrite"] as const;
 export function addTransferCommands(program: Command, start: Start): void {
   program
     .command("export <file>")
-    .description("writes all data and settings to a file, or with --namespace one namespace")
-    .option("--resume", "continues an interrupted export")
-    .option("--force", "replaces an existing file")
+    .description("export values and settings, or one namespace")
+    .option("--resume", "continue an interrupted export")
+    .option("--force", "replace an existing file")
     .action(
       start(async (session, file: string, options: ExportOptions) => {
         const { exportTo } = await import("../transfer/export.ts");
@@ -25,12 +25,12 @@ export function addTransferCommands(program: Command, start: Start): void {
 
   program
     .command("import <file>")
-    .description("imports an exported file; an incomplete file changes nothing")
-    .addOption(new Option("--mode <mode>", "what to do with keys that exist").choices(MODES).default("if-absent"))
-    .option("--skip <segments>", "skips segments that an earlier run has imported", (text) =>
-      parseWhole(text, { min: 0, max: SEGMENTS_MAX }),
+    .description("import an export file")
+    .addOption(new Option("--mode <mode>", "how to handle existing keys").choices(MODES).default("if-absent"))
+    .option("--skip <segments>", "skip segments that an earlier run has imported", (text) =>
+      parseInteger(text, { min: 0, max: SEGMENTS_MAX }),
     )
-    .option("--settings <file>", "only writes the settings into this Wrangler configuration or .env file")
+    .option("--settings <file>", "write only the settings to this Wrangler configuration or .env file")
     .option("--env <name>", "the environment in that Wrangler configuration")
     .action(
       start(async (session, file: string, options: ImportOptions) => {

@@ -19,7 +19,7 @@ import { CliError, EXIT, usageError } from "../exit.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { printable, printableLines } from "../terminal/escape.ts";
-import { collected, formatBytes, formatDuration, parseSeconds, parseWhole, plural } from "../terminal/units.ts";
+import { collected, formatBytes, formatDuration, parseInteger, parseSeconds, plural } from "../terminal/units.ts";
 
 /** The API's limit for one value (docs/use/api.md, "Limits"). */
 const VALUE_BYTES_MAX = 16 * 1024 * 1024;
@@ -30,46 +30,44 @@ const LIMIT_MAX = 1_000_000_000;
 export function addValueCommands(program: Command, start: Start): void {
   program
     .command("get <key>")
-    .description("prints a value: as text on a terminal, elsewhere byte for byte")
+    .description("print a value")
     .addOption(consistencyOption())
-    .option("-o, --output <file>", "writes the value to this file")
-    .option("--raw", "prints all bytes unchanged on a terminal too")
-    .option("--info", "prints the value's metadata only")
+    .option("-o, --output <file>", "write the value to this file")
+    .option("--raw", "print raw bytes even on a terminal")
+    .option("--info", "print the value's metadata only")
     .action(start(get));
 
   program
     .command("set <key> [value]")
-    .description("stores a value; default: standard input")
-    .option("-f, --file <file>", "stores the file's content")
+    .description("store a value from an argument, a file or stdin")
+    .option("-f, --file <file>", "store the file's content")
     .option("--type <content type>", "default: text/plain for an argument, else application/octet-stream")
     .option("--ttl <time>", "time to live: 90, 90s, 15m, 2h, 7d", parseSeconds)
-    .option("--swr <time>", "then served stale for this time while one caller reloads it", parseSeconds)
-    .option("--sie <time>", "then served stale for this time if reloading fails", parseSeconds)
-    .option("--sliding <time>", "every read extends its life to this time", parseSeconds)
+    .option("--swr <time>", "stale-while-revalidate window", parseSeconds)
+    .option("--sie <time>", "stale-if-error window", parseSeconds)
+    .option("--sliding <time>", "sliding TTL, renewed by every read", parseSeconds)
     .option("-t, --tag <tag>", "tag to purge by; may be repeated", collected)
     .option("--metadata <text>", "text that is returned with every read")
     .option("--if-absent", "only if the key does not exist")
     .option("--if-exists", "only if the key exists")
-    .option("--if-version <version>", "only if the key has this version", (text) => parseWhole(text, VERSIONS))
+    .option("--if-version <version>", "only if the key has this version", (text) => parseInteger(text, VERSIONS))
     .action(start(set));
 
-  program.command("del <keys...>").description("deletes keys").action(start(del));
+  program.command("del <keys...>").description("delete keys").action(start(del));
 
   program
     .command("scan [prefix]")
-    .description("lists keys, in no particular order; with --json one object a line")
-    .option("--limit <count>", "largest number of keys", (text) => parseWhole(text, { min: 1, max: LIMIT_MAX }))
-    .option("--cursor <cursor>", "continues after an earlier scan")
-    .option("--values", "prints values too")
-    .addOption(new Option("--keys", "prints only the keys, one a line").conflicts("values"))
-    .addOption(
-      new Option("-0, --null", "keys alone as they are, each ended by a NUL").conflicts(["values", "keys", "json"]),
-    )
+    .description("list keys, unordered")
+    .option("--limit <count>", "maximum number of keys", (text) => parseInteger(text, { min: 1, max: LIMIT_MAX }))
+    .option("--cursor <cursor>", "continue after an earlier scan")
+    .option("--values", "print values too")
+    .addOption(new Option("--keys", "print only keys, one per line").conflicts("values"))
+    .addOption(new Option("-0, --null", "print raw keys, each terminated by NUL").conflicts(["values", "keys", "json"]))
     .action(start(scan));
 
   program
     .command("count [prefix]")
-    .description("counts keys")
+    .description("count keys")
     .action(
       start(async (session, prefix: string | undefined) => {
         const halo = await session.halo();
@@ -81,13 +79,13 @@ export function addValueCommands(program: Command, start: Start): void {
 
   program
     .command("purge")
-    .description("removes all keys in a scope at once")
-    .option("-k, --key <key>", "purges this key; may be repeated, as --tag and --prefix", collected)
-    .option("-t, --tag <tag>", "purges keys with this tag", collected)
-    .option("-p, --prefix <prefix>", "purges keys with this prefix", collected)
-    .option("--all", "purges the whole namespace")
-    .option("--locks-and-limits", "frees the namespace's locks and resets its rate limits; needs the scope admin")
-    .option("--soft", "makes the keys stale instead of removing them")
+    .description("purge by key, tag, prefix or namespace")
+    .option("-k, --key <key>", "purge this key; may be repeated, like --tag and --prefix", collected)
+    .option("-t, --tag <tag>", "purge keys with this tag", collected)
+    .option("-p, --prefix <prefix>", "purge keys with this prefix", collected)
+    .option("--all", "purge the whole namespace")
+    .option("--locks-and-limits", "release the namespace's locks and reset its rate limits; requires the admin scope")
+    .option("--soft", "mark the keys stale instead of removing them")
     .action(start(purge));
 }
 
@@ -145,7 +143,7 @@ function infoPairs(info: EntryInfo): [string, string][] {
     ["version", String(version)],
     ["type", contentType],
     ["age", ageSeconds === undefined ? "?" : formatDuration(ageSeconds * 1_000)],
-    ["lifetime", lifetimeSeconds === undefined ? "for ever" : formatDuration(lifetimeSeconds * 1_000)],
+    ["ttl", lifetimeSeconds === undefined ? "none" : formatDuration(lifetimeSeconds * 1_000)],
   ];
   if (isStale) pairs.push(["stale", "yes"]);
   if (tags.length > 0) pairs.push(["tags", tags.join(", ")]);
@@ -158,7 +156,7 @@ function infoPairs(info: EntryInfo): [string, string][] {
 function showValue({ out }: Session, value: Uint8Array): void {
   const wire = toWire(new Uint8Array(value));
   if ("text" in wire) out.line(printableLines(wire.text));
-  else out.note(`${formatBytes(value.byteLength)} of binary data: write them to a file with --output, or use --raw`);
+  else out.note(`${formatBytes(value.byteLength)} of binary data: use --output or --raw`);
 }
 
 interface SetCommandOptions {
@@ -210,7 +208,7 @@ async function givenValue({ surroundings }: Session, value: string | undefined):
   let size = 0;
   for await (const chunk of surroundings.stdin) {
     size += chunk.length;
-    if (size > VALUE_BYTES_MAX) throw tooLarge("what comes in on standard input");
+    if (size > VALUE_BYTES_MAX) throw tooLarge("standard input");
     chunks.push(Buffer.from(chunk));
   }
   return Buffer.concat(chunks);
@@ -226,7 +224,7 @@ async function fileOf(file: string): Promise<Blob> {
 }
 
 function tooLarge(what: string): CliError {
-  return usageError(`value-too-large: ${what} has more than ${formatBytes(VALUE_BYTES_MAX)}`);
+  return usageError(`value-too-large: ${what} exceeds ${formatBytes(VALUE_BYTES_MAX)}`);
 }
 
 async function del(session: Session, keys: readonly string[]): Promise<void> {
@@ -305,7 +303,7 @@ const CELL_CHARS_MAX = 60;
 function valueCell(value: Uint8Array | undefined): string {
   const wire = value === undefined ? undefined : toWire(new Uint8Array(value));
   if (wire === undefined) return "(too large for a page)";
-  if (!("text" in wire)) return "(no text)";
+  if (!("text" in wire)) return "(binary)";
   return wire.text.length > CELL_CHARS_MAX ? `${wire.text.slice(0, CELL_CHARS_MAX)}…` : wire.text;
 }
 
@@ -326,7 +324,7 @@ async function purge(session: Session, options: PurgeCommandOptions): Promise<vo
   const { namespace } = await session.target();
   const where = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
   if (all === true) await session.confirm(`Purge everything in ${where}?`);
-  if (locksAndLimits === true) await session.confirm(`Free all locks and reset all rate limits in ${where}?`);
+  if (locksAndLimits === true) await session.confirm(`Release all locks and reset all rate limits in ${where}?`);
   const halo = await session.halo();
   const result = await halo.purge(
     { keys: key, tags: tag, prefixes: prefix, all, locksAndLimits, soft },
@@ -334,5 +332,5 @@ async function purge(session: Session, options: PurgeCommandOptions): Promise<vo
   );
   const { out } = session;
   if (out.isJson) return out.json(result);
-  out.line(`purged at ${plural(result.shards.length, "shard")}, in ${where}`);
+  out.line(`purged on ${plural(result.shards.length, "shard")}, in ${where}`);
 }

@@ -16,7 +16,7 @@ const DEADLINE_MS = 60_000;
 export function addVerify(program: Command, start: Start): void {
   program
     .command("verify")
-    .description("compares the data of each shard's replicas by digests; exits with 1 if they differ")
+    .description("compare replicas; exit with 1 if they differ")
     .option("--shard <shard>", "only this shard", parseNumber)
     .action(start(verify));
 }
@@ -32,19 +32,24 @@ async function verify(session: Session, { shard }: { shard?: number }): Promise<
   const differing = view.shards.flatMap(({ replicas }) => replicas).filter(({ agrees }) => agrees === false);
   if (differing.length > 0) {
     const names = differing.map(({ name }) => name).join(", ");
-    throw new CliError(EXIT.failed, `differing: ${names}: see docs/operate/cluster.md, "Log events"`);
+    throw new CliError(EXIT.failed, `replicas have diverged: ${names}: see docs/operate/cluster.md, "Log events"`);
   }
 }
 
 function printVerified({ out }: Session, { shards }: VerifyView): void {
   out.table(
-    [{ title: "SHARD", align: "right" }, { title: "INDEX", align: "right" }, { title: "REPLICA" }, { title: "AGREES" }],
+    [
+      { title: "SHARD", align: "right" },
+      { title: "INDEX", align: "right" },
+      { title: "REPLICA" },
+      { title: "MATCHES" },
+    ],
     shards.flatMap(({ shard, index, replicas }) =>
       replicas.map(({ name, agrees, ranges, error }) => [
         shard,
         index ?? "-",
         name,
-        error ?? (agrees === null ? "says nothing" : agrees ? "yes" : `no, in ${ranges?.length ?? 0} of 64 ranges`),
+        error ?? (agrees === null ? "no data" : agrees ? "yes" : `no, in ${ranges?.length ?? 0} of 64 ranges`),
       ]),
     ),
   );

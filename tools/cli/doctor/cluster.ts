@@ -15,7 +15,7 @@ export interface ClusterFindings {
   readonly askedMs: number;
   /** When the view arrived, on the same clock. */
   readonly answeredMs: number;
-  /** The last sweep. Undefined: there was none. Null: the Directory did not answer. */
+  /** The last health check. Undefined: there was none. Null: the Directory did not answer. */
   readonly healthCheck: { readonly atMs: number } | undefined | null;
   /** The configuration on this machine. Undefined: there is none, or it is invalid. */
   readonly local: LocalConfig | undefined;
@@ -36,8 +36,7 @@ export interface LocalConfig {
 const SKEW_WARN_MS = 2_000;
 const SKEW_FAIL_MS = 30_000;
 /**
- * The age from which the last sweep is too old. The cron trigger in wrangler.toml starts a sweep every ten minutes, so
- * two were missed.
+ * The age at which the last health check is overdue: two of its ten-minute runs were missed.
  */
 const HEALTH_CHECK_AGE_MS_MAX = 30 * 60_000;
 /** The lag from which the check warns, in log entries. Even under load, a healthy follower lags by less. */
@@ -47,7 +46,7 @@ const CAPACITY_WARN = 0.9;
 export function checkCluster(findings: ClusterFindings): Check[] {
   return [
     checkVersion(findings),
-    checkShape(findings),
+    checkTopology(findings),
     checkHome(findings.view, findings.local?.placement),
     checkPlacement(findings.view),
     checkReplication(findings.view),
@@ -56,7 +55,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     ...checkReplicas(findings.view),
     checkLag(findings.view),
     checkOwnership(findings.view),
-    checkMoves(findings.view),
+    checkMigrations(findings.view),
     checkBackground(findings.view),
     checkHealthCheck(findings),
     checkCapacity(findings),
@@ -66,50 +65,49 @@ export function checkCluster(findings: ClusterFindings): Check[] {
 
 function checkVersion({ view, localVersion }: ClusterFindings): Check {
   if (view.version === localVersion) return pass("version", view.version);
-  const text = `the deployment is ${view.version}, this command is ${localVersion}`;
-  return warn("version", text, "deploy again, or install the version that is deployed");
+  const text = `the deployment runs ${view.version}, but this CLI is ${localVersion}`;
+  return warn("version", text, "redeploy, or install the deployed version");
 }
 
-function checkShape({ view, local }: ClusterFindings): Check {
-  const name = "shape";
+function checkTopology({ view, local }: ClusterFindings): Check {
+  const name = "topology";
   const { epoch, shards } = view;
   if (local === undefined) return skip(name, "no local configuration to compare with");
   const { cluster } = local;
   if (view.cluster !== cluster.cluster) {
-    const text = `the deployment is the cluster "${view.cluster}", HALO_CLUSTER here is "${cluster.cluster}"`;
-    return fail(name, text, "the next deploy from here would start an empty cluster: put the name back");
+    const text = `the deployed cluster is "${view.cluster}", but the local HALO_CLUSTER is "${cluster.cluster}"`;
+    return fail(name, text, "restore the name, or the next deployment will start an empty cluster");
   }
   if (epoch > 0)
-    return pass(
-      name,
-      `epoch ${epoch}: kept by the Directory; the variables describe epoch 0, and stay as they were then`,
-    );
+    return pass(name, `epoch ${epoch}, stored in the Directory; leave the bootstrap configuration unchanged`);
   const counts = new Set(shards.map(({ replicas }) => replicas.length));
   const differences = [
     shards.length === cluster.weights.length
       ? ""
-      : `${plural(shards.length, "shard")}, HALO_SHARDS here is ${cluster.weights.length}`,
+      : `${plural(shards.length, "shard")}, but the local HALO_SHARDS is ${cluster.weights.length}`,
     counts.size === 1 && counts.has(cluster.replicas)
       ? ""
-      : `a replica count of ${[...counts].join(" or ")}, HALO_REPLICAS here is ${cluster.replicas}`,
+      : `a replica count of ${[...counts].join(" or ")}, but the local HALO_REPLICAS is ${cluster.replicas}`,
     shards.every(({ weight }, at) => weight === cluster.weights[at])
       ? ""
-      : "weights that HALO_WEIGHTS here does not give it",
+      : "weights that differ from the local HALO_WEIGHTS",
   ].filter((text) => text !== "");
-  if (differences.length === 0) return pass(name, "epoch 0, as the variables say");
+  if (differences.length === 0) return pass(name, "epoch 0, matches the bootstrap configuration");
   const advice =
-    "put the variables back, and change a cluster that holds data with `npx halo-cache shard` and `npx halo-cache replica`";
+    "restore the variables, and resize a running cluster with `npx halo-cache shard` and `npx halo-cache replica`";
   return fail(name, `the cluster has ${differences.join("; ")}`, advice);
 }
 
 function checkReplication({ underReplicated }: ClusterView): Check {
   const name = "replication";
-  if (underReplicated.length === 0) return pass(name, "every listed replica votes");
-  const text = underReplicated.map(({ shard, missing }) => `shard ${shard} lacks ${missing.join(", ")}`).join("; ");
+  if (underReplicated.length === 0) return pass(name, "all replicas are voters");
+  const text = underReplicated
+    .map(({ shard, missing }) => `shard ${shard} is missing ${missing.join(", ")}`)
+    .join("; ");
   return fail(
     name,
     text,
-    "wait if it was just placed or deployed; otherwise `npx halo-cache replica replace <shard> <replica>`",
+    "wait if the replica was just added or deployed; otherwise run `npx halo-cache replica replace <shard> <replica>`",
   );
 }
 
@@ -119,31 +117,31 @@ function checkReplicas({ shards }: ClusterView): Check[] {
   const suspected = replicas.filter(({ health }) => health === "suspect");
   const alive = replicas.length - dead.length - suspected.length;
   const advice =
-    "`npx halo-cache replica replace <shard> <replica>` if it stays so; the sweep does it after HALO_REPLACE_AFTER_SECONDS";
+    "if this persists, run `npx halo-cache replica replace <shard> <replica>`; the health check does so after HALO_REPLACE_AFTER_SECONDS";
   const health =
     dead.length > 0
-      ? fail("replicas", `${alive} of ${replicas.length} are well; dead: ${dead.map(described).join("; ")}`, advice)
+      ? fail("replicas", `${alive} of ${replicas.length} healthy; dead: ${dead.map(described).join("; ")}`, advice)
       : suspected.length > 0
         ? warn(
             "replicas",
-            `${alive} of ${replicas.length} are well; in doubt: ${suspected.map(described).join("; ")}`,
+            `${alive} of ${replicas.length} healthy; suspect: ${suspected.map(described).join("; ")}`,
             advice,
           )
-        : pass("replicas", `all ${replicas.length} answer`);
-  const headless = shards.filter((shard) => shardStatus(shard) === "no leader");
-  const sleeping = shards.filter((shard) => shardStatus(shard) === "quiescent");
+        : pass("replicas", `all ${replicas.length} healthy`);
+  const leaderless = shards.filter((shard) => shardStatus(shard) === "no leader");
+  const quiescent = shards.filter((shard) => shardStatus(shard) === "quiescent");
   const leaders =
-    headless.length > 0
+    leaderless.length > 0
       ? fail(
           "leaders",
-          `none in ${shardNames(headless)}`,
-          "an election takes under a second: ask again, and look at `npx halo-cache status --replicas`",
+          `no leader in ${shardNames(leaderless)}`,
+          "an election takes under a second: retry, then check `npx halo-cache status --replicas`",
         )
       : pass(
           "leaders",
-          sleeping.length === 0
-            ? "every shard has one"
-            : `${sleeping.length} of ${plural(shards.length, "shard")} quiescent until the next request`,
+          quiescent.length === 0
+            ? "every shard has a leader"
+            : `${quiescent.length} of ${plural(shards.length, "shard")} quiescent until the next request`,
         );
   return [health, leaders];
 }
@@ -159,62 +157,58 @@ function checkLag({ shards }: ClusterView): Check {
   return warn(
     "lag",
     text,
-    "watch it with `npx halo-cache top`: it should shrink; if not, the replica is overloaded or far away",
+    "watch `npx halo-cache top`; if the lag does not shrink, the replica is overloaded or too far away",
   );
 }
 
 function checkOwnership({ ownership }: ClusterView): Check {
   const name = "slot ownership";
-  if (ownership === undefined) return pass(name, "the logs of the shards that answer agree with the topology");
+  if (ownership === undefined) return pass(name, "all reachable shards agree with the topology");
   const { unowned, conflicting } = ownership;
   const findings = [
     ...(unowned.length === 0 ? [] : [`not owned by the listed shard: ${formatSlots(unowned)}`]),
     ...(conflicting.length === 0 ? [] : [`owned by another shard: ${formatSlots(conflicting)}`]),
   ];
-  const advice = "run this again if slots have just moved; if it stays so, export the data and report it as a bug";
+  const advice = "retry if slots have just migrated; if this persists, export the data and report a bug";
   return fail(name, findings.join("; "), advice);
 }
 
-function checkMoves({ moves }: ClusterView): Check {
+function checkMigrations({ moves }: ClusterView): Check {
   const pending = slotsOf(moves.pending);
   const cancelled = slotsOf(moves.cancelled);
-  if (pending + cancelled === 0) return pass("moves", "no slots move");
+  if (pending + cancelled === 0) return pass("migrations", "no migrations in progress");
   const waiting = waitingText(moves);
   if (waiting !== undefined) {
     const remedy = "raise HALO_STORAGE_BYTES_MAX, add a shard, or `npx halo-cache shard cancel`";
-    return warn("moves", `a target has no room: ${waiting}`, remedy);
+    return warn("migrations", `a target shard is full: ${waiting}`, remedy);
   }
-  const text = `${plural(pending, "slot")} to move, ${cancelled} of cancelled moves to be confirmed`;
+  const text = `${plural(pending, "slot")} to migrate, ${cancelled} being cancelled`;
   return warn(
-    "moves",
+    "migrations",
     text,
-    "`npx halo-cache top` shows the progress; `npx halo-cache shard cancel` cancels the moves",
+    "`npx halo-cache top` shows the progress; `npx halo-cache shard cancel` cancels the migrations",
   );
 }
 
 function checkBackground({ background }: ClusterView): Check {
-  if (!background.paused) return pass("background", "runs");
-  return warn("background", "background work is paused", "`npx halo-cache resume` when the reason is gone");
+  if (!background.paused) return pass("background", "running");
+  return warn("background", "background work is paused", "run `npx halo-cache resume` to continue it");
 }
 
 function checkHealthCheck({ healthCheck, local, view }: ClusterFindings): Check {
-  const name = "last sweep";
+  const name = "last health check";
   if (healthCheck === null)
-    return warn(name, "the Directory did not say", "ask again; the Directory may be restarting");
-  if (local !== undefined && !local.hasHealthCheck) return skip(name, "none is planned");
+    return warn(name, "the Directory did not respond", "retry; the Directory may be restarting");
+  if (local !== undefined && !local.hasHealthCheck) return skip(name, "not scheduled");
   if (healthCheck === undefined)
     return warn(
       name,
-      "there was none yet",
-      "it comes within ten minutes of a deploy, if a cron trigger is set and `scheduled` in the entry file calls Halo",
+      "has not run yet",
+      "it runs within ten minutes of a deployment, if a cron trigger is set and `scheduled` in the entry file calls Halo",
     );
   const ageMs = view.atMs - healthCheck.atMs;
   if (ageMs <= HEALTH_CHECK_AGE_MS_MAX) return pass(name, `${formatDuration(Math.max(0, ageMs))} ago`);
-  return warn(
-    name,
-    `${formatDuration(ageMs)} ago`,
-    "are the cron triggers of the deployment there? See the Worker's logs",
-  );
+  return warn(name, `${formatDuration(ageMs)} ago`, "check the deployment's cron triggers and the Worker's logs");
 }
 
 function checkCapacity({ view, local }: ClusterFindings): Check {
@@ -225,8 +219,8 @@ function checkCapacity({ view, local }: ClusterFindings): Check {
   if (fullest <= CAPACITY_WARN * local.storageBytesMax) return pass(name, text);
   return warn(
     name,
-    `${text}: it evicts, or soon will`,
-    "`npx halo-cache shard add`, or a larger HALO_STORAGE_BYTES_MAX",
+    `${text}: eviction has started or will soon`,
+    "run `npx halo-cache shard add`, or raise HALO_STORAGE_BYTES_MAX",
   );
 }
 
@@ -234,9 +228,9 @@ function checkClock({ view, askedMs, answeredMs }: ClusterFindings): Check {
   // The view has the edge's clock at some time between request and reply. Only a time outside that interval shows a
   // difference.
   const skewMs = Math.max(askedMs - view.atMs, view.atMs - answeredMs, 0);
-  const advice = "set this machine's clock (NTP)";
-  const text = `${formatDuration(skewMs)} apart from the edge's`;
+  const advice = "synchronize this machine's clock (NTP)";
+  const text = `${formatDuration(skewMs)} of skew from the edge`;
   if (skewMs > SKEW_FAIL_MS) return fail("clock", text, advice);
   if (skewMs > SKEW_WARN_MS) return warn("clock", text, advice);
-  return pass("clock", "agrees with the edge's");
+  return pass("clock", "in sync with the edge");
 }

@@ -30,7 +30,7 @@ import { isRefusal, readWithWrangler } from "../project/wrangler.ts";
 import { plural } from "../terminal/units.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 
-const OTHERS_MAY = 0o077;
+const GROUP_AND_OTHER_BITS = 0o077;
 
 export interface Configured {
   /** The parsed configuration. Undefined: there is no valid configuration. */
@@ -83,15 +83,19 @@ function misconfigured(problem: string): Check {
 function configured({ weights, replicas, regions }: ClusterConfig): Check {
   const places = [...new Set(regions)].join(", ");
   const shape = `${plural(weights.length, "shard")} × ${plural(replicas, "replica")} in ${places}`;
-  return pass("configuration", replicas === 1 ? `${shape}: while a shard's object is down, so is the shard` : shape);
+  return pass("configuration", replicas === 1 ? `${shape}: a shard is unavailable while its object is down` : shape);
 }
 
 /** Finds variables that Halo does not know. A misspelt variable has no effect, and only this check reports it. */
 function unknown(config: Config): Check[] {
   const names = Object.keys(variablesOf(config, undefined));
-  const strange = names.filter((name) => name.startsWith("HALO_") && !SETTING_NAMES.some((known) => known === name));
-  if (strange.length === 0) return [];
-  return [warn("variables", `Halo has no setting ${strange.join(", ")}`, "docs/operate/settings.md lists the names")];
+  const unknownNames = names.filter(
+    (name) => name.startsWith("HALO_") && !SETTING_NAMES.some((known) => known === name),
+  );
+  if (unknownNames.length === 0) return [];
+  return [
+    warn("variables", `Halo has no setting ${unknownNames.join(", ")}`, "docs/operate/settings.md lists the names"),
+  ];
 }
 
 function declared(config: Config, file: string): Check {
@@ -108,7 +112,11 @@ function declared(config: Config, file: string): Check {
 
 function exported({ exportsClasses, main, ownClass, obstacle }: Entry): Check {
   if (ownClass !== undefined)
-    return fail("entry", `${main} has a class ${ownClass} of its own`, "rename it, because Halo's class has that name");
+    return fail(
+      "entry",
+      `${main} already defines a class named ${ownClass}`,
+      "rename it, because Halo's class has that name",
+    );
   if (exportsClasses) return pass("entry", `${main} exports Halo's classes`);
   if (obstacle !== undefined)
     return fail("entry", obstacle, "`npx halo-cache init --beside` gives Halo its own Worker");
@@ -119,11 +127,11 @@ function scheduled(config: Config, { scheduled: handler, main }: Entry, file: st
   const crons = cronsOf(config);
   if (crons.length === 0) {
     const line = lineFor(file, [{ path: ["triggers", "crons"], item: HEALTH_CHECK_CRON }]);
-    return warn("healthCheck", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
+    return warn("health check", "no cron trigger: failed replicas of idle shards are not replaced", `add ${line}`);
   }
-  if (handler === "halo" || handler === "calls-halo") return pass("healthCheck", `planned: ${crons.join("; ")}`);
+  if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
-  return warn("healthCheck", `the handler \`scheduled\` in ${main} does not start it`, advice);
+  return warn("health check", `the \`scheduled\` handler in ${main} does not call Halo`, advice);
 }
 
 function cronsOf(config: Config): readonly unknown[] {
@@ -138,7 +146,7 @@ async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise
     ({ mode } = await stat(file));
     text = await readFile(file, "utf8");
   } catch {
-    return skip(name, "there is no .dev.vars: only access over HTTP in `wrangler dev` needs it");
+    return skip(name, "there is no .dev.vars: it is only needed for HTTP access in `wrangler dev`");
   }
   const secrets = parseEnv(text);
   const wrong = secretProblems(secrets);
@@ -149,8 +157,8 @@ async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise
     const text = ".dev.vars has no HALO_TOKEN: `wrangler dev` refuses every request for data";
     return warn(name, text, "`npx halo-cache init --http` creates one");
   }
-  if (process.platform !== "win32" && (mode & OTHERS_MAY) !== 0)
-    return warn(name, "others may read .dev.vars", `chmod 600 ${file}`);
+  if (process.platform !== "win32" && (mode & GROUP_AND_OTHER_BITS) !== 0)
+    return warn(name, ".dev.vars is readable by other users", `chmod 600 ${file}`);
   return pass(name, ".dev.vars has a token");
 }
 
@@ -170,7 +178,7 @@ async function checkDeployedSecrets(file: string): Promise<Check[]> {
     ];
   }
   const wrong = secretProblems(Object(secrets));
-  if (wrong.length === 0) return [pass(name, `${path.basename(file)} has acceptable ones`)];
+  if (wrong.length === 0) return [pass(name, `${path.basename(file)} is valid`)];
   return [fail(name, `${path.basename(file)}: ${wrong.join("; ")}`, `correct ${file}`)];
 }
 
@@ -182,11 +190,11 @@ async function checkExposure(found: Configuration, environment: string | undefin
   const withToken = files.filter((_, at) => texts[at]?.includes(TOKEN_VARIABLE)).map(realPathOf);
   try {
     const edits = await hideFromAssets(withToken, [found]);
-    const advice = "run `npx halo-cache init --http`; if it is deployed already, add --force and deploy the new token";
+    const advice = "run `npx halo-cache init --http`; if it is already deployed, add --force and deploy the new token";
     return edits.map(({ file }) => fail(name, `${named(file)} does not exclude the files with HALO_TOKEN`, advice));
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    return [fail(name, error.message, "if it is deployed already, replace the token")];
+    return [fail(name, error.message, "if it is already deployed, replace the token")];
   }
 }
 

@@ -60,7 +60,7 @@ async function checkFiles({ config, env }: DoctorOptions): Promise<Configured> {
   return { config: undefined, checks: [skip("configuration", "this folder has no Wrangler configuration")] };
 }
 
-const MARKS: Readonly<Record<Verdict, readonly [mark: string, style: "green" | "yellow" | "red" | "dim"]>> = {
+const SYMBOLS: Readonly<Record<Verdict, readonly [symbol: string, style: "green" | "yellow" | "red" | "dim"]>> = {
   pass: ["✓", "green"],
   warn: ["!", "yellow"],
   fail: ["✗", "red"],
@@ -69,8 +69,8 @@ const MARKS: Readonly<Record<Verdict, readonly [mark: string, style: "green" | "
 const NAME_WIDTH = 20;
 
 function printCheck({ out }: Session, { name, verdict, text, advice }: Check): void {
-  const [mark, style] = MARKS[verdict];
-  out.line(`${out.paint(style)(mark)} ${name.padEnd(NAME_WIDTH)} ${printable(text)}`);
+  const [symbol, style] = SYMBOLS[verdict];
+  out.line(`${out.paint(style)(symbol)} ${name.padEnd(NAME_WIDTH)} ${printable(text)}`);
   if (advice !== undefined) out.line(`${" ".repeat(NAME_WIDTH + 3)}→ ${printable(advice)}`);
 }
 
@@ -89,8 +89,7 @@ async function checkDeployment(session: Session, configured: Configured, options
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     // The user has named no cluster. That is no failure, because a Worker may use Halo only through its binding.
-    if (!hasChosen(session))
-      return [skip("cluster", "not checked: `npx halo-cache profile add` names one with access over HTTP")];
+    if (!hasChosen(session)) return [skip("cluster", "not checked: add a cluster with `npx halo-cache profile add`")];
     return [fail("cluster", error.message, "pass --offline to check only this machine", EXIT.usage)];
   }
   checks.push(checkUrl(target));
@@ -102,7 +101,7 @@ async function checkDeployment(session: Session, configured: Configured, options
     const { health } = await admin.read("/v1/status", healthSchema, { signal: session.signal });
     checks.push(
       pass("reachable", `${target.url} answered in ${answeredMs - askedMs} ms`),
-      pass("token", "is accepted, as an administrator's"),
+      pass("token", "accepted, with access to the admin API"),
     );
     const healthCheck = health === null ? null : health.healthCheck;
     const local = localOf(configured);
@@ -127,7 +126,7 @@ function hasChosen({ options, surroundings }: Session): boolean {
 
 function checkUrl({ url, source }: Target): Check {
   if (url.startsWith("https:") || isLoopback(url)) return pass("url", `${url} (${source})`);
-  return fail("url", `${url} (${source}): others on the network can read the token`, "use https");
+  return fail("url", `${url} (${source}): the token is sent unencrypted`, "use https");
 }
 
 function checkFailure(session: Session, error: unknown): Check {
@@ -135,10 +134,10 @@ function checkFailure(session: Session, error: unknown): Check {
   const text = line.replace(/^halo: /, "");
   if (error instanceof HaloUnauthorizedError) {
     if (error.slug === "no-token-configured") {
-      const advice = "set it, or start `wrangler dev` again if .dev.vars is new";
+      const advice = "set it, or restart `wrangler dev` if .dev.vars is new";
       return fail("secrets", text, advice, exitCode);
     }
-    const advice = "HALO_TOKEN here must be the deployment's secret, or a token with the scope observe or admin";
+    const advice = "the local HALO_TOKEN must be the root token, or have the observe or admin scope";
     return fail("token", text, advice, exitCode);
   }
   if (error instanceof HaloError && error.slug === "misconfigured") {
@@ -153,7 +152,7 @@ function checkFailure(session: Session, error: unknown): Check {
     return fail(
       "reachable",
       text,
-      "a Worker with a `fetch` of its own must give Halo a path: docs/use/start.md shows how",
+      "a Worker with its own `fetch` handler must mount Halo on a path: see docs/use/start.md",
       exitCode,
     );
   }

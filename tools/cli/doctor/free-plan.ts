@@ -15,16 +15,16 @@ const LIMITS: Readonly<Record<string, number>> = {
 
 export function checkPlan({ lines, sinceMs }: CostView): Check {
   const name = "free plan";
-  if (sinceMs === null) return skip(name, "no replica has counted its work yet");
+  if (sinceMs === null) return skip(name, "no usage recorded yet");
   const over = lines.filter(({ what, units }) => units > (LIMITS[what] ?? Number.POSITIVE_INFINITY));
-  if (over.length === 0) return pass(name, "a day at this rate stays within it");
+  if (over.length === 0) return pass(name, "the current rate is within the daily limits");
   const found = over.map(
     ({ what, units, unit }) =>
       `${formatCount(units)} ${unit} (${what.replace("_", " ")}), ${formatCount(LIMITS[what] ?? 0)} allowed`,
   );
   return warn(
     name,
-    `a day at this rate exceeds it: ${found.join("; ")}`,
+    `the current rate exceeds the daily limits: ${found.join("; ")}`,
     "`npx halo-cache replica count 1` saves most calls; on the paid plan, pass --plan paid",
   );
 }

@@ -1,5 +1,5 @@
 // Pure. Checks where the replicas are: whether the variables on this machine say the same, and whether voters of one
-// shard can die together.
+// shard can fail together.
 
 import { homeOf, isSpread } from "../../../routing/regions/home.ts";
 import type { ShapeSettings } from "../../../settings/cluster.ts";
@@ -16,28 +16,28 @@ export function checkHome({ shards }: ClusterView, settings: PlacementSettings |
   const replicas = shards.flatMap((shard) => shard.replicas);
   const used = new Set(replicas.map(({ region }) => region));
   const places = [...used].join(", ");
-  if (settings === undefined) return skip(name, `the voters live in ${places}; no local configuration to compare with`);
+  if (settings === undefined) return skip(name, `the voters run in ${places}; no local configuration to compare with`);
   const { HALO_HOME: home, HALO_PLACEMENT: placement, HALO_REGIONS: regions } = settings;
   if (regions.length > 0) {
-    const text = `the voters live in ${places}; HALO_REGIONS (${regions.join(",")}) counted when the cluster was founded`;
+    const text = `the voters run in ${places}; HALO_REGIONS (${regions.join(",")}) applied when the cluster was created`;
     if (regions.every((region) => used.has(region))) return pass(name, text);
-    return warn(name, text, `replace HALO_REGIONS by HALO_HOME = ${homeOf(replicas)}`);
+    return warn(name, text, `replace HALO_REGIONS with HALO_HOME = ${homeOf(replicas)}`);
   }
   const isSingle = shards.every((shard) => shard.replicas.length === 1);
   if (placement === "spread" && !isSingle) {
     const isThere = shards.every((shard) => shard.replicas.some(({ region }) => region === home));
     if (isSpread(shards) && isThere) return pass(name, `the voters are spread over ${places}`);
-    const text = `HALO_PLACEMENT says spread around ${home}, but the voters live in ${places}`;
+    const text = `HALO_PLACEMENT is spread around ${home}, but the voters run in ${places}`;
     return warn(name, text, `\`npx halo-cache home move ${home} --spread\`, or correct HALO_HOME and HALO_PLACEMENT`);
   }
   if (isSpread(shards)) {
-    const text = `HALO_PLACEMENT says home, but the voters are spread over ${places}`;
+    const text = `HALO_PLACEMENT is home, but the voters are spread over ${places}`;
     return warn(name, text, `\`npx halo-cache home move ${home}\`, or set HALO_PLACEMENT to spread`);
   }
-  if (homeOf(replicas) === home) return pass(name, `the voters live in ${places}`);
+  if (homeOf(replicas) === home) return pass(name, `the voters run in ${places}`);
   return warn(
     name,
-    `HALO_HOME says ${home}, but the voters live in ${places}`,
+    `HALO_HOME is ${home}, but the voters run in ${places}`,
     `\`npx halo-cache home move ${home}\`, or set HALO_HOME to ${homeOf(replicas)}`,
   );
 }
@@ -46,22 +46,22 @@ export function checkPlacement({ shards }: ClusterView): Check {
   const name = "placement";
   const together = shards.filter(({ replicas }) => sharingIsolate(isolatesOf(replicas)).length > 0);
   if (together.length > 0) {
-    const text = `voters of ${shardNames(together)} share an isolate, so they can die together`;
+    const text = `voters of ${shardNames(together)} share an isolate, so they can fail together`;
     return warn(
       name,
       text,
-      "the sweep places them again; `npx halo-cache replica replace <shard> <replica> --region <near>` if it stays so",
+      "the health check replaces them; if this persists, run `npx halo-cache replica replace <shard> <replica> --region <near>`",
     );
   }
   const near = shards.filter(
     ({ replicas }) => isSpread([{ replicas }]) && hasTwice(replicas.flatMap(({ colo }) => colo ?? [])),
   );
   if (near.length > 0) {
-    const text = `replicas of ${shardNames(near)} run in one data centre: a location hint is a wish`;
+    const text = `replicas of ${shardNames(near)} run in one data centre: location hints are best effort`;
     return warn(
       name,
       text,
-      "`npx halo-cache replica replace <shard> <replica>` places a new object, perhaps elsewhere",
+      "`npx halo-cache replica replace <shard> <replica>` creates a new object, which may be placed elsewhere",
     );
   }
   return pass(name, "no two voters of a shard are known to share an isolate");

@@ -15,5 +15,5 @@ export async function checkProxy(halo: Halo): Promise<Check[]> {
     });
   if (report === undefined) return [];
   const advice = "if the origin does not need them, add them to ignoreHeaders in HALO_ORIGIN_RULES";
-  return [warn("proxy hits", `within the last hour, these request headers kept preventing hits: ${report}`, advice)];
+  return [warn("proxy hits", `these request headers caused repeated misses in the last hour: ${report}`, advice)];
 }

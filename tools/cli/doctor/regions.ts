@@ -10,11 +10,11 @@ function usd(dollars: number): string {
 
 export function checkReadReplicas({ atMs, readReplicas }: RegionsView): Check {
   const name = "read replicas";
-  if (readReplicas.length === 0) return pass(name, "none: they start in distant regions that read often");
+  if (readReplicas.length === 0) return pass(name, "none: they are created in distant regions with frequent reads");
   const found = readReplicas.map(({ region, shards, readMs, lag, usdPerDay }) => {
     const age = `read ${formatDuration(Math.max(0, atMs - readMs))} ago`;
-    const state = lag === null ? "asleep" : `${plural(lag, "entry", "entries")} behind`;
-    const cost = usdPerDay === null ? "" : `, ${usd(usdPerDay)} a day`;
+    const state = lag === null ? "quiescent" : `${plural(lag, "entry", "entries")} behind`;
+    const cost = usdPerDay === null ? "" : `, ${usd(usdPerDay)} per day`;
     return `${region} has ${plural(shards, "shard")} (${age}, ${state}${cost})`;
   });
   return pass(name, found.join("; "));

@@ -45,21 +45,21 @@ const OPTIONS: readonly (readonly [keyof SizeOptions, SettingName])[] = [
 ];
 
 const PLANS = `
-Which plan of Workers does your account have?
-  free  one replica. Cloudflare keeps its data on several machines, but while this one object is down, so is the cache.
-  paid  three replicas, one of which may fail. Their calls exceed the free plan.
-\`npx halo-cache replica count 3\` changes from one to the other later, while the cache is in use.
+Which Workers plan is your account on?
+  free  one replica. Data is durable, but the cache is unavailable while that object is down.
+  paid  three replicas, which tolerate one failure. They exceed the free plan's limits.
+You can switch later, without downtime: \`npx halo-cache replica count 3\`.
 `;
 
 const HOME = `
-In which region should the cluster live? Choose the one nearest to most writers: ${REGIONS.join(", ")}.
+Which region should host the cluster? Choose the one closest to most writers: ${REGIONS.join(", ")}.
 `;
 
 /** A Worker's name is part of its host name, so it must be a valid DNS label. */
 const WORKER_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 
 /**
- * Asks the user at a terminal. Without a terminal, it uses the given options, and the usual answer where an option is
+ * Asks the user at a terminal. Without a terminal, it uses the given options, and the default answer where an option is
  * missing.
  */
 export class Questions {
@@ -73,10 +73,16 @@ export class Questions {
   }
 
   /** Repeats the question until the answer is valid, so that a mistake does not cost the earlier answers. */
-  async answer(given: string | undefined, question: string, usual: string, problemWith: ProblemWith): Promise<string> {
+  async answer(
+    given: string | undefined,
+    question: string,
+    fallback: string,
+    problemWith: ProblemWith,
+  ): Promise<string> {
     const { surroundings } = this.#session;
     for (;;) {
-      const value = given ?? (this.canAsk ? (await ask(surroundings, `${question} [${usual}]: `)) || usual : usual);
+      const value =
+        given ?? (this.canAsk ? (await ask(surroundings, `${question} [${fallback}]: `)) || fallback : fallback);
       const problem = problemWith(value);
       if (problem === undefined) return value;
       if (given !== undefined || !this.canAsk) throw usageError(problem);
@@ -84,10 +90,10 @@ export class Questions {
     }
   }
 
-  async isYes(question: string, usual: boolean): Promise<boolean> {
-    if (!this.canAsk) return usual;
-    const answer = await ask(this.#session.surroundings, `${question} ${usual ? "[Y/n]" : "[y/N]"} `);
-    return answer === "" ? usual : /^y(es)?$/i.test(answer);
+  async isYes(question: string, fallback: boolean): Promise<boolean> {
+    if (!this.canAsk) return fallback;
+    const answer = await ask(this.#session.surroundings, `${question} ${fallback ? "[Y/n]" : "[y/N]"} `);
+    return answer === "" ? fallback : /^y(es)?$/i.test(answer);
   }
 
   explain(text: string): void {
@@ -114,14 +120,14 @@ export async function chooseSize(
   const isAsked = isNew && options.shards === undefined && options.replicas === undefined;
   if (isAsked || options.plan !== undefined) {
     questions.explain(PLANS);
-    const usual: Plan = Number(current.HALO_REPLICAS ?? 1) > 1 ? "paid" : "free";
-    const plan = await questions.answer(options.plan, "Plan", usual, planProblem);
-    if (plan !== usual || current.HALO_REPLICAS === undefined) {
+    const fallback: Plan = Number(current.HALO_REPLICAS ?? 1) > 1 ? "paid" : "free";
+    const plan = await questions.answer(options.plan, "Plan", fallback, planProblem);
+    if (plan !== fallback || current.HALO_REPLICAS === undefined) {
       set("HALO_SHARDS", "1");
       set("HALO_REPLICAS", plan === "free" ? "1" : "3");
     }
     if (plan === "paid" && isAsked) {
-      const text = "Shards, one for every 500 writes and strong reads a second";
+      const text = "Shards (one per 500 writes and strong reads per second)";
       const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_SHARDS", answer));
       set("HALO_SHARDS", await questions.answer(undefined, text, vars.HALO_SHARDS ?? "1", problemWith));
     }
@@ -134,18 +140,15 @@ export async function chooseSize(
   if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
     const guess = vars.HALO_HOME ? undefined : guessedRegion();
     questions.explain(guess === undefined ? HOME : `${HOME}This machine's time zone suggests ${guess}.\n`);
-    const usual = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
+    const fallback = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
     const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
-    set("HALO_HOME", await questions.answer(undefined, "Home", usual, problemWith));
+    set("HALO_HOME", await questions.answer(undefined, "Home", fallback, problemWith));
   }
   return vars;
 }
 
 export function asksForHttp(questions: Questions): Promise<boolean> {
-  return questions.isYes(
-    "Use the cache over HTTP too, with a token? The console and the command line need that.",
-    false,
-  );
+  return questions.isYes("Enable HTTP access with a token? The console and the CLI need it.", false);
 }
 
 function guessedRegion(): string | undefined {

@@ -35,7 +35,7 @@ export function entryLines(entry: Entry, crons: readonly unknown[], isOpen: bool
 
 const CLIENT_LINES: readonly string[] = [
   'import { Halo } from "halo-cache";',
-  "// In the handler `fetch`:",
+  "// In the `fetch` handler:",
   `const cache = new Halo({ binding: ctx.exports.${ENTRYPOINT}, cf: request.cf });`,
 ];
 
@@ -43,7 +43,7 @@ const MOUNT_LINES: readonly string[] = [
   "// The HTTP API.",
   'import { createHandler } from "halo-cache/worker";',
   `const http = createHandler({ basePath: "${BASE_PATH}" });`,
-  "// First in the handler `fetch`:",
+  "// At the top of the `fetch` handler:",
   `if (new URL(request.url).pathname.startsWith("${BASE_PATH}/")) return http.fetch(request, env, ctx);`,
 ];
 
@@ -57,7 +57,7 @@ function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly strin
   const call = "halo.scheduled(controller, env, ctx)";
   return [
     ...head,
-    "// First in the handler `scheduled(controller, env, ctx)` of the default export; add one if there is none:",
+    "// At the top of the default export's `scheduled(controller, env, ctx)` handler; add one if there is none:",
     // A trigger that the user shares with Halo must go on to the user's job.
     `if (controller.cron === "${cron}") ${cron === SEPARATE_CRON ? `return ${call}` : `ctx.waitUntil(${call})`};`,
   ];

@@ -14,7 +14,7 @@ import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } fro
 import { planBeside } from "./beside.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
-import { carryOut, type Plan, planConfiguration } from "./plan.ts";
+import { applyPlan, type Plan, planConfiguration } from "./plan.ts";
 import { CLASSES, ENTRYPOINT, listAt, missingParts, problemsOf, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
 
@@ -28,7 +28,7 @@ export async function init(session: Session, given: InitOptions): Promise<void> 
   checkEnvironment(found?.config, options.env);
   const questions = new Questions(session);
   const plan = await (options.beside === true ? planBeside : planInside)(session, questions, found, options);
-  await carryOut(session, questions, plan, options.dryRun === true);
+  await applyPlan(session, questions, plan, options.dryRun === true);
 }
 
 /** Plans Halo as a part of the user's Worker. */
@@ -44,7 +44,7 @@ async function planInside(
   }
   const [config, environment] = [found.config ?? {}, options.env];
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
-  refuseUnfit(found, entry, environment);
+  assertCanHostHalo(found, entry, environment);
   const name = await chosenName(questions, config, entry, options);
   const current = settingsOf(config, environment);
   const isNew = current.HALO_REPLICAS === undefined;
@@ -80,12 +80,14 @@ const SIZE_NOTE =
   "`npx halo-cache replica count` and `npx halo-cache shard add`.";
 
 /** Throws if this Worker cannot host Halo. The error says what the user can do. */
-function refuseUnfit({ file, config }: Configuration, entry: Entry, environment: string | undefined): void {
+function assertCanHostHalo({ file, config }: Configuration, entry: Entry, environment: string | undefined): void {
   if (config === undefined) return;
   if (entry.obstacle !== undefined)
     throw usageError(`${entry.obstacle}, so it cannot export Halo's classes: run ${BESIDE} for a Worker of its own`);
   if (entry.ownClass !== undefined)
-    throw usageError(`${entry.main} has a class ${entry.ownClass} of its own: rename it, because Halo's has that name`);
+    throw usageError(
+      `${entry.main} already defines a class named ${entry.ownClass}: rename it, because Halo exports that name`,
+    );
   const [problem] = problemsOf(config, environment);
   if (problem === undefined) return;
   const line = lineFor(file, [problem.remedy]);

@@ -38,7 +38,7 @@ export async function planConfiguration(
   const name = path.basename(found.file);
   if (after === undefined) {
     out.line(printable(linesFor(found.file, changes)).replaceAll("\\n", "\n"));
-    throw new CliError(EXIT.failed, `${name} is not changed, because its form is not understood: add the lines above`);
+    throw new CliError(EXIT.failed, `${name} could not be edited automatically: add the lines above`);
   }
   if (found.isNew === true) return [{ file: found.file, before: undefined, after }];
   const refusal = await newRefusal(found, after);
@@ -47,7 +47,7 @@ export async function planConfiguration(
 }
 
 /** Shows the edits, writes them if the user agrees, and says what to do next. */
-export async function carryOut(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
+export async function applyPlan(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
   const { edits, advice, notes, next } = plan;
   if (!session.out.isJson) for (const edit of edits) show(session, edit);
   if (isDryRun) return;
@@ -70,7 +70,7 @@ async function write(edits: readonly Edit[]): Promise<void> {
   // Race: the user may have saved one of the files in an editor while a question was open.
   for (const { file, before } of edits) {
     if ((await textOf(file)) === before) continue;
-    throw new CliError(EXIT.conflict, `${named(file)} has changed meanwhile, so nothing was written: try again`);
+    throw new CliError(EXIT.conflict, `${named(file)} was modified in the meantime, so nothing was written: try again`);
   }
   for (const { file, after, isSecret } of edits) {
     await mkdir(path.dirname(file), { recursive: true });

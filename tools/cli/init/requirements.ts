@@ -167,7 +167,7 @@ function storageProblem(config: Config, place: (field: string) => readonly strin
   const isOther =
     DECLARATION.type !== fieldAt(declared, ["type"]) || DECLARATION.storage !== fieldAt(declared, ["storage"]);
   if (declared !== undefined && isOther) {
-    const text = `exports declares ${name} as something else than Halo's class with SQLite storage`;
+    const text = `exports declares ${name} as something other than Halo's class with SQLite storage`;
     return [{ text, remedy: { path: [...place("exports"), name], value: DECLARATION } }];
   }
   const migration = listAt(config, place("migrations")).find((each) => listAt(each, ["new_classes"]).includes(name));

@@ -53,7 +53,7 @@ export async function planSecrets(
   for (const { file } of tokens) await refuseTracked(file);
   const files = [development, production];
   const ignored = [...(await hideFromGit(files)), ...(await hideFromAssets(files, [worker, ...others]))];
-  const notes = isKept ? [] : [`If \`wrangler dev\` is running, restart it: it reads ${named(development)} only then.`];
+  const notes = isKept ? [] : [`If \`wrangler dev\` is running, restart it to load ${named(development)}.`];
   return { deployed, notes, edits: [...ignored, ...tokens] };
 }
 

@@ -4,7 +4,7 @@
 import { findNodeAtLocation, getNodeValue, type Node, type ParseError, parseTree } from "jsonc-parser";
 import type { Change, Config, Json } from "./change.ts";
 import { isObject } from "./change.ts";
-import { endOfLine, indentAt, indentUnit, withItem, withoutMark } from "./list-text.ts";
+import { endOfLine, indentAt, indentUnit, withItem, withoutBom } from "./list-text.ts";
 
 export function parseJsonc(text: string): Config | undefined {
   const root = treeOf(text);
@@ -14,7 +14,7 @@ export function parseJsonc(text: string): Config | undefined {
 
 function treeOf(text: string): Node | undefined {
   const errors: ParseError[] = [];
-  const root = parseTree(withoutMark(text), errors, { allowTrailingComma: true });
+  const root = parseTree(withoutBom(text), errors, { allowTrailingComma: true });
   return errors.length === 0 ? root : undefined;
 }
 

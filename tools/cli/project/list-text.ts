@@ -58,6 +58,6 @@ export function endOfLine(text: string): string {
 }
 
 /** The text with a space in place of its byte order mark, which some editors write. All positions stay the same. */
-export function withoutMark(text: string): string {
+export function withoutBom(text: string): string {
   return text.replace(/^\uFEFF/, " ");
 }

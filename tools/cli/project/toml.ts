@@ -3,7 +3,7 @@
 
 import { type AST, getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { type Change, type Config, isObject, type Json } from "./change.ts";
-import { endOfLine, withItem, withoutMark } from "./list-text.ts";
+import { endOfLine, withItem, withoutBom } from "./list-text.ts";
 
 type Table = AST.TOMLTopLevelTable | AST.TOMLTable;
 type Container = AST.TOMLArray | AST.TOMLInlineTable;
@@ -15,7 +15,7 @@ export function parseToml(text: string): Config | undefined {
 
 function treeOf(text: string): AST.TOMLProgram | undefined {
   try {
-    return parseTOML(withoutMark(text));
+    return parseTOML(withoutBom(text));
   } catch {
     return undefined;
   }

@@ -45,7 +45,7 @@ export async function surveySegments(file: Blob, onBytes: (bytes: number) => voi
     if (fault !== undefined) return { segments: reader.segments, fault: `line ${reader.lines} ${fault}` };
     onBytes(reader.bytes);
   }
-  const fault = reader.isBetweenSegments ? undefined : "the file is cut, or is no export";
+  const fault = reader.isBetweenSegments ? undefined : "the file is truncated or is not an export";
   return { segments: reader.segments, fault };
 }
 
@@ -54,7 +54,7 @@ export async function surveySegments(file: Blob, onBytes: (bytes: number) => voi
  */
 export function receivedSegment({ segments: [segment], fault }: Survey, cursor: string | null): Segment | string {
   if (fault !== undefined || segment === undefined) return fault ?? "the reply is empty";
-  if (segment.begins !== cursor) return "the reply begins at another cursor than requested";
+  if (segment.begins !== cursor) return "the response does not start at the requested cursor";
   // If the segment made no progress, it counts as a failure. The caller would otherwise ask for the same segment for
   // ever.
   return segment.next === cursor ? (segment.stopped ?? "the cluster could not read any further") : segment;
@@ -83,13 +83,13 @@ class SegmentReader {
     const text = this.#decoder.decode(line);
     const kind = kindOfLine(text);
     if ((this.#header === undefined) !== (kind === "header")) {
-      return "is out of place: the file is no export, or parts of it are missing";
+      return "is out of place: the file is not an export, or parts of it are missing";
     }
-    if (!text.endsWith("\n")) return "has no end: the file is cut";
+    if (!text.endsWith("\n")) return "is incomplete: the file is truncated";
     if (kind === "check" || kind === "end") return this.#confirm(text.slice(0, -1), kind);
     const fault = kind === "header" ? this.#begin(text) : undefined;
     this.#digest.add(line);
-    return this.#digest.bytes > BLOCK_BYTES_MAX ? "comes too long after the last digest" : fault;
+    return this.#digest.bytes > BLOCK_BYTES_MAX ? "is too far from the previous checksum" : fault;
   }
 
   #begin(text: string): string | undefined {
@@ -97,7 +97,7 @@ class SegmentReader {
     if (version > FORMAT_VERSION) return `has format version ${version}; expected at most ${FORMAT_VERSION}`;
     const previous = this.segments.at(-1);
     if (previous !== undefined && previous.next !== cursor) {
-      return "begins a segment at another cursor than the one at which the previous segment ended";
+      return "starts a segment that does not continue the previous one";
     }
     this.#header = { ...header, cursor };
     this.#digest = new SegmentDigest();
@@ -107,7 +107,7 @@ class SegmentReader {
   async #confirm(text: string, kind: "check" | "end"): Promise<string | undefined> {
     const { sha256, entries = 0, complete, cursor = null, stopped } = fieldsOf(text);
     if ((await this.#digest.seal(text)) !== sha256) {
-      return "has another digest than the lines before it: they were altered, or some are missing";
+      return "has a checksum mismatch: the preceding lines were altered, or some are missing";
     }
     if (kind === "check") return undefined;
     const { cluster = "", settings, cursor: begins = null } = this.#header ?? {};

@@ -52,7 +52,7 @@ export function parseSeconds(text: string): number {
   return Number(found[1]) * size;
 }
 
-export function parseWhole(text: string, { min, max }: { readonly min: number; readonly max: number }): number {
+export function parseInteger(text: string, { min, max }: { readonly min: number; readonly max: number }): number {
   const count = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
   if (!(count >= min && count <= max)) {
     throw usageError(`"${text}" is not valid: expected a whole number from ${min} to ${max}`);

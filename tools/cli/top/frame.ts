@@ -23,7 +23,7 @@ export interface Moment {
 export interface Paints {
   readonly title: Paint;
   readonly bad: Paint;
-  readonly soso: Paint;
+  readonly warning: Paint;
 }
 
 const COLUMNS = [
@@ -43,7 +43,7 @@ const HIT_COLUMNS = [
   { title: "NAMESPACE" },
   { title: "READS", align: "right" },
   { title: "HITS", align: "right" },
-  { title: "FROM EDGE COPIES", align: "right" },
+  { title: "NEAR CACHE", align: "right" },
 ] as const;
 const NAMESPACES_SHOWN_MAX = 5;
 
@@ -110,10 +110,10 @@ function summaryOfLoad({ hits, shards, moves }: ClusterView, { reads, writes, el
   return parts.join("  ");
 }
 
-function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, soso }: Paints): Cell[] {
+function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, warning }: Paints): Cell[] {
   const leader = shard.replicas.find(({ name }) => name === shard.leader);
   const others = shard.replicas.filter((replica) => replica !== leader);
-  const isWell = others.every(({ health, error }) => health === "alive" && error === null);
+  const isHealthy = others.every(({ health, error }) => health === "alive" && error === null);
   const followers = others.map(followerText).join("  ");
   return [
     shard.shard,
@@ -124,8 +124,8 @@ function rowOf(shard: ShardView, rates: Rates = NO_RATES, { bad, soso }: Paints)
     formatRate(rates.reads),
     formatRate(rates.writes),
     shard.term ?? "-",
-    leader === undefined ? { text: shardStatus(shard), paint: soso } : placeOf(leader),
-    isWell ? followers : { text: followers, paint: bad },
+    leader === undefined ? { text: shardStatus(shard), paint: warning } : placeOf(leader),
+    isHealthy ? followers : { text: followers, paint: bad },
   ];
 }
 
@@ -137,7 +137,7 @@ export function viewLine({ view, rates }: Moment): string {
   const parts = [`epoch ${view.epoch}`, summaryOfLoad(view, rates), `lag ${Math.max(0, ...lags)}`];
   if (leaderless > 0) parts.push(`${plural(leaderless, "shard")} without a leader`);
   if (suspected.length > 0)
-    parts.push(`in doubt: ${suspected.map(({ name, health }) => `${name} ${health}`).join(", ")}`);
+    parts.push(`suspect: ${suspected.map(({ name, health }) => `${name} ${health}`).join(", ")}`);
   return printable(`${timeOf(view.atMs)}  ${parts.join("  ")}`);
 }
 

@@ -56,7 +56,7 @@ export async function exportTo(session: Session, file: string, options: ExportOp
   const entries = entriesOf(segments);
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   if (out.isJson) out.json({ file, entries, bytes, segments: segments.length });
-  else out.line(`${plural(entries, "entry", "entries")} in ${printable(file)}, complete and checked`);
+  else out.line(`${plural(entries, "entry", "entries")} in ${printable(file)}, complete and verified`);
 }
 
 /** Returns the segments to keep from an earlier export. If there are none to keep, creates the file or empties it. */

@@ -1,4 +1,4 @@
-// `halo import`: checks the whole file, then sends one segment after another. So a file that is cut, altered or of a
+// `halo import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
 import { openAsBlob } from "node:fs";
@@ -46,7 +46,7 @@ export async function importFrom(session: Session, file: string, options: Import
   if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
   const otherSettings = await differingSettings(session, exported);
   if (otherSettings.length > 0) {
-    out.note(`the export has other values of ${otherSettings.join(", ")}: --settings <file> imports them`);
+    out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
   const progress = new Progress(out, "entries");
   const total = segments.reduce((sum, { entries }) => sum + entries, 0);
@@ -66,9 +66,7 @@ export async function importFrom(session: Session, file: string, options: Import
   }
   if (out.isJson) return out.json({ file, segments: segments.length, ...sum, otherSettings });
   const { stored, skipped, expired } = sum;
-  out.line(
-    `${formatCount(stored)} stored, ${formatCount(skipped)} kept as they were, ${formatCount(expired)} had expired`,
-  );
+  out.line(`${formatCount(stored)} stored, ${formatCount(skipped)} skipped, ${formatCount(expired)} expired`);
 }
 
 function printChanged({ out }: Session, file: string, changed: SettingTexts): void {

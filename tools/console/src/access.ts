@@ -27,7 +27,7 @@ export function may(scope: Scope): boolean {
  * its own, screen readers read the title after it.
  */
 export function disabledReason(...scopes: readonly [Scope, ...Scope[]]): string | undefined {
-  return scopes.some(may) ? undefined : `The token lacks the scope ${scopes[0]}.`;
+  return scopes.some(may) ? undefined : `Requires the ${scopes[0]} scope.`;
 }
 
 /**
@@ -36,7 +36,7 @@ export function disabledReason(...scopes: readonly [Scope, ...Scope[]]): string 
 export async function askWhoIs(bearer: string): Promise<WhoAmI> {
   const found = await callJson<WhoAmI>("/v1/whoami", { token: bearer });
   if (found.scopes.includes("admin") || found.scopes.includes("observe")) return found;
-  throw new Error(`The token may ${found.scopes.join(", ")}; expected the scope admin, or observe to look only.`);
+  throw new Error(`The console requires the admin or observe scope. This token has: ${found.scopes.join(", ")}.`);
 }
 
 /**
@@ -51,7 +51,7 @@ export function startAccess(): void {
   });
 }
 
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 
 async function ask(bearer: string): Promise<void> {
   try {
@@ -60,6 +60,6 @@ async function ask(bearer: string): Promise<void> {
   } catch {
     // A refused token has already ended the session. If the session goes on, the cluster did not answer, so this asks
     // again.
-    if (token.peek() === bearer) setTimeout(() => void (token.peek() === bearer && ask(bearer)), AGAIN_MS);
+    if (token.peek() === bearer) setTimeout(() => void (token.peek() === bearer && ask(bearer)), RETRY_MS);
   }
 }

@@ -65,7 +65,7 @@ export async function call(
   }
   if (response.ok) return response;
   const problem = await problemOf(response);
-  if (response.status === 401 && options.token === undefined) signOut("The token is not valid any more.");
+  if (response.status === 401 && options.token === undefined) signOut("The token is no longer valid.");
   throw problem;
 }
 
@@ -83,7 +83,7 @@ export function signOut(reason?: string): void {
   token.value = undefined;
 }
 
-export function wordsOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -73,7 +73,7 @@ function Console() {
         <h1 class="unseen">{TITLES[name]}</h1>
         {isReadOnly.value && (
           <p class="read-only" data-testid="read-only">
-            Read only: {me.value?.id} may {me.value?.scopes.join(", ")}. What takes more is disabled.
+            Read only: {me.value?.id} has the scopes {me.value?.scopes.join(", ")}. Other actions are disabled.
           </p>
         )}
         {view.value === undefined ? <FirstView /> : <Content />}
@@ -115,7 +115,7 @@ function Header() {
       <div class="top-actions">
         <button type="button" class="plain" onClick={toggleTheme}>
           {theme.value === "dark" ? "Light" : "Dark"}
-          <span class="unseen"> colours</span>
+          <span class="unseen"> theme</span>
         </button>
         <button type="button" class="plain" onClick={() => signOut()}>
           Sign out
@@ -145,7 +145,7 @@ function Freshness() {
 function FirstView() {
   return (
     <p class="empty" role="status">
-      {linkProblem.value ?? "Reading the cluster"}
+      {linkProblem.value ?? "Loading the cluster"}
     </p>
   );
 }

@@ -5,7 +5,7 @@ import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../../worker/admin/admin-schemas.ts";
 import { type Sample, sampleBetween } from "../../cli/shared/rates.ts";
-import { ApiError, call, callJson, token, wordsOf } from "./api.ts";
+import { ApiError, call, callJson, messageOf, token } from "./api.ts";
 
 const INTERVAL_MS = 1_000;
 /**
@@ -93,7 +93,7 @@ async function watch(signal: AbortSignal): Promise<void> {
       if (signal.aborted) return;
       if (error instanceof ApiError && error.status === 401) return;
       link.value = "lost";
-      linkProblem.value = wordsOf(error);
+      linkProblem.value = messageOf(error);
       failures += 1;
       retryMs = Math.min(RETRY_MS_MAX, RETRY_MS_DEFAULT * 2 ** Math.min(failures - 1, 5));
     }
@@ -106,14 +106,14 @@ async function readStream(signal: AbortSignal, onEvent: () => void): Promise<num
   const silent = new AbortController();
   const heard = () => {
     clearTimeout(timer);
-    timer = setTimeout(() => silent.abort(new Error("The stream of events has fallen silent.")), SILENT_MS);
+    timer = setTimeout(() => silent.abort(new Error("The event stream timed out.")), SILENT_MS);
   };
   let timer: ReturnType<typeof setTimeout> | undefined;
   heard();
   try {
     const either = AbortSignal.any([signal, silent.signal]);
     const response = await call(`/admin/v1/events?interval_ms=${INTERVAL_MS}`, { signal: either });
-    if (response.body === null) throw new Error("The stream of events has no body.");
+    if (response.body === null) throw new Error("The event stream has no body.");
     let retryMs = RETRY_MS_DEFAULT;
     const parser = createParser({
       onEvent: (event) => {

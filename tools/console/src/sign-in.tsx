@@ -40,7 +40,7 @@ export function SignIn() {
           aria-describedby="token-note"
         />
         <p class="note" id="token-note">
-          A token with the scope admin, or observe for read-only access. It is kept in memory until you reload the page.
+          Use an admin token, or an observe token for read-only access. It is kept in memory until you reload the page.
         </p>
         <Problem text={action.problem} />
         <button type="submit" class="primary" disabled={action.isBusy}>

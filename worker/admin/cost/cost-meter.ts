@@ -134,7 +134,7 @@ const ADVICE: Readonly<Record<CostWhat, string>> = {
   object_duration: "send requests in bursts rather than one by one, so that objects are idle in between",
   rows_written: "send writes together in a batch: they share rows",
   rows_read: "read many keys in one batch, and hot keys at a weaker level than strong",
-  storage: "give values a lifetime, or set a smaller HALO_STORAGE_BYTES_MAX",
+  storage: "set a TTL on values, or lower HALO_STORAGE_BYTES_MAX",
 };
 
 function causesOf(

@@ -7,12 +7,12 @@ export function changesBetween(before: ClusterView, after: ClusterView): readonl
   const { atMs } = after;
   const changes: ClusterChange[] = [];
   if (after.epoch !== before.epoch) {
-    changes.push({ atMs, kind: "epoch", text: `the topology is that of epoch ${after.epoch}` });
+    changes.push({ atMs, kind: "epoch", text: `topology changed to epoch ${after.epoch}` });
   }
   const movingBefore = slotsToMove(before);
   const movingAfter = slotsToMove(after);
   if (movingAfter !== movingBefore) {
-    const text = movingAfter === 0 ? "all slots are where they are to be" : `${movingAfter} slots are still to move`;
+    const text = movingAfter === 0 ? "no migrations in progress" : `slots left to migrate: ${movingAfter}`;
     changes.push({ atMs, kind: "move", text });
   }
   const known = new Map(before.shards.map((shard) => [shard.shard, shard]));
@@ -35,7 +35,9 @@ function shardChanges(before: ShardView, after: ShardView, atMs: number): readon
   const changes: ClusterChange[] = [];
   if (after.leader !== before.leader) {
     const text =
-      after.leader === null ? `${before.leader} leads no more` : `${after.leader} leads in term ${after.term}`;
+      after.leader === null
+        ? `${before.leader} is no longer the leader`
+        : `${after.leader} is the leader in term ${after.term}`;
     changes.push({ atMs, kind: "leader", shard, text });
   }
   const known = new Map(before.replicas.map((replica) => [replica.name, replica]));
@@ -43,11 +45,11 @@ function shardChanges(before: ShardView, after: ShardView, atMs: number): readon
     const same = known.get(replica.name);
     known.delete(replica.name);
     const about = { atMs, shard, replica: replica.replica };
-    if (same === undefined) changes.push({ ...about, kind: "replica", text: `${replica.name} was placed` });
+    if (same === undefined) changes.push({ ...about, kind: "replica", text: `${replica.name} was added` });
     else changes.push(...replicaChanges(same, replica).map((change) => ({ ...about, ...change })));
   }
   for (const { replica, name } of known.values()) {
-    changes.push({ atMs, kind: "replica", shard, replica, text: `${name} is not listed any more` });
+    changes.push({ atMs, kind: "replica", shard, replica, text: `${name} was removed` });
   }
   return changes;
 }
@@ -61,7 +63,7 @@ function replicaChanges(before: ReplicaView, after: ReplicaView): readonly Pick<
   // Whether a replica with this role votes. A replica that does not answer has no role.
   const isMember = (role: ReplicaView["role"]): boolean => role !== null && role !== "learner";
   if (before.role === "learner" && isMember(after.role)) {
-    changes.push({ kind: "replica", text: `${after.name} votes` });
+    changes.push({ kind: "replica", text: `${after.name} became a voter` });
   }
   return changes;
 }

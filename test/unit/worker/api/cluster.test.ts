@@ -224,7 +224,7 @@ describe("GET /admin/v1/events", () => {
     expect(clock.nowMs - startMs).toBe(500);
     expect(events.map(({ name }) => name)).toEqual(["change", "change", "cluster"]);
     expect(events.slice(0, 2).map(({ data }) => clusterChangeSchema.parse(data))).toEqual([
-      { atMs: clock.nowMs, kind: "leader", shard: 0, text: "halo:test:s0:r1:g1 leads in term 2" },
+      { atMs: clock.nowMs, kind: "leader", shard: 0, text: "halo:test:s0:r1:g1 is the leader in term 2" },
       { atMs: clock.nowMs, kind: "health", shard: 0, replica: 0, text: expect.stringMatching(/r0:g1 is suspect: \w+/) },
     ]);
     port.onStatus = (address) => statusOf(address);

@@ -21,7 +21,7 @@ interface ChartProps {
   readonly series: readonly Series[];
   readonly format: (value: number | null | undefined) => string;
   /** Whether all values are whole numbers, so that the axis needs no fractions. */
-  readonly isWhole?: boolean;
+  readonly isInteger?: boolean;
   readonly height?: number;
 }
 
@@ -30,7 +30,7 @@ const ROWS_MAX = 12;
 /** The time span of an empty chart, in seconds. */
 const SPAN_S = 60;
 
-export function Chart({ label, unit, times, series, format, isWhole = false, height = 180 }: ChartProps) {
+export function Chart({ label, unit, times, series, format, isInteger = false, height = 180 }: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const shape = `${theme.value} ${series.map(({ name, colour }) => `${name} ${colour}`).join()}`;
@@ -39,7 +39,7 @@ export function Chart({ label, unit, times, series, format, isWhole = false, hei
     const element = box.current;
     if (element === null) return;
     const made = new uPlot(
-      options({ width: element.clientWidth, height, series, format, isWhole }),
+      options({ width: element.clientWidth, height, series, format, isInteger }),
       dataOf(times, series),
       element,
     );
@@ -119,12 +119,14 @@ function dataOf(times: readonly number[], series: readonly Series[]): uPlot.Alig
   return [times.map((ms) => ms / 1_000), ...series.map(({ values }) => [...values])];
 }
 
-type PlotOptions = Required<Pick<ChartProps, "series" | "format" | "isWhole" | "height">> & { readonly width: number };
+type PlotOptions = Required<Pick<ChartProps, "series" | "format" | "isInteger" | "height">> & {
+  readonly width: number;
+};
 
 /** The possible steps of an axis with whole numbers: 1, 2, 5, 10, … */
-const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
+const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
 
-function options({ width, height, series, format, isWhole }: PlotOptions): uPlot.Options {
+function options({ width, height, series, format, isInteger }: PlotOptions): uPlot.Options {
   const quiet = colour("text-quiet");
   const grid = { stroke: colour("line-soft"), width: 1 };
   const axis = { stroke: quiet, grid, ticks: { show: false }, font: "11px system-ui, sans-serif" };
@@ -153,7 +155,7 @@ function options({ width, height, series, format, isWhole }: PlotOptions): uPlot
         values: (_plot, splits) => splits.map((value) => format(value)),
         size: 52,
         space: 34,
-        ...(isWhole ? { incrs: WHOLE_STEPS } : {}),
+        ...(isInteger ? { incrs: INTEGER_STEPS } : {}),
       },
     ],
     series: [

@@ -13,15 +13,15 @@ export function LatencyPanels() {
   if (isThere !== true) {
     return (
       <Panel title="Latency">
-        <Empty>{isThere === undefined ? "Reading" : "Not available in this deployment."}</Empty>
+        <Empty>{isThere === undefined ? "Loading" : "Not available in this deployment."}</Empty>
       </Panel>
     );
   }
   return (
     <>
-      <LatencyPanel title="Read latency" note="at the edge isolate that answers" of="reads" />
-      <LatencyPanel title="Write latency" note="at the edge isolate that answers" of="writes" />
-      <LatencyPanel title="Commit latency" note="from proposal to applied, all leaders" of="commits" />
+      <LatencyPanel title="Read latency" note="sampled from one edge isolate" of="reads" />
+      <LatencyPanel title="Write latency" note="sampled from one edge isolate" of="writes" />
+      <LatencyPanel title="Commit latency" note="from propose to apply, across all leaders" of="commits" />
     </>
   );
 }

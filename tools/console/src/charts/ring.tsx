@@ -9,7 +9,7 @@ import { shardColour } from "../theme.ts";
 const MOVING = { inner: 95, outer: 99 };
 const OWNERS = { inner: 79, outer: 93 };
 const SHARES = { inner: 60, outer: 77 };
-/** The fewest slots for which the ring shows a shard's name. A smaller share has no room for it. */
+/** The fewest slots for which the ring shows a shard's name. A smaller share is too narrow for it. */
 const NAMED_SLOTS_MIN = 40;
 
 interface RingProps {
@@ -25,7 +25,7 @@ export function Ring({ slots: { owners, moving }, chosen, onChoose }: RingProps)
   const going = new Map<number, Run[]>();
   for (const { slot, to } of moving) going.set(to, [...(going.get(to) ?? []), { from: slot, to: slot + 1 }]);
   const words = shares.map(({ shard, run }) => `shard ${shard} owns ${run.to - run.from}`).join(", ");
-  const label = `Ring of ${owners.length} slots: ${words}. ${plural(moving.length, "slot")} to move.`;
+  const label = `Ring of ${owners.length} slots: ${words}. ${plural(moving.length, "slot")} migrating.`;
   const paleUnless = (shard: number) => (chosen !== undefined && chosen !== shard ? "pale" : "");
   return (
     <svg class="ring" viewBox="-100 -100 200 200" role="img" aria-label={label}>
@@ -72,7 +72,7 @@ function Centre({ runs, chosen, moving }: CentreProps) {
       </text>
       {moving > 0 && (
         <text class="small moving-text" y="27">
-          {moving} to move
+          {moving} migrating
         </text>
       )}
     </g>

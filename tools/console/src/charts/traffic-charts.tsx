@@ -30,7 +30,7 @@ export function BatchChart() {
   const list = samples.value;
   return (
     <Chart
-      label="Writes in a batch"
+      label="Writes per batch"
       unit="on average"
       times={list.map(({ atMs }) => atMs)}
       format={rate}
@@ -53,8 +53,8 @@ export function LagChart() {
       unit="entries"
       times={list.map(({ atMs }) => atMs)}
       format={count}
-      isWhole
-      series={[{ name: "Most behind", colour: "chart-3", values: list.map(({ lagMax }) => lagMax) }]}
+      isInteger
+      series={[{ name: "Maximum lag", colour: "chart-3", values: list.map(({ lagMax }) => lagMax) }]}
     />
   );
 }

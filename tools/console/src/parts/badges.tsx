@@ -1,4 +1,4 @@
-// Small marks that show a status. Each has its own shape or word, so that its colour is not needed to tell it apart.
+// Badges that show a status. Each has its own shape or word, so that its colour is not needed to tell it apart.
 
 import type { ReplicaView, ShardView } from "../../../../worker/admin/admin-schemas.ts";
 import { shardColour } from "../theme.ts";
@@ -21,7 +21,7 @@ export function Health({ replica }: { readonly replica: Pick<ReplicaView, "healt
   return (
     <span class={`health ${state}`} title={error ?? undefined}>
       <i class="dot" aria-hidden="true" />
-      {isAnswering ? health : health === "dead" ? "dead" : "no answer"}
+      {isAnswering ? health : health === "dead" ? "dead" : "unreachable"}
     </span>
   );
 }

@@ -56,7 +56,7 @@ export function ChangeDialog({ title, action, isDangerous = false, children, cha
         const late =
           unreachable.length === 0
             ? ""
-            : ` ${plural(unreachable.length, "replica")} did not answer, and will learn of it from other replicas.`;
+            : ` ${plural(unreachable.length, "replica")} could not be reached and will be updated by other replicas.`;
         say(`${title}: done, in epoch ${epoch}.${late}`);
         onClose();
       } catch (error) {
@@ -105,8 +105,8 @@ function Plan({ movedSlots, idealSlots, moves, shards }: ChangeReply["plan"]) {
       {isSeen && (
         <p>
           {movedSlots === 0
-            ? "No slots move."
-            : `${plural(movedSlots, "slot")} will move; the shares differ by ${figure(idealSlots)}.`}{" "}
+            ? "No slots will move."
+            : `${plural(movedSlots, "slot")} will move; the weights require ${figure(idealSlots)}.`}{" "}
           Nothing has been changed yet.
         </p>
       )}
@@ -130,7 +130,7 @@ function Plan({ movedSlots, idealSlots, moves, shards }: ChangeReply["plan"]) {
         </Table>
       )}
       {moves.length > 0 && (
-        <Table label="Slots that move" head={["From", "To", "Slots", "Why"]} numeric={[2]}>
+        <Table label="Planned migrations" head={["From", "To", "Slots", "Reason"]} numeric={[2]}>
           {moves.map(({ from, to, reason, slots }) => (
             <tr key={`${from} ${to} ${reason}`}>
               <td>

@@ -9,9 +9,9 @@ const SHOWN_MAX = 8;
 export function Changes({ all = false }: { readonly all?: boolean }) {
   const shown = all ? changes.value : changes.value.slice(0, SHOWN_MAX);
   return (
-    <Panel title="What happened" note="since this page was opened">
+    <Panel title="Recent events" note="since this page was opened">
       {shown.length === 0 ? (
-        <Empty>Nothing yet.</Empty>
+        <Empty>No events yet.</Empty>
       ) : (
         <ol class="feed" aria-live="polite" aria-relevant="additions">
           {shown.map(({ atMs, kind, shard, text }) => (

@@ -1,4 +1,4 @@
-// The hit ratio of each namespace, and the share of reads that copies at the edge answered.
+// The hit ratio of each namespace, and the share of reads that the near cache served.
 
 import { count, share } from "../format.ts";
 import { view } from "../live.ts";
@@ -7,11 +7,11 @@ import { Empty, Panel, Table } from "./panel.tsx";
 export function Hits() {
   const hits = view.value?.hits ?? [];
   return (
-    <Panel title="Hits by namespace" note="reads of the last minutes">
+    <Panel title="Hits by namespace" note="last few minutes">
       {hits.length === 0 ? (
-        <Empty>Nothing was read.</Empty>
+        <Empty>No recent reads.</Empty>
       ) : (
-        <Table label="Hits by namespace" head={["Namespace", "Reads", "Hits", "From edge copies"]} numeric={[1, 2, 3]}>
+        <Table label="Hits by namespace" head={["Namespace", "Reads", "Hits", "Near cache"]} numeric={[1, 2, 3]}>
           {hits.map(({ namespace, reads, hits, copied }) => (
             <tr key={namespace}>
               <th scope="row" class="name">

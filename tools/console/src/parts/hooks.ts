@@ -1,7 +1,7 @@
 // Hooks for views: one runs an action and reports its result, the other polls a route while the view is shown.
 
 import { useEffect, useState } from "preact/hooks";
-import { callJson, wordsOf } from "../api.ts";
+import { callJson, messageOf } from "../api.ts";
 import { staleMs } from "../live.ts";
 import { hasRoute } from "../routes.ts";
 
@@ -25,7 +25,7 @@ export function useAction(): Action {
       setBusy(true);
       setProblem(undefined);
       work()
-        .catch((error: unknown) => setProblem(wordsOf(error)))
+        .catch((error: unknown) => setProblem(messageOf(error)))
         .finally(() => setBusy(false));
     },
   };
@@ -56,7 +56,7 @@ export function usePolled<T>(path: string, everyMs: number): Polled<T> {
         setPolled({ state: "here", data: await callJson<T>(path, { signal: ended.signal }) });
       } catch (error) {
         if (ended.signal.aborted) return;
-        setPolled({ state: "failed", problem: wordsOf(error) });
+        setPolled({ state: "failed", problem: messageOf(error) });
       } finally {
         isReading = false;
       }

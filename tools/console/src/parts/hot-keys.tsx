@@ -13,10 +13,10 @@ const SHOWN_MAX = 50;
 export function HotKeys() {
   const polled = usePolled<HotKeysReply>("/admin/v1/hot-keys", EVERY_MS);
   return (
-    <PolledPanel title="Hot keys" note="by estimate, once for each replica" polled={polled}>
+    <PolledPanel title="Hot keys" note="estimated per replica" polled={polled}>
       {({ keys }) =>
         keys.length === 0 ? (
-          <Empty>No key is hot.</Empty>
+          <Empty>No hot keys.</Empty>
         ) : (
           <Table
             label="Hot keys"

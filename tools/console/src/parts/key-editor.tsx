@@ -42,7 +42,7 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
         expiresAtMs: lifetime === "keep" ? expiresMs : undefined,
         ifVersion: existing?.entry.version,
       });
-      say("The key is written.");
+      say("Key saved.");
       onClose();
       onSaved();
     });
@@ -70,7 +70,7 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
             />
           </label>
           {shown?.isEditable === false && (
-            <p class="note">The value that is there cannot be edited as text; this replaces it.</p>
+            <p class="note">The current value cannot be edited as text. Saving replaces it.</p>
           )}
           <label class="field">
             Content type
@@ -81,7 +81,7 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
             />
           </label>
           <label class="field">
-            Tags, with commas between them
+            Tags (comma-separated)
             <input value={tags} spellcheck={false} onInput={(event) => setTags(event.currentTarget.value)} />
           </label>
           <label class="field">
@@ -90,11 +90,11 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
           </label>
           <div class="field-row">
             <label class="field">
-              Lifetime
+              Expiration{" "}
               <select value={lifetime} onChange={(event) => setLifetime(event.currentTarget.value as Lifetime)}>
-                {expiresMs !== undefined && <option value="keep">until {dateTime(expiresMs)}, as it is</option>}
-                <option value="default">the default of its namespace</option>
-                <option value="seconds">so many seconds from now</option>
+                {expiresMs !== undefined && <option value="keep">Keep current ({dateTime(expiresMs)})</option>}
+                <option value="default">Namespace default</option>
+                <option value="seconds">Custom TTL</option>
               </select>
             </label>
             {lifetime === "seconds" && (
@@ -118,7 +118,7 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
             Cancel
           </button>
           <button type="submit" class="primary" disabled={isBusy}>
-            {isBusy ? "Writing" : "Write"}
+            {isBusy ? "Saving" : "Save"}
           </button>
         </footer>
       </form>

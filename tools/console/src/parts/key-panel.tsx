@@ -2,15 +2,15 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { KeyView } from "../../../../worker/admin/admin-schemas.ts";
-import { ApiError, callJson, wordsOf } from "../api.ts";
+import { ApiError, callJson, messageOf } from "../api.ts";
 import { bytes, count, dateTime } from "../format.ts";
 import { hasRoute } from "../routes.ts";
-import { Act } from "./act.tsx";
 import { Role, ShardBadge } from "./badges.tsx";
 import { ConfirmAction, Problem } from "./dialog.tsx";
 import { KeyEditor } from "./key-editor.tsx";
 import { type Item, type Lookup, look, namespaceHeaders, purge, remove } from "./keyspace.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
+import { ScopedButton } from "./scoped-button.tsx";
 import { shownText } from "./value-text.ts";
 
 interface KeyPanelProps {
@@ -36,7 +36,7 @@ export function KeyPanel({ namespace, name, item, onGone, onChanged, onClose }: 
     let isGone = false;
     Promise.all([look(namespace, name), inspect(namespace, name)])
       .then(([entry, where]) => !isGone && setKnown({ entry, where }))
-      .catch((error: unknown) => !isGone && setProblem(wordsOf(error)));
+      .catch((error: unknown) => !isGone && setProblem(messageOf(error)));
     return () => {
       isGone = true;
     };
@@ -48,16 +48,16 @@ export function KeyPanel({ namespace, name, item, onGone, onChanged, onClose }: 
       className="key-panel"
       actions={
         <>
-          <Act needs="write" disabled={entry === undefined} onClick={() => setDialog("edit")}>
+          <ScopedButton needs="write" disabled={entry === undefined} onClick={() => setDialog("edit")}>
             Edit
-          </Act>
-          <Act needs="write" class="danger-quiet" onClick={() => setDialog("delete")}>
+          </ScopedButton>
+          <ScopedButton needs="write" class="danger-quiet" onClick={() => setDialog("delete")}>
             Delete
-          </Act>
-          <Act needs="purge" class="danger-quiet" onClick={() => setDialog("purge")}>
+          </ScopedButton>
+          <ScopedButton needs="purge" class="danger-quiet" onClick={() => setDialog("purge")}>
             Purge key
-          </Act>
-          <button type="button" class="plain" aria-label="Close the key" onClick={onClose}>
+          </ScopedButton>
+          <button type="button" class="plain" aria-label="Close key details" onClick={onClose}>
             ✕
           </button>
         </>
@@ -118,7 +118,7 @@ function Entry({ entry, item }: { readonly entry: Lookup; readonly item: Item | 
         <Fact name="Metadata" value={item?.metadata ?? "none"} />
       </dl>
       {shown === undefined ? (
-        <Empty>The value is too large to be shown here.</Empty>
+        <Empty>The value is too large to display.</Empty>
       ) : (
         <>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by the keyboard */}
@@ -176,8 +176,8 @@ function RemoveDialog({ kind, namespace, name, onClose, onGone }: RemoveDialogPr
     const existed = kind === "delete" ? await remove(namespace, name) : undefined;
     if (kind === "purge") await purge(namespace, { keys: [name] });
     onGone();
-    if (existed === undefined) return "The key is purged.";
-    return existed ? "The key is deleted." : "There was no such key any more.";
+    if (existed === undefined) return "Key purged.";
+    return existed ? "Key deleted." : "The key no longer existed.";
   };
   return (
     <ConfirmAction
@@ -190,8 +190,8 @@ function RemoveDialog({ kind, namespace, name, onClose, onGone }: RemoveDialogPr
       <p class="name key-name">{name}</p>
       <p>
         {kind === "delete"
-          ? "Its value is gone for good, on every replica."
-          : "Its value is a miss at once, and copies at the edge with it. A fill that has begun already is refused."}
+          ? "This permanently deletes the value from every replica."
+          : "This invalidates the value and rejects fills in progress. Near caches may serve it for up to a second."}
       </p>
     </ConfirmAction>
   );

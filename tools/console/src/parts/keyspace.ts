@@ -88,7 +88,7 @@ export async function save(namespace: string, { ifVersion, tags, metadata, ...ed
     ...(ifVersion === undefined ? { ifAbsent: true } : { ifVersion }),
   });
   if (result.status === 412) {
-    const what = ifVersion === undefined ? "There is such a key already." : "It has been written meanwhile.";
+    const what = ifVersion === undefined ? "The key already exists." : "The key was modified in the meantime.";
     throw new ApiError(412, "precondition-failed", `${what} Nothing was changed: reload the key.`);
   }
   if (result.problem !== undefined) throw problemOf(result);

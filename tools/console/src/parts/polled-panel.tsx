@@ -16,7 +16,7 @@ interface PolledPanelProps<T> {
 export function PolledPanel<T>({ polled, children, ...panel }: PolledPanelProps<T>) {
   return (
     <Panel {...panel}>
-      {polled.state === "loading" && <Empty>Reading</Empty>}
+      {polled.state === "loading" && <Empty>Loading</Empty>}
       {polled.state === "missing" && <Empty>Not available in this deployment.</Empty>}
       {polled.state === "failed" && <Problem text={polled.problem} />}
       {polled.state === "here" && children(polled.data)}

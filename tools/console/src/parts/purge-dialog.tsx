@@ -35,7 +35,7 @@ export function PurgeDialog({ namespace, prefix, onClose, onPurged }: PurgeDialo
     run(async () => {
       const what: Purge = scope === "all" ? { all: true } : { [scope]: [text] };
       await purge(namespace, isSoft ? { ...what, soft: true } : what);
-      say("Purged, on every shard.");
+      say("Purged on all shards.");
       onClose();
       onPurged();
     });
@@ -46,7 +46,7 @@ export function PurgeDialog({ namespace, prefix, onClose, onPurged }: PurgeDialo
         <div class="dialog-body">
           <p class="note">{namespace === "" ? "In the default namespace." : `In namespace ${namespace}.`}</p>
           <fieldset class="field">
-            <legend>What is purged</legend>
+            <legend>Purge scope</legend>
             <div class="choices">
               {(["prefixes", "tags", "keys", "all"] as const).map((name) => (
                 <label key={name}>
@@ -72,7 +72,7 @@ export function PurgeDialog({ namespace, prefix, onClose, onPurged }: PurgeDialo
           )}
           <label class="field inline">
             <input type="checkbox" checked={isSoft} onChange={() => setSoft(!isSoft)} />
-            Soft: they become stale, and are served within their windows until they are written again
+            Soft purge: mark values stale, and serve them within their stale windows
           </label>
           {affected !== undefined && (
             <p role="status" data-testid="affected">
@@ -80,8 +80,8 @@ export function PurgeDialog({ namespace, prefix, onClose, onPurged }: PurgeDialo
             </p>
           )}
           <label class="field inline">
-            <input type="checkbox" required checked={isSure} onChange={() => setSure(!isSure)} />
-            This is what I want: it cannot be undone
+            <input type="checkbox" required checked={isSure} onChange={() => setSure(!isSure)} />I understand that this
+            cannot be undone
           </label>
         </div>
         <Problem text={problem} />

@@ -18,7 +18,7 @@ export function shownText(value: Value): ShownValue {
   if ("base64" in value) return dump(Uint8Array.from(atob(value.base64), (char) => char.charCodeAt(0)));
   const text = "text" in value ? value.text : JSON.stringify(value.json, undefined, 2);
   if (text.length <= TEXT_CHARS_MAX) return { text, note: undefined, isEditable: true };
-  return { text: text.slice(0, TEXT_CHARS_MAX), note: "Only its beginning is shown.", isEditable: false };
+  return { text: text.slice(0, TEXT_CHARS_MAX), note: "Truncated for display.", isEditable: false };
 }
 
 function dump(bytes: Uint8Array): ShownValue {
@@ -32,7 +32,7 @@ function dump(bytes: Uint8Array): ShownValue {
   const isAll = bytes.length <= DUMP_BYTES_MAX;
   return {
     text: lines.join("\n"),
-    note: `Binary data${isAll ? "" : "; only the first are shown"}.`,
+    note: `Binary data${isAll ? "" : ", truncated for display"}.`,
     isEditable: false,
   };
 }

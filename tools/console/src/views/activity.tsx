@@ -39,14 +39,25 @@ interface SlowLogReply {
 function SlowLog() {
   const polled = usePolled<SlowLogReply>("/admin/v1/slow-log?limit=50", EVERY_MS);
   return (
-    <PolledPanel title="Slow log" note="the newest first" polled={polled}>
+    <PolledPanel title="Slow log" note="newest first" polled={polled}>
       {({ entries }) =>
         entries.length === 0 ? (
-          <Empty>Nothing was slow.</Empty>
+          <Empty>No slow requests.</Empty>
         ) : (
           <Table
             label="Slow log"
-            head={["Time", "Took", "Operation", "Namespace", "Key", "Shard", "Measured by", "Level", "Status", "Trace"]}
+            head={[
+              "Time",
+              "Duration",
+              "Operation",
+              "Namespace",
+              "Key",
+              "Shard",
+              "Measured by",
+              "Level",
+              "Status",
+              "Trace",
+            ]}
             numeric={[1]}
           >
             {entries.map((entry, at) => (
@@ -78,7 +89,7 @@ interface AuditReply {
   readonly cursor?: string;
 }
 
-const LOGS = { admin: "Administrative acts", purge: "Purges" } as const;
+const LOGS = { admin: "Admin actions", purge: "Purges" } as const;
 
 function Audit() {
   const [log, setLog] = useState<keyof typeof LOGS>("admin");
@@ -92,7 +103,7 @@ function Audit() {
     setCursors([]);
   };
   const choice = (
-    <select aria-label="Which log" value={log} onChange={(event) => change(event.currentTarget.value as typeof log)}>
+    <select aria-label="Log type" value={log} onChange={(event) => change(event.currentTarget.value as typeof log)}>
       {Object.entries(LOGS).map(([name, words]) => (
         <option key={name} value={name}>
           {words}
@@ -101,13 +112,13 @@ function Audit() {
     </select>
   );
   return (
-    <PolledPanel title="Audit log" note="who did what, the newest first" actions={choice} polled={polled}>
+    <PolledPanel title="Audit log" note="newest first" actions={choice} polled={polled}>
       {({ entries, missing, cursor }) => (
         <>
           {entries.length === 0 ? (
             <Empty>The log is empty.</Empty>
           ) : (
-            <Table label="Audit log" head={["Time", "Who", "Did", "To what", "Detail", "Outcome"]}>
+            <Table label="Audit log" head={["Time", "Principal", "Action", "Target", "Detail", "Outcome"]}>
               {entries.map((entry) => (
                 <tr key={entry.id}>
                   <td class="time">{dateTime(entry.atMs)}</td>
@@ -120,7 +131,7 @@ function Audit() {
               ))}
             </Table>
           )}
-          {missing.length > 0 && <p class="quiet">Lost records between these: {missing.join(", ")}</p>}
+          {missing.length > 0 && <p class="quiet">Missing records: {missing.join(", ")}</p>}
           {(at !== undefined || cursor !== undefined) && (
             <div class="actions">
               <button type="button" disabled={at === undefined} onClick={() => setCursors(cursors.slice(0, -1))}>

@@ -32,17 +32,17 @@ interface CostReply {
 export function CostView() {
   const polled = usePolled<CostReply>("/admin/v1/cost", EVERY_MS);
   return (
-    <PolledPanel title="Cost" note="at list prices, without what the plan includes" polled={polled}>
+    <PolledPanel title="Cost" note="at list prices, excluding plan allowances" polled={polled}>
       {({ today, month, causes, sinceMs, perDay, perMillion, requestsPerDay, lines, prices, unanswered }) => (
         <>
           <dl class="figures">
             <Figure name="Today so far" value={dollars(today)} />
-            <Figure name="A month at this rate" value={dollars(month)} />
-            <Figure name="A million requests" value={dollars(perMillion)} />
-            <Figure name="Requests a day" value={compact(Math.round(requestsPerDay))} />
-            <Figure name="Counted since" value={relative(sinceMs, view.value?.atMs ?? Date.now())} />
+            <Figure name="Projected per month" value={dollars(month)} />
+            <Figure name="Per million requests" value={dollars(perMillion)} />
+            <Figure name="Requests per day" value={compact(Math.round(requestsPerDay))} />
+            <Figure name="Measured since" value={relative(sinceMs, view.value?.atMs ?? Date.now())} />
           </dl>
-          <Table label="What it is made of" head={["What", "A day", "Unit", "US dollars", "Share"]} numeric={[1, 3]}>
+          <Table label="Cost breakdown" head={["Item", "Per day", "Unit", "US dollars", "Share"]} numeric={[1, 3]}>
             {lines.map(({ what, units, unit, usd }) => (
               <tr key={what}>
                 <th scope="row">{what.replaceAll("_", " ")}</th>
@@ -55,7 +55,7 @@ export function CostView() {
               </tr>
             ))}
           </Table>
-          <Table label="What would make it cheaper" head={["Dearest", "Share", "To make it cheaper"]} numeric={[1]}>
+          <Table label="Ways to reduce cost" head={["Largest costs", "Share", "How to reduce"]} numeric={[1]}>
             {causes.map(({ what, share, advice }) => (
               <tr key={what}>
                 <th scope="row">{what.replaceAll("_", " ")}</th>
@@ -66,7 +66,7 @@ export function CostView() {
           </Table>
           <p class="note">
             Prices of {prices.plan}, as of {prices.asOf}.
-            {unanswered.length > 0 && ` Not in it, because they did not answer: ${unanswered.join(", ")}.`}
+            {unanswered.length > 0 && ` Excludes unreachable replicas: ${unanswered.join(", ")}.`}
           </p>
         </>
       )}

@@ -3,7 +3,6 @@
 import { useState } from "preact/hooks";
 import { bytes, count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
-import { Act } from "../parts/act.tsx";
 import { Problem } from "../parts/dialog.tsx";
 import { useAction } from "../parts/hooks.ts";
 import { KeyEditor } from "../parts/key-editor.tsx";
@@ -12,6 +11,7 @@ import { countKeys, type Item, scan } from "../parts/keyspace.ts";
 import { NamespaceField } from "../parts/namespace-field.tsx";
 import { Empty, Panel, Table } from "../parts/panel.tsx";
 import { PurgeDialog } from "../parts/purge-dialog.tsx";
+import { ScopedButton } from "../parts/scoped-button.tsx";
 
 interface Found {
   readonly namespace: string;
@@ -55,7 +55,7 @@ export function KeysView() {
         >
           <NamespaceField label="Namespace" value={namespace} onChange={setNamespace} />
           <label class="field grow">
-            Keys that start with
+            Key prefix
             <input
               value={prefix}
               placeholder="all keys"
@@ -64,24 +64,22 @@ export function KeysView() {
               onInput={(event) => setPrefix(event.currentTarget.value)}
             />
           </label>
-          <Act needs="read" type="submit" class="primary" disabled={isBusy}>
+          <ScopedButton needs="read" type="submit" class="primary" disabled={isBusy}>
             Search
-          </Act>
-          <Act needs="write" onClick={() => setDialog("new")}>
+          </ScopedButton>
+          <ScopedButton needs="write" onClick={() => setDialog("new")}>
             New key
-          </Act>
-          <Act needs="purge" class="danger-quiet" onClick={() => setDialog("purge")}>
+          </ScopedButton>
+          <ScopedButton needs="purge" class="danger-quiet" onClick={() => setDialog("purge")}>
             Purge
-          </Act>
+          </ScopedButton>
         </form>
       </search>
       <Problem text={problem} />
       <div class={`columns ${chosen === undefined ? "" : "key-columns"}`}>
         <Panel title="Keys" note={found === undefined ? undefined : noteOf(found)} className="wide">
-          {found === undefined && (
-            <Empty>Search to see the keys of a namespace. Keys come in no order that means anything.</Empty>
-          )}
-          {found !== undefined && found.items.length === 0 && <Empty>No key starts with that.</Empty>}
+          {found === undefined && <Empty>Search to list the keys of a namespace. Results are unordered.</Empty>}
+          {found !== undefined && found.items.length === 0 && <Empty>No keys match this prefix.</Empty>}
           {found !== undefined && found.items.length > 0 && (
             <>
               <KeyTable items={found.items} chosen={chosen} onChoose={setChosen} />

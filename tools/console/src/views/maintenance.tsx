@@ -5,11 +5,11 @@ import type { BackgroundReply, ClusterView, VerifyView } from "../../../../worke
 import { callJson } from "../api.ts";
 import { count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
-import { Act } from "../parts/act.tsx";
 import { ShardBadge } from "../parts/badges.tsx";
 import { ConfirmAction, Problem } from "../parts/dialog.tsx";
 import { useAction } from "../parts/hooks.ts";
 import { Panel, Table } from "../parts/panel.tsx";
+import { ScopedButton } from "../parts/scoped-button.tsx";
 
 export function MaintenanceView() {
   const cluster = view.value;
@@ -34,21 +34,21 @@ function Comparison() {
   return (
     <Panel
       title="Compare replicas"
-      note="by digests of what they hold"
+      note="using checksums of their data"
       actions={
-        <Act needs="observe" orElse="admin" class="primary" disabled={isBusy} onClick={compare}>
+        <ScopedButton needs="observe" orElse="admin" class="primary" disabled={isBusy} onClick={compare}>
           {isBusy ? "Comparing" : "Compare"}
-        </Act>
+        </ScopedButton>
       }
     >
       <Problem text={problem} />
       <p class="note" role="status" data-testid="comparison">
         {found === undefined
-          ? "Nothing was compared since this page was opened. Replicas do it by themselves after writes."
+          ? "No comparison has been run from this page. Replicas also compare automatically after writes."
           : verdictOf(found)}
       </p>
       {found !== undefined && (
-        <Table label="What the replicas hold" head={["Shard", "Replica", "At index", "Agrees"]} numeric={[2]}>
+        <Table label="Comparison results" head={["Shard", "Replica", "Log index", "Matches"]} numeric={[2]}>
           {found.shards.flatMap(({ shard, index, replicas }) =>
             replicas.map((replica) => (
               <tr key={replica.name}>
@@ -74,15 +74,18 @@ function verdictOf({ shards }: VerifyView): string {
   const differing = replicas.filter(({ agrees }) => agrees === false).length;
   const silent = replicas.filter(({ agrees }) => agrees === null).length;
   const agreeing = replicas.length - differing - silent;
-  const parts = [`${plural(agreeing, "replica agrees", "replicas agree")} with the others of the shard`];
-  if (differing > 0) parts.push(`${plural(differing, "differs", "differ")}; the next sweep rebuilds them`);
-  if (silent > 0) parts.push(`${plural(silent, "says", "say")} nothing: they have no data yet, or do not answer`);
+  const parts = [`${plural(agreeing, "replica is", "replicas are")} consistent`];
+  if (differing > 0)
+    parts.push(
+      `${plural(differing, "differs", "differ")}; a shard's leader rebuilds replicas that differ from the majority`,
+    );
+  if (silent > 0) parts.push(`${plural(silent, "is", "are")} unreachable or without data`);
   return `${parts.join("; ")}.`;
 }
 
 function Agreement({ replica: { agrees, ranges, error } }: { readonly replica: Compared }) {
-  if (error !== null) return <span class="health bad">no answer: {error}</span>;
-  if (agrees === null) return <span class="quiet">says nothing</span>;
+  if (error !== null) return <span class="health bad">unreachable: {error}</span>;
+  if (agrees === null) return <span class="quiet">no data</span>;
   const state = agrees ? "ok" : "bad";
   return (
     <span class={`health ${state}`}>
@@ -95,45 +98,47 @@ function Agreement({ replica: { agrees, ranges, error } }: { readonly replica: C
 const HOUR_MS = 60 * 60_000;
 const PAUSES = [
   ["15 minutes", HOUR_MS / 4],
-  ["an hour", HOUR_MS],
+  ["1 hour", HOUR_MS],
   ["4 hours", 4 * HOUR_MS],
-  ["a day", 24 * HOUR_MS],
+  ["1 day", 24 * HOUR_MS],
 ] as const;
 
 function Background({ cluster }: { readonly cluster: ClusterView }) {
   const [isAsking, setAsking] = useState(false);
   const { isBusy, problem, run } = useAction();
-  const [unreachable, setUntold] = useState<readonly string[]>([]);
+  const [unreachable, setUnreachable] = useState<readonly string[]>([]);
   const { paused, untilMs } = cluster.background;
   const tell = async (body: object) => {
     const reply = await callJson<BackgroundReply>("/admin/v1/background", { method: "POST", body });
-    setUntold(reply.unreachable);
+    setUnreachable(reply.unreachable);
     return reply;
   };
   return (
     <Panel
       title="Background work"
-      note="moves of slots, and the search for what has expired"
+      note="slot migrations and expiry cleanup"
       actions={
         paused ? (
-          <Act needs="admin" disabled={isBusy} onClick={() => run(async () => void (await tell({ paused: false })))}>
+          <ScopedButton
+            needs="admin"
+            disabled={isBusy}
+            onClick={() => run(async () => void (await tell({ paused: false })))}
+          >
             Resume
-          </Act>
+          </ScopedButton>
         ) : (
-          <Act needs="admin" onClick={() => setAsking(true)}>
+          <ScopedButton needs="admin" onClick={() => setAsking(true)}>
             Pause
-          </Act>
+          </ScopedButton>
         )
       }
     >
       <p class="note" role="status" data-testid="background">
         {paused
-          ? `Paused. It resumes by itself ${relative(untilMs, cluster.atMs)}, at ${dateTime(untilMs)}.`
+          ? `Paused. It resumes automatically ${relative(untilMs, cluster.atMs)}, at ${dateTime(untilMs)}.`
           : "Background work is running."}
       </p>
-      {unreachable.length > 0 && (
-        <p class="note">Not paused or resumed, because they did not answer: {unreachable.join(", ")}.</p>
-      )}
+      {unreachable.length > 0 && <p class="note">Unreachable and not updated: {unreachable.join(", ")}.</p>}
       <Problem text={problem} />
       {isAsking && <PauseDialog pause={(forMs) => tell({ paused: true, forMs })} onClose={() => setAsking(false)} />}
     </Panel>
@@ -154,11 +159,10 @@ function PauseDialog({ pause, onClose }: PauseDialogProps) {
   return (
     <ConfirmAction title="Pause background work" action="Pause" work={work} onClose={onClose}>
       <p>
-        Moves that have not begun wait, and what has expired keeps its capacity. Reads, writes, elections and repairs go
-        on.
+        No new migrations start, and expired values keep using storage. Reads, writes, elections and repairs continue.
       </p>
       <label class="field">
-        For
+        Duration{" "}
         <select value={forMs} onChange={(event) => setForMs(Number(event.currentTarget.value))}>
           {PAUSES.map(([words, ms]) => (
             <option key={ms} value={ms}>

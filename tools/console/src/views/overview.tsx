@@ -19,10 +19,10 @@ export function Overview() {
     <>
       <Figures cluster={cluster} />
       <div class="columns">
-        <Panel title="Traffic" note="operations a second" className="wide">
+        <Panel title="Traffic" note="operations per second" className="wide">
           <TrafficChart />
         </Panel>
-        <Panel title="Slots" note={slotsToMove.value > 0 ? `${slotsToMove.value} to move` : undefined}>
+        <Panel title="Slots" note={slotsToMove.value > 0 ? `${slotsToMove.value} migrating` : undefined}>
           {slots.value !== undefined && <Ring slots={slots.value} />}
         </Panel>
       </div>
@@ -46,7 +46,7 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
     <dl class="figures">
       <Figure name="Reads" value={rate(last?.reads)} unit="/s" />
       <Figure name="Writes" value={rate(last?.writes)} unit="/s" />
-      <Figure name="Hits" value={share(sum(hits.map((one) => one.hits)), sum(hits.map(({ reads }) => reads)))} />
+      <Figure name="Hit ratio" value={share(sum(hits.map((one) => one.hits)), sum(hits.map(({ reads }) => reads)))} />
       <Figure name="Keys" value={count(sum(shards.map(({ keys }) => keys)))} />
       <Figure name="Data" value={bytes(sum(shards.map((shard) => shard.bytes)))} />
       <Figure
@@ -59,10 +59,10 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
         name="Replicas alive"
         value={`${answering}/${replicas.length}`}
         state={answering === replicas.length ? "ok" : underReplicated.length > 0 ? "bad" : "warn"}
-        note={underReplicated.length > 0 ? `${plural(underReplicated.length, "shard")} short` : undefined}
+        note={underReplicated.length > 0 ? `${plural(underReplicated.length, "shard")} under-replicated` : undefined}
       />
       <Figure name="Maximum lag" value={count(lag)} unit="entries" state={(lag ?? 0) > 1_000 ? "warn" : "ok"} />
-      <Figure name="Slots to move" value={count(slotsToMove.value)} />
+      <Figure name="Slots migrating" value={count(slotsToMove.value)} />
     </dl>
   );
 }
@@ -71,7 +71,7 @@ function ShardTable({ cluster: { shards } }: { readonly cluster: ClusterView }) 
   const rates = new Map(samples.value.at(-1)?.shards.map((shard) => [shard.shard, shard]));
   const most = Math.max(...shards.map((shard) => shard.slots));
   return (
-    <Panel title="Shards" note="a group of replicas each">
+    <Panel title="Shards" note="one Raft group each">
       <Table
         label="Shards"
         head={["Shard", "State", "Leader", "Term", "Slots", "Keys", "Data", "Reads/s", "Writes/s", "Lag", "Replicas"]}

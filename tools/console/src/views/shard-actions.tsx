@@ -30,7 +30,7 @@ export function ActionDialog({ chosen, onClose }: ActionProps & { readonly chose
     case "rebalance":
       return (
         <ChangeDialog title="Rebalance" action="Rebalance" change={{ kind: "rebalance" }} onClose={onClose}>
-          <p>Slots move until every shard has its share by weight. Reads and writes go on meanwhile.</p>
+          <p>Migrates slots until each shard's share matches its weight. Reads and writes continue.</p>
         </ChangeDialog>
       );
     case "cancel":
@@ -49,8 +49,8 @@ export function ActionDialog({ chosen, onClose }: ActionProps & { readonly chose
           onClose={onClose}
         >
           <p>
-            All its {plural(chosen.shard.slots, "slot")} move to the other shards, with {count(chosen.shard.keys)} keys.
-            It can be removed when it owns nothing. Reads and writes go on meanwhile.
+            Migrates {plural(chosen.shard.slots, "slot")} with {count(chosen.shard.keys)} keys to the other shards. You
+            can then remove the shard. Reads and writes continue.
           </p>
         </ChangeDialog>
       );
@@ -63,7 +63,7 @@ export function ActionDialog({ chosen, onClose }: ActionProps & { readonly chose
           change={{ kind: "remove_shard", shard: chosen.shard.shard }}
           onClose={onClose}
         >
-          <p>It owns no slots. Its replicas delete their data.</p>
+          <p>This shard owns no slots. Its replicas will delete their data.</p>
         </ChangeDialog>
       );
     case "transfer":
@@ -81,7 +81,8 @@ function AddShard({ onClose }: ActionProps) {
   return (
     <ChangeDialog title="Add a shard" action="Add shard" change={change} onClose={onClose}>
       <p>
-        It lives where the other shards do, and gets its share of the slots from them. Reads and writes go on meanwhile.
+        The new shard runs in the same regions as the others and receives its share of their slots. Reads and writes
+        continue.
       </p>
       <WeightField min={0.1} weight={weight} onChange={setWeight} />
       <CountField replicas={replicas} onChange={setReplicas} />
@@ -98,7 +99,7 @@ function Weight({ shard, onClose }: ActionProps & { readonly shard: ShardView })
     : undefined;
   return (
     <ChangeDialog title={`Weight of shard ${shard.shard}`} action="Set weight" change={change} onClose={onClose}>
-      <p>A shard's share of the slots goes by its weight. Weight 0 drains it.</p>
+      <p>A shard's share of the slots is proportional to its weight. Weight 0 drains it.</p>
       <WeightField min={0} weight={weight} onChange={setWeight} />
     </ChangeDialog>
   );
@@ -109,10 +110,7 @@ function Replace({ shard, replica, onClose }: ActionProps & OfReplica) {
   const change = { kind: "replace_replica", shard: shard.shard, replica: replica.replica, region };
   return (
     <ChangeDialog title={`Replace ${replica.name}`} action="Replace" isDangerous change={change} onClose={onClose}>
-      <p>
-        A new object takes its place: it learns the log from the leader, votes when it has caught up, and the old one
-        deletes its data.
-      </p>
+      <p>A new replica catches up with the leader and becomes a voter. The old replica then deletes its data.</p>
       <label class="field">
         Region
         <select value={region} onChange={(event) => setRegion(event.currentTarget.value)}>
@@ -143,9 +141,9 @@ function ReplicaCount({ shard, onClose }: ActionProps & { readonly shard: ShardV
     >
       <p>
         {isFewer
-          ? "The last ones leave, one after the other, and delete their data. A leader among them hands over first."
-          : "New ones live where the others do. They learn the log from the leader, and vote when they have caught up, one after the other."}{" "}
-        Three survive one failure, five survive two. Reads and writes go on meanwhile.
+          ? "The last replicas are removed one at a time and delete their data. A leader transfers leadership first."
+          : "New replicas run in the same regions, and become voters one at a time as they catch up."}{" "}
+        Three replicas tolerate one failure, five tolerate two. Reads and writes continue.
       </p>
       <CountField now={now} replicas={wanted} onChange={setWanted} />
     </ChangeDialog>
@@ -157,13 +155,13 @@ function Transfer({ shard, replica, onClose }: ActionProps & OfReplica) {
     const path = `/admin/v1/shards/${shard.shard}/transfer`;
     const body = { to: replica.replica };
     const { leader, term } = await callJson<TransferReply>(path, { method: "POST", body });
-    return `${leader} leads shard ${shard.shard} in term ${term}.`;
+    return `${leader} is the leader of shard ${shard.shard} in term ${term}.`;
   };
   return (
     <ConfirmAction title={`Make ${replica.name} the leader`} action="Transfer leadership" work={work} onClose={onClose}>
       <p>
-        {shard.leader ?? "The leader"} hands shard {shard.shard} over to {replica.name} ({replica.region}) as soon as
-        that has all of the log. Writes wait for that long; reads of the lower levels do not.
+        {shard.leader ?? "The leader"} transfers leadership of shard {shard.shard} to {replica.name} ({replica.region})
+        once that replica has caught up. Writes pause until then; weaker reads continue.
       </p>
     </ConfirmAction>
   );
@@ -172,14 +170,11 @@ function Transfer({ shard, replica, onClose }: ActionProps & OfReplica) {
 function CancelMoves({ onClose }: ActionProps) {
   const work = async () => {
     await callJson(`/admin/v1/topology/moves?epoch=${view.value?.epoch}`, { method: "DELETE" });
-    return "The pending moves are called off.";
+    return "Pending migrations cancelled.";
   };
   return (
-    <ConfirmAction title="Cancel moves" action="Cancel them" isDangerous work={work} onClose={onClose}>
-      <p>
-        {plural(slotsToMove.value, "slot")} stay where they are. Those that have moved already stay where they have
-        gone.
-      </p>
+    <ConfirmAction title="Cancel migrations" action="Confirm" isDangerous work={work} onClose={onClose}>
+      <p>{plural(slotsToMove.value, "slot")} will not be migrated. Completed migrations are not reverted.</p>
     </ConfirmAction>
   );
 }
@@ -224,7 +219,7 @@ function CountField({ now, replicas, onChange }: CountFieldProps) {
           .toSorted((one, other) => one - other)
           .map((number) => (
             <option key={number} value={number}>
-              {number === now ? `${number}, as now` : number}
+              {number === now ? `${number} (current)` : number}
             </option>
           ))}
       </select>

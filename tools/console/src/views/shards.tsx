@@ -4,10 +4,10 @@ import { useState } from "preact/hooks";
 import type { ReplicaView, ShardView } from "../../../../worker/admin/admin-schemas.ts";
 import { bytes, count, milliseconds, plural } from "../format.ts";
 import { slotsToMove, view } from "../live.ts";
-import { Act } from "../parts/act.tsx";
 import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
+import { ScopedButton } from "../parts/scoped-button.tsx";
 import { hasRoute } from "../routes.ts";
 import { type Action, ActionDialog } from "./shard-actions.tsx";
 
@@ -27,15 +27,15 @@ export function ShardsView() {
             "replica",
           )}
         </p>
-        <Act needs="admin" class="primary" onClick={() => setAction({ kind: "add" })}>
+        <ScopedButton needs="admin" class="primary" onClick={() => setAction({ kind: "add" })}>
           Add shard
-        </Act>
-        <Act needs="admin" disabled={isMoving} onClick={() => setAction({ kind: "rebalance" })}>
+        </ScopedButton>
+        <ScopedButton needs="admin" disabled={isMoving} onClick={() => setAction({ kind: "rebalance" })}>
           Rebalance
-        </Act>
-        <Act needs="admin" disabled={!isMoving} onClick={() => setAction({ kind: "cancel" })}>
-          Cancel moves
-        </Act>
+        </ScopedButton>
+        <ScopedButton needs="admin" disabled={!isMoving} onClick={() => setAction({ kind: "cancel" })}>
+          Cancel migrations
+        </ScopedButton>
       </div>
       {isMoving && <Moves />}
       {shards.map((shard) => (
@@ -80,20 +80,24 @@ function ShardPanel({ shard, onAction }: ShardPanelProps) {
       }
       actions={
         <>
-          <Act needs="admin" onClick={() => onAction({ kind: "weight", shard })}>
+          <ScopedButton needs="admin" onClick={() => onAction({ kind: "weight", shard })}>
             Weight<span class="unseen"> of shard {number}</span>
-          </Act>
-          <Act needs="admin" onClick={() => onAction({ kind: "replicas", shard })}>
+          </ScopedButton>
+          <ScopedButton needs="admin" onClick={() => onAction({ kind: "replicas", shard })}>
             Replicas<span class="unseen"> of shard {number}</span>
-          </Act>
+          </ScopedButton>
           {shard.state === "empty" && shard.weight === 0 ? (
-            <Act needs="admin" class="danger" onClick={() => onAction({ kind: "remove", shard })}>
+            <ScopedButton needs="admin" class="danger" onClick={() => onAction({ kind: "remove", shard })}>
               Remove<span class="unseen"> shard {number}</span>
-            </Act>
+            </ScopedButton>
           ) : (
-            <Act needs="admin" disabled={shard.weight === 0} onClick={() => onAction({ kind: "drain", shard })}>
+            <ScopedButton
+              needs="admin"
+              disabled={shard.weight === 0}
+              onClick={() => onAction({ kind: "drain", shard })}
+            >
               Drain<span class="unseen"> shard {number}</span>
-            </Act>
+            </ScopedButton>
           )}
         </>
       }
@@ -139,13 +143,13 @@ function ReplicaRow({ shard, replica, onAction }: ShardPanelProps & { readonly r
       <td class="number">{role === "leader" ? milliseconds(replica.leaseRemainingMs) : "–"}</td>
       <td class="row-actions">
         {canLead && (
-          <Act needs="admin" class="plain" onClick={() => onAction({ kind: "transfer", shard, replica })}>
+          <ScopedButton needs="admin" class="plain" onClick={() => onAction({ kind: "transfer", shard, replica })}>
             Make leader<span class="unseen">: {name}</span>
-          </Act>
+          </ScopedButton>
         )}
-        <Act needs="admin" class="plain" onClick={() => onAction({ kind: "replace", shard, replica })}>
+        <ScopedButton needs="admin" class="plain" onClick={() => onAction({ kind: "replace", shard, replica })}>
           Replace<span class="unseen"> {name}</span>
-        </Act>
+        </ScopedButton>
       </td>
     </tr>
   );

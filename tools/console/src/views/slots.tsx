@@ -20,13 +20,13 @@ export function SlotsView() {
   return (
     <>
       <div class="columns ring-columns">
-        <Panel title="Ring" note="slots clockwise from the top; inside, how many each shard owns">
+        <Panel title="Ring" note="slots run clockwise from the top; the inner ring shows each shard's share">
           <Ring slots={document} chosen={chosen} onChoose={setChosen} />
         </Panel>
-        <Panel title="Who owns what">
+        <Panel title="Slot ownership">
           <Table
             label="Slots by shard"
-            head={["Shard", "State", "Weight", "Share", "Slots", "Stretches", "Leaving", "Coming"]}
+            head={["Shard", "State", "Weight", "Share", "Slots", "Ranges", "Outgoing", "Incoming"]}
             numeric={[2, 3, 4, 5, 6, 7]}
           >
             {shards.map(({ shard, state, weight, slots: owned }) => (
@@ -56,7 +56,7 @@ export function SlotsView() {
           </Table>
         </Panel>
       </div>
-      <Panel title="Slots" note="slot 0 at the left on top, 64 in a row">
+      <Panel title="Slots" note="slot 0 at the top left, 64 per row">
         <SlotMap slots={document} chosen={chosen} />
       </Panel>
       <Moves />
