@@ -57,9 +57,9 @@ async function load(keys: number): Promise<Findings> {
     stall: found(percentile(turns, 1), `p99.9 ${shown(turns, 0.999)}; garbage collections included`),
     start: found(await startMs(single), `later GETs of any key ${manyUs} µs, with 10,000 keys ${fewUs} µs`),
   };
-  const { entriesAtRest = 0 } = DEFAULT_CHECKPOINT_LIMITS;
+  const { quiescentEntriesMax = 0 } = DEFAULT_CHECKPOINT_LIMITS;
   // Leaves room for the entry of a new leader.
-  const writes = entriesAtRest - 3;
+  const writes = quiescentEntriesMax - 3;
   const fullMs = await startMs(single, async () => {
     single.replica.storeAll();
     for (let at = 0; at < writes; at++) {

@@ -16,7 +16,7 @@ const MILLION = 1_000_000;
 /** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
 const ROWS_PER_ALARM = 2;
 /** Each entry's share of the next checkpoint at rest, which takes about five rows besides its data. */
-const ROWS_PER_ENTRY = 5 / (DEFAULT_CHECKPOINT_LIMITS.entriesAtRest ?? Number.POSITIVE_INFINITY);
+const ROWS_PER_ENTRY = 5 / (DEFAULT_CHECKPOINT_LIMITS.quiescentEntriesMax ?? Number.POSITIVE_INFINITY);
 
 export interface Usage {
   /** Calls to objects, those of the Worker and alarms included. */

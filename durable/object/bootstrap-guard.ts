@@ -1,5 +1,6 @@
-// Checks whether the deployment's variables still describe the cluster as it was founded. Each object remembers the
-// original variables, and refuses edges if they have been edited since. The refusal says what differs and what to do.
+// Checks whether the deployment's variables still describe the cluster as it was bootstrapped. Each object remembers
+// the original variables, and refuses edges if they have been edited since. The refusal says what differs and what to
+// do.
 
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
@@ -15,9 +16,9 @@ import type { Refusal } from "../wire/protocol.ts";
 const BOOTSTRAP_WAIT_MS = 1_000;
 
 export interface BootstrapPorts {
-  /** Reads the foundation from the object's storage. Undefined in a new object. */
-  readonly kept: () => BootstrapConfig | undefined;
-  readonly keep: (bootstrapped: BootstrapConfig) => void;
+  /** Reads the bootstrap configuration from the object's storage. Undefined in a new object. */
+  readonly stored: () => BootstrapConfig | undefined;
+  readonly store: (bootstrapped: BootstrapConfig) => void;
   /** Sends the variables to the Directory. Returns the first variables that the Directory was ever sent. */
   readonly bootstrap: (variables: BootstrapConfig) => Promise<BootstrapConfig>;
   readonly timers: Pick<ReplicaTimers, "after">;
@@ -35,7 +36,7 @@ export class BootstrapGuard {
   constructor(config: ClusterConfig, ports: BootstrapPorts) {
     this.#variables = bootstrapConfigOf(config);
     this.#ports = ports;
-    this.#compare(ports.kept());
+    this.#compare(ports.stored());
   }
 
   /** The reply to edges if the variables were edited. Undefined if they were not, or if that is still unknown. */
@@ -52,17 +53,17 @@ export class BootstrapGuard {
   }
 
   /**
-   * Stores the variables with which the cluster was founded. In a new object, the variables may have been edited
+   * Stores the variables with which the cluster was bootstrapped. In a new object, the variables may have been edited
    * already, so it asks the Directory, which remembers the first ones. Race: with edited variables, this object would
    * be part of a wrong shard, and writes that it acknowledged before the answer would be lost. So edges wait for the
    * answer, for at most BOOTSTRAP_WAIT_MS. Other replicas do not wait. If the Directory does not answer at all, the
    * object asks again when it next starts.
    */
   record(): void {
-    const { kept, keep, bootstrap, timers } = this.#ports;
-    if (kept() !== undefined) return;
+    const { stored, store, bootstrap, timers } = this.#ports;
+    if (stored() !== undefined) return;
     const told = bootstrap(this.#variables).then((bootstrapped) => {
-      keep(bootstrapped);
+      store(bootstrapped);
       this.#compare(bootstrapped);
     });
     this.#asking = inTime(told, BOOTSTRAP_WAIT_MS, timers).then(() => {

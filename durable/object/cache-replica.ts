@@ -56,7 +56,7 @@ import { TopologyWatch } from "./topology-watch.ts";
 const TOPOLOGY_KEY = "topology";
 /** Key in the object's key-value storage: when the pause of background work ends. */
 const PAUSED_KEY = "paused_until";
-/** Key in the object's key-value storage: the variables with which the cluster was founded (`BootstrapConfig`). */
+/** Key in the object's key-value storage: the variables with which the cluster was bootstrapped (`BootstrapConfig`). */
 const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 
 export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc {
@@ -67,7 +67,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   readonly #retirement: Retirement;
   readonly #idleExpiry: IdleExpiry;
   readonly #standbyAlarm: StandbyAlarm;
-  readonly #copies: StandbyHolder;
+  readonly #standbyHolder: StandbyHolder;
   readonly #bootstrapConfig: BootstrapGuard;
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
@@ -85,17 +85,17 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const { kv } = ctx.storage;
     const directory = createDirectoryClient(env, config.cluster);
     this.#bootstrapConfig = new BootstrapGuard(config, {
-      kept: () => kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY),
-      keep: (bootstrapped) => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped),
+      stored: () => kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY),
+      store: (bootstrapped) => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped),
       bootstrap: directory.bootstrap,
       timers: this.#timers,
       areRegionsApart: areRegionsApart(env),
     });
-    // Uses the variables with which the cluster was founded, even if they have been edited since, because the other
-    // replicas do so too.
+    // Uses the variables with which the cluster was bootstrapped, even if they have been edited since, because the
+    // other replicas do so too.
     const bootstrap = bootstrapTopologyOf(bootstrappedConfig(config, kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY)));
     this.#ownership = new Ownership(startingTopology(kv.get<Topology>(TOPOLOGY_KEY), bootstrap));
-    this.#copies = new StandbyHolder({
+    this.#standbyHolder = new StandbyHolder({
       env,
       storage: ctx.storage,
       settings: this.#settings,
@@ -243,13 +243,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   async reaches(name: string, member: string): Promise<boolean> {
     await this.#replica(name);
-    const ping = this.#open?.transport.ping(member);
-    return (
-      ping?.then(
-        () => true,
-        () => false,
-      ) ?? false
-    );
+    const pong = await this.#open?.transport.ping(member).catch(() => undefined);
+    return pong !== undefined;
   }
 
   async ping(name: string): Promise<Pong> {
@@ -263,14 +258,14 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   /**
    * Deletes this object's data, in two calls if a replica runs. Race: a running replica has timers and calls under way
-   * that would write again after the deletion. So the first call only stores a mark and restarts the object. The next
-   * instance never opens a replica, and the caller's next call deletes the data.
+   * that would write again after the deletion. So the first call only stores a retirement record and restarts the
+   * object. The next instance never opens a replica, and the caller's next call deletes the data.
    */
   async retire(name: string, epoch: number): Promise<RetireReply> {
     if (!this.#retirement.isRetired) {
       await this.#topology.heard(epoch);
       const mayRetire = await this.#mayRetire(name, epoch);
-      // Race: another call may have set the mark in the meantime.
+      // Race: another call may have stored the record in the meantime.
       if (!this.#retirement.isRetired && !mayRetire) return "refused";
       this.#retirement.begin();
     }
@@ -285,15 +280,15 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   async storedStandby(name: string): Promise<StoredStandby> {
-    // The stored topology, because that of the variables may be of a later era.
+    // The stored topology, because that of the variables may be of a later incarnation.
     const topology = this.ctx.storage.kv.get<Topology>(TOPOLOGY_KEY) ?? null;
-    return { ...this.#copies.status(name, this.#open), topology };
+    return { ...this.#standbyHolder.status(name, this.#open), topology };
   }
 
   async handOver(name: string, after: SnapshotCursor | undefined): Promise<HandOverReply> {
     // Race: the lost home may return at this moment, and send this object what the new home will not have.
     this.#retirement.begin();
-    if (this.#open === undefined) return { status: "ok", ...this.#copies.part(name, after) };
+    if (this.#open === undefined) return { status: "ok", ...this.#standbyHolder.part(name, after) };
     this.#end("a new home takes over this copy");
     return { status: "ending" };
   }
@@ -315,7 +310,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   /**
    * The replica for an edge's request, or a stand-in that refuses the request. While the Directory is asked for the
-   * variables with which the cluster was founded, this waits for the answer.
+   * variables with which the cluster was bootstrapped, this waits for the answer.
    */
   #routed(name: string, epoch: number): RoutedReplica | Promise<RoutedReplica> {
     this.#timers.noteArrival();
@@ -331,10 +326,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   #bootstrapped(routed: RoutedReplica): RoutedReplica | Promise<RoutedReplica> {
-    return this.#bootstrapConfig.asking?.then(() => this.#refusingWhereMisfounded() ?? routed) ?? routed;
+    return this.#bootstrapConfig.asking?.then(() => this.#refusingOnBootstrapMismatch() ?? routed) ?? routed;
   }
 
-  #refusingWhereMisfounded(): RoutedReplica | undefined {
+  #refusingOnBootstrapMismatch(): RoutedReplica | undefined {
     const { refusal } = this.#bootstrapConfig;
     return refusal === undefined ? undefined : refusingReplica(refusal);
   }
@@ -344,7 +339,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * stand-in that answers with that topology.
    */
   #placed(name: string, epoch: number): RoutedReplica | Promise<RoutedReplica> {
-    const refusing = this.#refusingWhereMisfounded();
+    const refusing = this.#refusingOnBootstrapMismatch();
     if (refusing !== undefined) return refusing;
     if (this.#retirement.isRetired) return refusingReplica(this.#ownership.wrongOwner());
     if (this.#open !== undefined || this.#placementOf(name) !== undefined) return this.#replica(name, epoch);
@@ -362,9 +357,9 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
     this.#timers.noteArrival();
     if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
-    const takingOver = this.#open === undefined ? this.#copies.takingOver(name) : undefined;
+    const takingOver = this.#open === undefined ? this.#standbyHolder.takingOver(name) : undefined;
     if (takingOver !== undefined) {
-      // The caller may give up before a large copy has arrived.
+      // The caller may give up before a large standby has arrived.
       this.ctx.waitUntil(takingOver.catch(() => undefined));
       // The Directory has the last topology of the lost home.
       return takingOver.then(() => this.#topology.refresh()).then(() => this.#replica(name, epoch));
@@ -425,14 +420,6 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return placement?.name === name ? placement : undefined;
   }
 
-  /** Stops serving and restarts, after storing that the data is damaged. */
-  #endDamaged(error: DamagedStorageError): void {
-    if (this.#isEnding) return;
-    this.#isEnding = true;
-    console.error(JSON.stringify({ event: "replica_damaged", replica: this.#open?.name, message: error.message }));
-    this.#end(error.message);
-  }
-
   /** Restarts the object as soon as all writes are stored. */
   #end(message: string): void {
     this.#isEnding = true;
@@ -441,10 +428,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   #restart(error: unknown): void {
-    if (error instanceof DamagedStorageError) this.#endDamaged(error);
     if (this.#isEnding) return;
     const message = error instanceof Error ? error.message : String(error);
-    console.error(JSON.stringify({ event: "replica_restart", replica: this.#open?.name, message }));
-    this.ctx.abort(message);
+    const isDamaged = error instanceof DamagedStorageError;
+    const event = isDamaged ? "replica_damaged" : "replica_restart";
+    console.error(JSON.stringify({ event, replica: this.#open?.name, message }));
+    // The record that the data is damaged must be durable before the object restarts.
+    if (isDamaged) this.#end(message);
+    else this.ctx.abort(message);
   }
 }

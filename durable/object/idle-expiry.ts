@@ -1,5 +1,5 @@
-// Ends a read replica that has no readers any more. Its alarm is always at least UNREAD_MS after the last read. When the
-// alarm fires, the object deletes its data. The next read in the region begins a new copy.
+// Ends a read replica that has no readers any more. Its alarm is always at least UNREAD_MS after the last read. When
+// the alarm fires, the object deletes its data. The next read in the region creates a new read replica.
 
 /** How long a read replica keeps its data without a read. */
 export const UNREAD_MS = 24 * 3_600_000;
@@ -31,7 +31,7 @@ export class IdleExpiry {
     if (this.#atMs !== undefined && this.#atMs - nowMs >= UNREAD_MS) return;
     const isUnknown = this.#atMs === undefined;
     const atMs = nowMs + UNREAD_MS + POSTPONE_EVERY_MS;
-    // Prevents that the reads which arrive meanwhile do the same.
+    // Keeps concurrent reads from setting the alarm too.
     this.#atMs = atMs;
     const storedMs = isUnknown ? await this.#storage.getAlarm() : null;
     if (storedMs !== null && storedMs - nowMs >= UNREAD_MS) this.#atMs = storedMs;

@@ -20,7 +20,7 @@ import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { type HaloEnv, replicaNamespace } from "../wire/stubs/namespaces.ts";
 import { tellOn } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
-import { type Peer, RpcTransport, shardPeer } from "./rpc-transport.ts";
+import { type Peer, RpcTransport, stubOf } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
 /** The parts of the object that its replica uses. */
@@ -63,7 +63,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       timers,
       ownership,
       restart,
-      topologySuspected: () => topology.doubt(),
+      topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
         const tell = tellOn(env, timers);
         for (const placed of ownership.placed(shard)) void tell(placed, ownership.epoch);
@@ -73,7 +73,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
       moves: movePort(host),
       shards: {
-        send: async (to, request) => unpack(await shardPeer(replicaNamespace(env, to), to).transact(pack(request))),
+        send: async (to, request) => unpack(await stubOf(replicaNamespace(env, to), to).transact(pack(request))),
         learned: (newer) => topology.take(newer),
       },
       scheduleStandbySync,
@@ -116,7 +116,7 @@ function movePort({ env, ownership, topology }: ReplicaHost): MovePort {
   return {
     completeMoves,
     settleCancelled,
-    send: (to, request) => shardPeer(replicaNamespace(env, to), to).move(request),
+    send: (to, request) => stubOf(replicaNamespace(env, to), to).move(request),
     learned: (newer) => topology.take(newer),
   };
 }

@@ -1,5 +1,6 @@
-// An object's part in the recovery of a cluster that has lost its home (routing/topology/incarnation.ts). A read replica hands over its
-// copy. The first replica of each shard in the new home takes it over, before it answers anything.
+// An object's part in the recovery of a cluster that has lost its home (routing/topology/incarnation.ts). A read
+// replica hands over its data. The first replica of each shard in the new home takes it over, before it answers
+// anything.
 
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
@@ -7,7 +8,7 @@ import { generationIn, slotsOfShard, type Topology } from "../../routing/topolog
 import type { ObjectSettings } from "../../settings/read.ts";
 import type { Ownership } from "../shard/ownership.ts";
 import type { SnapshotCursor } from "../shard/ports.ts";
-import { completeCopy, type StandbyPart, standbyPart, takeOver } from "../shard/read-replicas/takeover.ts";
+import { completeStandby, type StandbyPart, standbyPart, takeOver } from "../shard/read-replicas/takeover.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
 import type { StoredStandby } from "../wire/status.ts";
@@ -15,10 +16,13 @@ import type { HaloEnv } from "../wire/stubs/namespaces.ts";
 import { copyIn } from "../wire/stubs/standbys.ts";
 import type { OpenReplica } from "./open-replica.ts";
 
-/** Key in the object's key-value storage: present once this object has taken over a copy. */
+/** Key in the object's key-value storage: present once this object has taken over a standby. */
 const TAKEN_OVER_KEY = "taken_over";
 
-/** How often a part of a copy is asked for. The object that hands it over restarts once, and then answers. */
+/**
+ * Maximum number of attempts to fetch one part of a standby. The object that hands it over restarts once, and then
+ * answers.
+ */
 const PART_TRIES_MAX = 5;
 
 interface HolderParts {
@@ -34,7 +38,7 @@ interface HolderParts {
 
 export class StandbyHolder {
   readonly #parts: HolderParts;
-  /** The copy that this object hands over. It never changes again. */
+  /** The standby data that this object hands over. It never changes again. */
   #handedOver: SqlReplicaStorage | undefined;
   #takingOver: Promise<void> | undefined;
 
@@ -45,20 +49,23 @@ export class StandbyHolder {
   /** `open`: the running replica. Undefined: none runs. */
   status(name: string, open: OpenReplica | undefined): Omit<StoredStandby, "topology"> {
     if (open?.isReadReplica === true) open.replica.storeAll();
-    const copy = open?.storage ?? completeCopy(this.#stored(name));
-    const { checkpointIndex: index, checkpointState } = copy;
+    const standby = open?.storage ?? completeStandby(this.#stored(name));
+    const { checkpointIndex: index, checkpointState } = standby;
     const firstSlots = slotsOfShard(this.#parts.bootstrap, parseReplicaName(name)?.shard ?? 0);
-    const claims = index === 0 ? [] : slotClaims(copy.shardMetadata(), firstSlots);
+    const claims = index === 0 ? [] : slotClaims(standby.shardMetadata(), firstSlots);
     return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys, claims };
   }
 
   /** Must not be called while a replica runs here. */
   part(name: string, after: SnapshotCursor | undefined): StandbyPart {
-    this.#handedOver ??= completeCopy(this.#stored(name));
+    this.#handedOver ??= completeStandby(this.#stored(name));
     return standbyPart(this.#handedOver, after);
   }
 
-  /** Pending while this object takes over a copy, which it does before its replica first runs. Undefined: it need not. */
+  /**
+   * Pending while this object takes over a standby, which it does before its replica first runs. Undefined: it need
+   * not.
+   */
   takingOver(name: string): Promise<void> | undefined {
     const { settings, storage } = this.#parts;
     const { number } = settings.HALO_INCARNATION;
@@ -79,12 +86,12 @@ export class StandbyHolder {
     if (identity === undefined || from === undefined) throw new Error(`${name} has no copy to take over`);
     const { cluster, shard } = identity;
     const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
-    // Only the Directory has seen the copies of all shards, and knows which slots this one keeps.
+    // Only the Directory has seen the standbys of all shards, and knows which slots this one keeps.
     const successor = { member: memberId(identity), shard, topology: await readTopology() };
     await takeOver(this.#stored(name), successor, async (after) => {
       for (let tries = 1; ; tries++) {
-        const copy = copyIn(env, from, source);
-        const reply = await copy.stub.handOver(copy.name, after).catch((error: unknown) => {
+        const standby = copyIn(env, from, source);
+        const reply = await standby.stub.handOver(standby.name, after).catch((error: unknown) => {
           if (tries >= PART_TRIES_MAX) throw error;
         });
         if (reply?.status === "ok") return reply;

@@ -1,7 +1,7 @@
 // Answers edges in place of a replica that must not serve them, always with the same refusal. There are two reasons for
 // this. The first: the topology no longer lists a replica here. The refusal then carries the newer topology. This
 // happens often, because isolates start with epoch 0. The second: the deployment's variables were edited after the
-// cluster was founded. Platform-free.
+// cluster was bootstrapped. Platform-free.
 
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";

@@ -1,7 +1,6 @@
 // ReplicaTransport over Durable Object RPC. Keeps one stub for each peer, because calls on one stub arrive in order. A
 // stub that failed once always fails, so it is replaced.
 
-import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, ReplicaTransport, SnapshotPart, SnapshotPartReply } from "../shard/ports.ts";
 import type { ReplicaNamespace } from "../wire/stubs/namespaces.ts";
@@ -24,11 +23,8 @@ type ReplicaStub = Pick<ReplicaRpc, "receive" | "receiveSnapshotPart" | "topolog
  */
 const NO_RETRIES = { maxRetries: 0 };
 
-/** Returns a stub of a replica of another shard. Its calls need no order, so the stub is not kept. */
-export function shardPeer(
-  namespace: ReplicaNamespace,
-  { name, region }: ReplicaView,
-): Pick<ReplicaRpc, "move" | "transact"> {
+/** Returns a new stub of a replica. Calls to other shards need no order, so each may use its own stub. */
+export function stubOf(namespace: ReplicaNamespace, { name, region }: Omit<Peer, "namespace">): ReplicaRpc {
   return namespace.get(namespace.idFromName(name), {
     locationHint: region,
     retry: NO_RETRIES,
@@ -73,21 +69,13 @@ export class RpcTransport implements ReplicaTransport {
   async #call<T>(to: string, run: (stub: ReplicaStub, name: string) => Promise<T>): Promise<T> {
     const peer = this.#peerOf(to);
     if (peer === undefined) throw new Error(`no replica ${to} in the topology`);
-    const stub = this.#stubs.get(to) ?? this.#connect(to, peer);
+    const stub = this.#stubs.get(to) ?? stubOf(peer.namespace, peer);
+    this.#stubs.set(to, stub);
     try {
       return await run(stub, peer.name);
     } catch (error) {
       if (this.#stubs.get(to) === stub) this.#stubs.delete(to);
       throw error;
     }
-  }
-
-  #connect(to: string, { name, namespace, region }: Peer): ReplicaStub {
-    const stub = namespace.get(namespace.idFromName(name), {
-      locationHint: region,
-      retry: NO_RETRIES,
-    }) as unknown as ReplicaStub;
-    this.#stubs.set(to, stub);
-    return stub;
   }
 }

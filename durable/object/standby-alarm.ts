@@ -1,5 +1,5 @@
-// Reminds a replica of its standby, with the object's alarm: the group may sleep before the reminder comes, and the object
-// may be out of memory by then.
+// Reminds a replica of its standby, with the object's alarm: the group may be quiescent before the reminder comes, and
+// the object may be out of memory by then.
 
 import type { StandbyRegion } from "../../routing/regions/standby.ts";
 import type { StandbyBacklog } from "../shard/ports.ts";

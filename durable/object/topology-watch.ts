@@ -5,13 +5,14 @@
 // new topology before using it, because it must not fall back to epoch 0 after a restart. Otherwise a removed replica
 // would serve its old data to edges with an equally old topology. Platform-free.
 
+import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { Ownership } from "../shard/ownership.ts";
 
 /**
- * Minimum time between two calls of `doubt` that ask the Directory. A replica without a leader doubts its topology with
- * each request.
+ * Minimum time between two calls of `suspect` that ask the Directory. A replica without a leader suspects its topology
+ * with each request.
  */
 export const SUSPECT_INTERVAL_MS = 10_000;
 
@@ -76,7 +77,7 @@ export class TopologyWatch {
    * Asks the Directory for a newer topology, at most every SUSPECT_INTERVAL_MS. Called when there are signs that this
    * replica's topology is outdated.
    */
-  doubt(): void {
+  suspect(): void {
     const nowMs = this.#options.timers.now();
     if (nowMs - this.#lastSuspicionMs < SUSPECT_INTERVAL_MS) return;
     this.#lastSuspicionMs = nowMs;
@@ -92,7 +93,7 @@ export class TopologyWatch {
   }
 
   async #read(): Promise<void> {
-    const topology = await this.#readInTime();
+    const topology = await inTime(this.#options.read(), READ_DEADLINE_MS, this.#options.timers);
     if (topology !== undefined) this.take(topology);
   }
 
@@ -103,17 +104,5 @@ export class TopologyWatch {
     store(topology);
     ownership.install(topology);
     onInstalled();
-  }
-
-  #readInTime(): Promise<Topology | undefined> {
-    const { read, timers } = this.#options;
-    return new Promise((resolve) => {
-      const cancel = timers.after(READ_DEADLINE_MS, () => resolve(undefined));
-      const settle = (topology: Topology | undefined): void => {
-        cancel();
-        resolve(topology);
-      };
-      read().then(settle, () => settle(undefined));
-    });
   }
 }

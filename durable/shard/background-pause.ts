@@ -1,6 +1,6 @@
-// Pure. Lets an operator pause work that can wait: giving slots to other shards, and looking for expired rows.
-// Elections, replication, checkpoints, membership changes and making room for writes go on. A move that has begun is
-// finished, because clients wait for it. A pause ends by itself, so it cannot be forgotten.
+// Pure. Lets an operator pause work that can wait: giving slots to other shards, and collecting expired rows.
+// Elections, replication, checkpoints, membership changes and eviction continue. A move that has begun is finished,
+// because clients wait for it. A pause ends by itself, so it cannot be forgotten.
 
 export class BackgroundPause {
   #untilMs: number;

@@ -44,15 +44,15 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   /** Throws if a newer instance of this object has replaced the current one. */
   assertNotFenced(): void;
   /**
-   * Writes rows of the next checkpoint, where no read finds them. All of them must come after the rows of earlier calls:
-   * first marks, then entries by slot and key, then idempotency records.
+   * Writes rows of the next checkpoint, where no read finds them. All of them must come after the rows of earlier
+   * calls: first metadata records, then entries by slot and key, then idempotency records.
    */
   stageRows(rows: CheckpointRows): void;
-  /** Makes the staged rows count, in one transaction. From now on, reads find the state after `index`. */
+  /** Commits the staged rows in one transaction. From now on, reads find the state after `index`. */
   saveCheckpoint(state: StoreState, index: number): void;
   /**
-   * Does a short part of the work that keeps reads fast and deletes old data. Changes nothing that can be read. Returns
-   * whether more is due.
+   * Runs one short step of merging, which keeps reads fast and deletes old data. The visible state does not change.
+   * Returns whether more is due.
    */
   tidy(): boolean;
   /** Deletes log entries up to `meta.index`, which is at most the checkpoint's index. */

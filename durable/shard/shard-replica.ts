@@ -1,15 +1,10 @@
-// One replica of one shard: the replication core under its driver, and the parts that use it, such as reads, writes and
-// checkpoints. Platform-free: the simulator runs this class, and cache-replica.ts runs it in a Durable Object.
+// One replica of one shard. Passes each call to the parts that assemble.ts has connected, and orders their work at the
+// end of a turn. Platform-free: the simulator runs this class, and cache-replica.ts runs it in a Durable Object.
 
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
-import { isReadReplica } from "../../routing/regions/read-replicas.ts";
-import { ROUND_TRIP_MARGIN, widestRoundTripMs } from "../../routing/regions/region-distance.ts";
-import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
-import { Replica } from "../raft/replica.ts";
 import type { KeyMutation } from "../store/command.ts";
 import { commandOf } from "../store/commands/table.ts";
 import { targetsOf } from "../store/commands/transaction.ts";
-import { Store } from "../store/store.ts";
 import {
   type BatchReply,
   type BatchRequest,
@@ -34,37 +29,15 @@ import {
   type WriteRequest,
 } from "../wire/protocol.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
-import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
-import { GroupWaker } from "./leadership/group-waker.ts";
-import { MembershipKeeper } from "./leadership/membership-keeper.ts";
-import { Checkpoints } from "./maintenance/checkpoints.ts";
-import { Housekeeper } from "./maintenance/housekeeper.ts";
-import { StateChecks } from "./maintenance/state-checks.ts";
-import { MoveTarget } from "./migration/move-target.ts";
-import { SlotMover } from "./migration/slot-mover.ts";
+import { assembleReplica, type ReplicaParts } from "./assemble.ts";
+import { replicaOf } from "./ownership.ts";
 import type { PeerMessage } from "./peer-message.ts";
+import type { PendingWork } from "./pending-work.ts";
 import type { Pong, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "./ports.ts";
-import { StandbySync } from "./read-replicas/standby-sync.ts";
-import { FillPath } from "./reads/fill-path.ts";
-import { ReadPath } from "./reads/read-path.ts";
-import { fitting } from "./reads/read-together.ts";
-import { ScanPath } from "./reads/scan-path.ts";
-import {
-  memberId,
-  ReplicaContext,
-  replicaOf,
-  type ShardReplicaOptions,
-  type ShardReplicaPorts,
-} from "./replica-context.ts";
+import { fitting } from "./reads/batched-reads.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
 import { statusOf } from "./status.ts";
-import { ActivityMeter } from "./telemetry/activity.ts";
-import { RequestWatch } from "./telemetry/request-watch.ts";
-import { Transactions } from "./transactions/transactions.ts";
-import type { WaitingWork } from "./waiting-work.ts";
-import { BatchPath } from "./writes/batch-path.ts";
 import { RateGate } from "./writes/load-gate.ts";
-import { PurgePath } from "./writes/purge-path.ts";
-import { WritePath } from "./writes/write-path.ts";
 
 /** Minimum time between two checks of the deadlines of waiting requests. */
 const EXPIRY_INTERVAL_MS = 20;
@@ -76,98 +49,15 @@ const EXPIRY_INTERVAL_MS = 20;
 export const HOT_WRITE_URGENCY = 5;
 
 export class ShardReplica {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
-  readonly #writes: WritePath;
-  readonly #batches: BatchPath;
-  readonly #fills: FillPath;
-  readonly #purges: PurgePath;
-  readonly #scans: ScanPath;
-  readonly #checkpoints: Checkpoints;
-  readonly #housekeeper: Housekeeper;
-  readonly #members: MembershipKeeper;
-  readonly #states: StateChecks;
+  readonly #parts: ReplicaParts;
   readonly #gate: RateGate | undefined;
-  readonly #mover: SlotMover;
-  readonly #target: MoveTarget;
-  readonly #watch: RequestWatch;
-  readonly #waker: GroupWaker;
-  readonly #standby: StandbySync;
-  readonly #transactions: Transactions;
   #lastExpiryMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: ShardReplicaOptions, given: ShardReplicaPorts) {
-    const activity = new ActivityMeter(given.timers);
-    const ports = { ...given, timers: activity.timers, transport: activity.transport(given.transport) };
-    const { storage, transport, timers } = ports;
-    const isReader = isReadReplica(options.replica);
-    const regions = ports.ownership.placed(options.shard).map(({ region }) => region);
-    const roundTripMsMax = ROUND_TRIP_MARGIN * widestRoundTripMs([...regions, options.region]);
-    const config: ReplicationConfig = {
-      ...DEFAULT_LIMITS,
-      ...options.limits,
-      ...(isReader ? NO_LOG_LIMITS : {}),
-      ...options.timing,
-      campaignMs: Math.max(options.timing.campaignMs, roundTripMsMax),
-      roundTripMsMax,
-      id: memberId(options),
-      random: options.random,
-    };
-    const core = new Replica(config, storage, storage.checkpointIndex, timers.now());
-    const driver = new Driver(core, isReader ? NO_LOG : storage, transport, timers, {
-      apply: (entry) => {
-        this.#writes.apply(entry);
-        if (entry.kind === "batch") ports.inspector?.batchApplied(this.#context.store);
-        this.#states.applied(entry.index);
-        this.#standby.applied(entry);
-        this.#checkpoints.applied(entry.index);
-      },
-      readConfirmed: (id, index) => this.#reads.confirm(id, index),
-      snapshotNeeded: (id) => this.#checkpoints.sendSnapshot(id),
-      outgoing: (message) => this.#states.outgoing(message),
-      incoming: (message) => {
-        this.#states.incoming(message);
-        // A member says that this replica is not in the group.
-        if (message.kind === "pre_vote_reply" && message.stranger) ports.topologySuspected?.();
-      },
-      turnEnded: () => this.#turnEnded(),
-      isBusy: () => {
-        const { held, leadership } = this.#context;
-        return this.#reads.waiting > 0 || this.#writes.isBusy || held.waiting > 0 || leadership.isAwaited;
-      },
-      dueMs: () => this.#context.locks.nextDeadlineMs,
-      fatal: ports.restart,
-    });
-    this.#context = new ReplicaContext(
-      options,
-      ports,
-      driver,
-      new Store(storage, storage.checkpointState, options.store),
-      activity,
-    );
-    this.#watch = new RequestWatch(this.#context);
-    this.#reads = new ReadPath(this.#context);
-    this.#writes = new WritePath(this.#context);
-    this.#members = new MembershipKeeper(this.#context, this.#writes.limits);
-    this.#batches = new BatchPath(this.#context, this.#reads, this.#writes);
-    this.#fills = new FillPath(this.#context, this.#reads, this.#writes);
-    this.#purges = new PurgePath(this.#context, this.#writes);
-    this.#scans = new ScanPath(this.#context, this.#reads);
-    this.#states = new StateChecks(this.#context);
-    this.#standby = new StandbySync(this.#context);
-    this.#checkpoints = new Checkpoints(this.#context, this.#standby, (index) => {
-      this.#states.replaced();
-      this.#writes.replacedBySnapshot(index);
-      this.#context.held.replaced();
-    });
-    this.#housekeeper = new Housekeeper(this.#context);
-    this.#housekeeper.onProposed = (index, term, batch) => this.#writes.noteHousekeeping(index, term, batch);
+  constructor(options: ShardReplicaOptions, ports: ShardReplicaPorts) {
+    this.#parts = assembleReplica(options, ports, () => this.#turnEnded());
+    const { core, driver } = this.#parts;
     const perSecondMax = options.settings?.HALO_REPLICA_REQUESTS_PER_SECOND ?? Number.POSITIVE_INFINITY;
     this.#gate = Number.isFinite(perSecondMax) ? new RateGate(perSecondMax) : undefined;
-    this.#mover = new SlotMover(this.#context, this.#writes);
-    this.#target = new MoveTarget(this.#context, this.#writes);
-    this.#waker = new GroupWaker(this.#context, this.#members, this.#mover);
-    this.#transactions = new Transactions(this.#context, this.#reads, this.#writes, this.#waker);
     ports.inspector?.started(core);
     // Applies entries that the storage knows to be committed, and starts the timers unless the group is quiescent.
     driver.turn((nowMs) => core.tick(nowMs));
@@ -176,19 +66,19 @@ export class ShardReplica {
   // --- the edge's calls ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    this.#waker.checkLeader(request.slot);
-    if (request.level === "strong") this.#waker.askForLeader();
+    const { held, reads, tracer, waker } = this.#parts;
+    waker.checkLeader(request.slot);
+    if (request.level === "strong") waker.askForLeader();
     const shed = this.#shed(request.urgency);
     if (shed !== undefined) return shed;
-    const { held } = this.#context;
-    const reply = held.hold(this.#reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
+    const reply = held.hold(reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms. Only a trace needs to
     // record it.
     if (!(reply instanceof Promise) && request.trace === undefined) return reply;
     const { level, key } = request;
-    const watched = { operation: "read", level, key, trace: this.#watch.traceOf(request.trace) };
-    if (reply instanceof Promise) return this.#watch.timed(watched, reply);
-    this.#watch.ended(watched, reply.status, this.#nowMs);
+    const watched = { operation: "read", level, key, trace: tracer.traceOf(request.trace) };
+    if (reply instanceof Promise) return tracer.timed(watched, reply);
+    tracer.ended(watched, reply.status, this.#nowMs);
     return reply;
   }
 
@@ -213,111 +103,117 @@ export class ShardReplica {
   }
 
   write(request: WriteRequest): Promise<WriteReply> {
-    this.#waker.checkLeader(request.slot);
-    this.#waker.askForLeader();
+    const { held, tracer, transactions, waker, writes } = this.#parts;
+    waker.checkLeader(request.slot);
+    waker.askForLeader();
     const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
     const shed = this.#shed(ranked.urgency);
-    const { held } = this.#context;
     const shown = (ready: WriteReply) => (ready.status === "ok" ? slotsOf(request.mutation) : []);
-    if (shed !== undefined) return Promise.resolve(held.hold(this.#writes.firstAnswer(request) ?? shed, shown));
+    if (shed !== undefined) return Promise.resolve(held.hold(writes.firstAnswer(request) ?? shed, shown));
     const { kind: operation, key } = request.mutation;
-    const trace = this.#watch.traceOf(request.trace);
+    const trace = tracer.traceOf(request.trace);
     const traced = trace === undefined ? ranked : { ...ranked, trace: trace.traceparent };
     const { mutation } = traced;
     const reply =
-      mutation.kind === "transaction"
-        ? this.#transactions.coordinator.run(traced, mutation)
-        : this.#writes.write(traced);
-    return this.#watch.timed({ operation, level: null, key, trace }, held.hold(reply, shown));
+      mutation.kind === "transaction" ? transactions.coordinator.run(traced, mutation) : writes.write(traced);
+    return tracer.timed({ operation, level: null, key, trace }, held.hold(reply, shown));
   }
 
   /**
    * Whether the write counts as a write to a hot key.
    */
   #isHotWrite({ mutation }: WriteRequest): boolean {
-    return commandOf(mutation).allowsHotKeys !== true && this.#context.hotKeys.isWriteHot(mutation.key, this.#nowMs);
+    return commandOf(mutation).allowsHotKeys !== true && this.#parts.hotKeys.isWriteHot(mutation.key, this.#nowMs);
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {
+    const { batches, held, tracer, waker } = this.#parts;
     const [first] = request.operations;
-    if (first !== undefined) this.#waker.checkLeader(first.slot);
+    if (first !== undefined) waker.checkLeader(first.slot);
     const shed = this.#shed(request.urgency);
-    const { held } = this.#context;
     const shown = (ready: BatchReply) => (isStrong(ready) ? held.slotsServed(request.operations) : []);
-    if (shed !== undefined) return Promise.resolve(held.hold(this.#batches.withFirstAnswers(request, shed), shown));
-    const trace = this.#watch.traceOf(request.trace);
-    return this.#watch.timed(
+    if (shed !== undefined) return Promise.resolve(held.hold(batches.withFirstAnswers(request, shed), shown));
+    const trace = tracer.traceOf(request.trace);
+    return tracer.timed(
       { operation: "batch", level: request.level, key: null, trace },
-      held.hold(this.#batches.run(request), shown),
+      held.hold(batches.run(request), shown),
     );
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    const { counters, held } = this.#context;
-    counters.client_requests++;
-    return held.hold(this.#fills.fill(request), () => held.slotsServed([request]));
+    const { fillPath, held, telemetry } = this.#parts;
+    telemetry.count("client_requests");
+    return held.hold(fillPath.fill(request), () => held.slotsServed([request]));
   }
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
+    const { held, scans } = this.#parts;
     const shed = this.#shed(request.urgency);
     if (shed !== undefined) return shed;
-    const { held } = this.#context;
-    return held.hold(this.#scans.scan(request), (ready) =>
+    return held.hold(scans.scan(request), (ready) =>
       isStrong(ready) && held.isNamespaceServed(request.namespace) ? "all" : [],
     );
   }
 
   purge(request: PurgeRequest): Promise<PurgeReply> {
-    const { counters, held } = this.#context;
-    counters.client_requests++;
-    const trace = this.#watch.traceOf(request.trace);
-    const reply = held.hold(this.#purges.purge(request), () => {
+    const { held, purges, telemetry, tracer } = this.#parts;
+    telemetry.count("client_requests");
+    const trace = tracer.traceOf(request.trace);
+    const reply = held.hold(purges.purge(request), () => {
       return request.scopes.some(({ namespace }) => held.isNamespaceServed(namespace)) ? "all" : [];
     });
-    return this.#watch.timed({ operation: "purge", level: null, key: null, trace }, reply);
+    return tracer.timed({ operation: "purge", level: null, key: null, trace }, reply);
   }
 
   part(request: PartRequest): PartReply | Promise<PartReply> {
-    return this.#reads.part(request);
+    return this.#parts.reads.part(request);
   }
 
   /** Called when an edge reports that the leader does not answer it. */
   suspect(request: SuspectRequest): Promise<void> {
-    return this.#waker.suspect(request);
+    return this.#parts.waker.suspect(request);
   }
 
   status({ wantsStates, wakes }: Pick<StatusRequest, "wantsStates" | "wakes"> = {}): ReplicaStatus {
-    if (wakes === true) this.#waker.wakeOwnGroup();
-    const status = statusOf(this.#context, this.#checkpoints, this.#members);
+    if (wakes === true) this.#parts.waker.wakeOwnGroup();
+    const status = statusOf(this.#parts, this.#parts.checkpoints, this.#parts.members);
     return {
       ...status,
-      standby: this.#standby.status,
-      ...(status.role === "leader" ? { moves: this.#mover.status } : {}),
-      ...(wantsStates === true ? { states: this.#states.all() } : {}),
+      standby: this.#parts.standby.status,
+      ...(status.role === "leader" ? { moves: this.#parts.mover.status } : {}),
+      ...(wantsStates === true ? { states: this.#parts.states.all() } : {}),
     };
   }
 
-  /** Numbers of things that have begun and not ended, by kind. All are 0 while the group is at rest. */
-  get waitingWork(): WaitingWork {
+  /** Counts of unfinished work, by kind. All are 0 while the group is quiescent. */
+  get pendingWork(): PendingWork {
+    const { core, driver, held, leadership, store } = this.#parts;
+    const { checkpoints, mover, reads, target, transactions, writes } = this.#parts;
+    const leader = core.leaderStatus(this.#nowMs);
     return {
-      ...this.#context.waitingWork,
-      ...this.#writes.waitingWork,
-      ...this.#checkpoints.waitingWork,
-      ...this.#mover.waitingWork,
-      ...this.#transactions.waitingWork,
-      "waiting reads": this.#reads.waiting,
-      "copies that were promised room": this.#target.promised,
+      "requests that wait for a leader": leadership.waiting,
+      "calls to other replicas": driver.openCalls,
+      "bytes of uncommitted entries": leader?.uncommittedBytes ?? 0,
+      "replies that wait for read replicas": held.waiting,
+      "reads that wait for a majority": leader?.pendingReads ?? 0,
+      "bytes of unwritten rows, without the rows": store.dirtyKeys === 0 ? store.dirtyBytes : 0,
+      ...writes.pendingWork,
+      ...checkpoints.pendingWork,
+      ...mover.pendingWork,
+      ...transactions.pendingWork,
+      "waiting reads": reads.waiting,
+      "imports with reserved space": target.promised,
     };
   }
 
   /** Returns the last slow requests, newest first. */
   slowLog(limit: number): readonly SlowEntry[] {
-    return this.#context.telemetry.slowLog.list(limit);
+    return this.#parts.telemetry.slowLog.list(limit);
   }
 
   /** Counts a call of any kind, because the platform bills each of them. */
   noteRequest(): void {
-    this.#context.counters.requests++;
+    this.#parts.telemetry.count("requests");
   }
 
   /**
@@ -325,12 +221,12 @@ export class ShardReplica {
    * voter.
    */
   transferLeadership(to: number): boolean {
-    const { core, driver } = this.#context;
+    const { core, driver } = this.#parts;
     const target = core.status.membership.voters.findLast((id) => replicaOf(id) === to);
     let started = false;
     if (target !== undefined) {
       driver.turn((nowMs) => {
-        started = this.#members.transferLeadership(target, nowMs);
+        started = this.#parts.members.transferLeadership(target, nowMs);
       });
     }
     return started;
@@ -338,19 +234,19 @@ export class ShardReplica {
 
   /** Applies the newest topology. See GroupWaker. */
   topologyChanged(): void {
-    this.#waker.topologyChanged();
+    this.#parts.waker.topologyChanged();
   }
 
   /** Pauses background work for `forMs`, or resumes it if that is 0. See BackgroundPause. */
   pauseBackground(forMs: number): void {
-    this.#context.background.until(this.#nowMs + forMs);
+    this.#parts.background.until(this.#nowMs + forMs);
     // Without clients, nothing else would wake the group for the work that was paused.
-    if (forMs === 0) this.#waker.topologyChanged();
+    if (forMs === 0) this.#parts.waker.topologyChanged();
   }
 
   /** Sends the standby what it may lack. Called by the alarm that `scheduleStandbySync` has set. */
   syncStandby(backlog: StandbyBacklog): Promise<void> {
-    return this.#standby.sync(backlog);
+    return this.#parts.standby.sync(backlog);
   }
 
   /**
@@ -358,102 +254,104 @@ export class ShardReplica {
    * does if the shard has no standby, or this replica has no data.
    */
   standbyChanged(): boolean {
-    const { core, store } = this.#context;
-    if (this.#standby.status === undefined || core.status.lastIndex === 0) return false;
+    const { core, standby, store } = this.#parts;
+    if (standby.status === undefined || core.status.lastIndex === 0) return false;
     // The store's clock is the time of the last write, or 0 if none is applied.
-    this.#standby.syncSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
+    standby.syncSoon(store.clockMs > 0 ? store.clockMs : this.#nowMs);
     return true;
   }
 
   /** Takes a checkpoint of everything that is applied. */
   storeAll(): void {
-    this.#checkpoints.storeAll();
+    this.#parts.checkpoints.storeAll();
   }
 
   // --- the peers' calls ---
 
   receive(message: PeerMessage, trace?: string): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
-    const { core, driver } = this.#context;
+    const { checkpoints, core, driver, standby, tracer, waker } = this.#parts;
     const replies = driver.receive(message);
     if (message.kind === "ship_subscribe") {
-      this.#waker.subscribed(message);
+      waker.subscribed(message);
       // A leader without a lease first has to ask a follower.
       const isAnsweredSoon = core.status.role === "leader" && replies.length === 0;
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
     }
-    if (message.kind === "ship_append" && message.ack === "durable") this.#checkpoints.storeShipped(message.entries);
-    if (message.kind === "standby_behind") this.#standby.syncSoon(this.#nowMs);
-    const known = this.#watch.traceOf(trace);
+    if (message.kind === "ship_append" && message.ack === "durable") checkpoints.storeShipped(message.entries);
+    if (message.kind === "standby_behind") standby.syncSoon(this.#nowMs);
+    const known = tracer.traceOf(trace);
     if (known !== undefined) {
-      this.#watch.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);
+      tracer.ended({ operation: message.kind, level: null, key: null, trace: known }, "ok", this.#nowMs);
     }
     return replies;
   }
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
-    return this.#checkpoints.receiveSnapshotPart(part);
+    return this.#parts.checkpoints.receiveSnapshotPart(part);
   }
 
   /** Takes steps of a slot move from the leader of the shard that gives the slot to this one. */
   move(request: MoveRequest): Promise<MoveReply> {
-    return this.#target.take(request);
+    return this.#parts.target.take(request);
   }
 
   /** Takes a step of a transaction from the leader of another shard. */
   transact(request: StepRequest): Promise<WriteReply> {
-    return this.#transactions.take(request);
+    return this.#parts.transactions.take(request);
   }
 
   /** Throws if a newer instance of this object has replaced the current one. */
   ping(): Pong {
-    this.#context.ports.storage.assertNotFenced();
-    const { term, leader, lastIndex, lost } = this.#context.core.status;
+    this.#parts.ports.storage.assertNotFenced();
+    const { term, leader, lastIndex, lost } = this.#parts.core.status;
     return { term, leader, lastIndex, ...(lost === undefined ? {} : { hasLostEntries: true }) };
   }
 
   // --- the end of a turn ---
 
   #turnEnded(): void {
-    const { core, counters, leadership, ports, telemetry } = this.#context;
+    const { core, leadership, ports, telemetry } = this.#parts;
+    const { checkpoints, collector, members, mover, reads, standby, states, target, transactions, writes } =
+      this.#parts;
     const nowMs = ports.timers.now();
     const leader = core.leaderStatus(nowMs);
     if (leader !== undefined && telemetry.maybeRenewed(leader.quorumAckMs)) {
-      counters.lease_renewals++;
+      telemetry.count("lease_renewals");
     }
     if (leadership.changed()) {
-      this.#housekeeper.leadershipChanged();
-      this.#mover.leadershipChanged();
-      this.#target.leadershipChanged();
+      collector.leadershipChanged();
+      mover.leadershipChanged();
+      target.leadershipChanged();
       if (core.status.role === "leader") {
-        counters.elections++;
-        this.#writes.leadershipWon();
+        telemetry.count("elections");
+        writes.leadershipWon();
         // The new leader has to bring the members to what the topology lists, so it needs the newest topology.
         ports.topologySuspected?.();
       } else {
-        this.#writes.leadershipLost();
-        this.#writes.watch.wakeAll();
-        this.#reads.leadershipLost();
+        writes.leadershipLost();
+        writes.watch.wakeAll();
+        reads.leadershipLost();
       }
     }
     leadership.settle();
-    this.#members.maybeStep(nowMs);
-    this.#mover.turnEnded(nowMs);
-    this.#writes.settleMoved();
-    this.#writes.limits.turnEnded(nowMs);
-    this.#transactions.turnEnded(nowMs);
-    this.#writes.proposeBatches(nowMs);
-    this.#reads.turnEnded(nowMs);
-    this.#context.held.turnEnded(nowMs);
+    members.maybeStep(nowMs);
+    mover.turnEnded(nowMs);
+    writes.settleMoved();
+    writes.limits.turnEnded(nowMs);
+    transactions.turnEnded(nowMs);
+    writes.proposeBatches(nowMs);
+    reads.turnEnded(nowMs);
+    this.#parts.held.turnEnded(nowMs);
     if (nowMs - this.#lastExpiryMs >= EXPIRY_INTERVAL_MS) {
       this.#lastExpiryMs = nowMs;
-      this.#reads.expire(nowMs);
-      this.#writes.expire(nowMs);
+      reads.expire(nowMs);
+      writes.expire(nowMs);
       leadership.expire(nowMs);
     }
-    this.#housekeeper.turnEnded(nowMs);
-    this.#checkpoints.turnEnded();
-    this.#states.turnEnded(nowMs);
-    this.#standby.turnEnded();
+    collector.turnEnded(nowMs);
+    checkpoints.turnEnded();
+    states.turnEnded(nowMs);
+    standby.turnEnded();
   }
 
   /**
@@ -461,15 +359,15 @@ export class ShardReplica {
    * request is accepted.
    */
   #shed(urgency: number | undefined): Refusal | undefined {
-    const { counters } = this.#context;
-    counters.client_requests++;
+    const { telemetry } = this.#parts;
+    telemetry.count("client_requests");
     const shed = this.#gate?.refusal(this.#nowMs, urgency);
-    if (shed !== undefined) counters.requests_shed++;
+    if (shed !== undefined) telemetry.count("requests_shed");
     return shed;
   }
 
   get #nowMs(): number {
-    return this.#context.ports.timers.now();
+    return this.#parts.ports.timers.now();
   }
 }
 
@@ -482,7 +380,7 @@ function slotsOf(mutation: KeyMutation): readonly number[] {
   return targetsOf(mutation).map(({ slot }) => slot);
 }
 
-/** Lowers the urgency of a write to a hot key. So it is refused while there is still room for writes of other keys. */
+/** Lowers the urgency of a write to a hot key. So it is shed while there is still capacity for writes of other keys. */
 function withHotKeyUrgency(request: WriteRequest): WriteRequest {
   return { ...request, urgency: Math.max(request.urgency ?? DEFAULT_URGENCY, HOT_WRITE_URGENCY) };
 }

@@ -1,13 +1,35 @@
 // What a replica reports about itself. Platform-free.
 
 import { slotsToHex } from "../../routing/slots.ts";
+import type { Replica } from "../raft/replica.ts";
+import type { Store } from "../store/store.ts";
+import type { HitCounter } from "../wire/hit-counts.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
-import type { MembershipKeeper } from "./leadership/membership-keeper.ts";
+import type { Driver } from "./driver.ts";
+import type { Leadership } from "./leadership/leadership.ts";
+import type { MembershipReconciler } from "./leadership/membership-reconciler.ts";
 import type { Checkpoints } from "./maintenance/checkpoints.ts";
-import { type ReplicaContext, replicaOf } from "./replica-context.ts";
+import { replicaOf } from "./ownership.ts";
+import type { HotKeys } from "./reads/hot-keys.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
+import type { ActivityMeter } from "./telemetry/activity.ts";
+import type { ReplicaTelemetry } from "./telemetry/replica-telemetry.ts";
 
-export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, members: MembershipKeeper): ReplicaStatus {
-  const { core, counters, driver, hits, hotKeys, options, ports, role, store, telemetry } = context;
+interface StatusDeps {
+  readonly options: Pick<ShardReplicaOptions, "generation" | "name" | "region" | "replica" | "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly leadership: Leadership;
+  readonly telemetry: ReplicaTelemetry;
+  readonly hotKeys: HotKeys;
+  readonly hits: HitCounter;
+  readonly activity: ActivityMeter;
+}
+
+export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: MembershipReconciler): ReplicaStatus {
+  const { core, driver, hits, hotKeys, leadership, options, ports, store, telemetry } = deps;
   const { storage } = ports;
   const { slots } = store.shardMetadata;
   const nowMs = ports.timers.now();
@@ -19,7 +41,7 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     replica,
     generation,
     region,
-    role,
+    role: leadership.role,
     term: core.status.term,
     leader: replicaOf(core.status.leader),
     firstIndex: core.status.firstIndex,
@@ -43,12 +65,12 @@ export function statusOf(context: ReplicaContext, checkpoints: Checkpoints, memb
     isSettled: members.isSettled,
     members: (leader?.members ?? []).map(({ id, match, state }) => ({ id, match, state })),
     counters: {
-      ...counters,
+      ...telemetry.counters,
       entries_damaged: core.status.damagedEntries + driver.replication.receiver.status.damagedEntries,
       rows_written: storage.rowsWritten,
       rpcs_sent: driver.callsSent,
       ...(storage.rowsRead === undefined ? {} : { rows_read: storage.rowsRead }),
-      active_ms: context.activity.activeMs,
+      active_ms: deps.activity.activeMs,
       slow: telemetry.slowLog.total,
     },
     startedMs: telemetry.startedMs,

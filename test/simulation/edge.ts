@@ -1,12 +1,12 @@
 // An edge: the production shard client on simulated ports. It keeps nothing durable, so its output gate is always open.
 
-import { memberId } from "../../durable/shard/replica-context.ts";
 import type { ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
 import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
 import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
 import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
 import type { HealthPorts } from "../../worker/shards/call/health-watch.ts";

@@ -156,7 +156,7 @@ export class Instance implements Caller {
         timers,
         ownership: this.ownership,
         restart: (error) => this.#fail(error),
-        topologySuspected: () => this.watch.doubt(),
+        topologySuspected: () => this.watch.suspect(),
         wakeUp: (shard) => this.#wakeUp(shard),
         tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
         moves: this.#movePort(),
@@ -190,7 +190,7 @@ export class Instance implements Caller {
   /** All counts are 0 a minute after the last request. */
   get resting(): Resting {
     const waiting = {
-      ...this.replica.waitingWork,
+      ...this.replica.pendingWork,
       timers: this.#platformClock.pending,
       "calls without an answer": this.openCalls.size,
       "cores with a timer": Number.isFinite(this.core.nextDeadlineMs) ? 1 : 0,
@@ -203,7 +203,7 @@ export class Instance implements Caller {
     return (
       this.#platformClock.pending > 0 ||
       this.openCalls.size > 0 ||
-      (this.replica.waitingWork["calls to other replicas"] ?? 0) > 0
+      (this.replica.pendingWork["calls to other replicas"] ?? 0) > 0
     );
   }
 

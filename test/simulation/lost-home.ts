@@ -2,7 +2,7 @@
 // home is gone, a new home begins with the copy, and the old one returns. What may be missing is what the copy says, and
 // nothing else.
 
-import { completeCopy, standbyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
+import { completeStandby, standbyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { standbyOf } from "../../routing/regions/standby.ts";
@@ -65,7 +65,7 @@ export async function loseHome(world: World, history: readonly Operation[], rand
     () => {},
     () => {},
   );
-  const { checkpointIndex: index, checkpointState } = completeCopy(copy);
+  const { checkpointIndex: index, checkpointState } = completeStandby(copy);
   world.note("operator", "gives up the home", `with ${index} of ${truth.lastIndex}`);
   world.coverage.count("home lost");
   if (index > 0 && truth.hashOf(new Store(copy, checkpointState)) !== truth.at(index)?.stateHash)

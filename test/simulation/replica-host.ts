@@ -4,8 +4,8 @@
 import { type RoutedReplica, refusingReplica } from "../../durable/object/refusing-replica.ts";
 import { Ownership } from "../../durable/shard/ownership.ts";
 import type { StandbyBacklog } from "../../durable/shard/ports.ts";
-import { memberId } from "../../durable/shard/replica-context.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
 import { isRetired } from "../../routing/topology/retired-shards.ts";
 import { FIRST_GENERATION, generationIn, type Topology } from "../../routing/topology/topology.ts";
 import type { ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";

@@ -2,10 +2,10 @@
 // which may reach all of them, only some, or none. Replicas that are replaced may be dead for good, with their disks.
 
 import { decodeMembership, type Membership } from "../../durable/raft/membership/membership.ts";
-import { memberId } from "../../durable/shard/replica-context.ts";
 import { majorityProblem } from "../../durable/wire/stubs/topology-changes.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { changedTopology, type ReplicaChange } from "../../routing/topology/topology-change.ts";
 import { FORMER_REPLICAS_MAX } from "../../routing/topology/topology-parser.ts";

@@ -4,7 +4,7 @@
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import type { CheckpointLimits } from "../../durable/shard/maintenance/checkpoint-limits.ts";
-import type { MigrationLimits } from "../../durable/shard/migration/copy-limits.ts";
+import type { MigrationLimits } from "../../durable/shard/migration/migration-limits.ts";
 import type { QueueLimits } from "../../durable/shard/writes/write-queue.ts";
 import type { StorageLimits } from "../../durable/storage/sql-storage.ts";
 import type { Region } from "../../routing/regions/region.ts";
@@ -421,7 +421,7 @@ function copying(random: SeededRandom): MigrationLimits | undefined {
   return {
     chunkBytesTarget: Math.round(random.logarithmic(100, 2_000)),
     chunkItemsMax: 4,
-    lookRows: random.pick([1, 3]),
+    pageRows: random.pick([1, 3]),
   };
 }
 
@@ -638,7 +638,7 @@ function drawCheckpoints(random: SeededRandom): CheckpointLimits {
     // More than clients write while a snapshot travels, or a member that needs one never catches up.
     logBytes: random.logarithmic(4_000, 30_000),
     entriesKept: random.pick([0, 3, 20, 100]),
-    entriesAtRest: random.fork("at rest").pick([3, 20, 256]),
+    quiescentEntriesMax: random.fork("at rest").pick([3, 20, 256]),
     snapshotHoldBytes: 4_000_000,
   };
 }

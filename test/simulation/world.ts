@@ -2,16 +2,16 @@
 
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
-import { placedIn } from "../../durable/shard/ownership.ts";
+import { placedIn, replicaOf } from "../../durable/shard/ownership.ts";
 import type { PeerMessage } from "../../durable/shard/peer-message.ts";
 import type { MovesReply } from "../../durable/shard/ports.ts";
-import { memberId, replicaOf } from "../../durable/shard/replica-context.ts";
-import type { StorageOptions } from "../../durable/shard/writes/admission.ts";
+import type { StorageOptions } from "../../durable/shard/replica-options.ts";
 import type { MoveReply, MoveRequest } from "../../durable/wire/protocol.ts";
 import { BALANCE_POLICIES } from "../../routing/balancing/balance-policy.ts";
 import { isReadReplica, readReplicaNumbered } from "../../routing/regions/read-replicas.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
 import { withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
 import { type ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";

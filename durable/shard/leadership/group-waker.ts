@@ -1,55 +1,69 @@
-// Wakes a sleeping group, or starts an election, when the group needs a leader. A request, an edge's report or a new
-// topology shows that. Platform-free.
+// Wakes a quiescent group, or starts an election, when a request, an edge's report or a new topology needs a leader.
+// Platform-free.
 
+import { memberId } from "../../../routing/topology/replica-name.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { Store } from "../../store/store.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
 import type { Subscribe } from "../log-shipping/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
-import { memberId, type ReplicaContext, replicaOf } from "../replica-context.ts";
+import { replicaOf } from "../ownership.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
 import { LeaderProbe } from "./leader-probe.ts";
-import type { MembershipKeeper } from "./membership-keeper.ts";
+import type { MembershipReconciler } from "./membership-reconciler.ts";
 
 /** Minimum time between two attempts of a replica to wake its group. */
 const WAKE_INTERVAL_MS = 1_000;
 
 /**
- * After this long without a message of the leader, a replica that is asked wonders whether it was removed while it was
- * cut off.
+ * After this long without a message from the leader, a replica that gets a request checks whether it was removed during
+ * a partition.
  */
 const LEADER_SILENT_MS = 10_000;
 
+interface GroupWakerDeps {
+  readonly options: Pick<ShardReplicaOptions, "region" | "shard" | "timing">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">;
+  readonly isReadReplica: boolean;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly members: Pick<MembershipReconciler, "hasList" | "isSettled">;
+  readonly mover: Pick<SlotMover, "isSettled">;
+}
+
 export class GroupWaker {
-  readonly #context: ReplicaContext;
-  readonly #members: MembershipKeeper;
-  readonly #mover: SlotMover;
+  readonly #deps: GroupWakerDeps;
   readonly #probe: LeaderProbe;
   #lastWokenMs = Number.NEGATIVE_INFINITY;
   #lastAskedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: ReplicaContext, members: MembershipKeeper, mover: SlotMover) {
-    this.#context = context;
-    this.#members = members;
-    this.#mover = mover;
-    this.#probe = new LeaderProbe(context);
+  constructor(deps: GroupWakerDeps) {
+    this.#deps = deps;
+    this.#probe = new LeaderProbe(deps);
   }
 
   /**
-   * Applies the newest topology: its members and slot moves. A leader begins the changes in this turn. A sleeping group
-   * is woken, because clients may call only new replicas, which do not vote yet and cannot wake it. A sweep
-   * also wakes a group in this way that has transactions to end.
+   * Applies the newest topology: its members and slot moves. A leader begins the changes in this turn. A quiescent
+   * group is woken, because clients may call only new replicas, which do not vote yet and cannot wake it. The health
+   * check also uses this to wake a group with unfinished transactions.
    */
   topologyChanged(): void {
-    const { transactions } = this.#context.store.shardMetadata;
-    if (!this.#members.isSettled || !this.#mover.isSettled || !transactions.isEmpty) this.#wake();
+    const { transactions } = this.#deps.store.shardMetadata;
+    if (!this.#deps.members.isSettled || !this.#deps.mover.isSettled || !transactions.isEmpty) this.#wake();
   }
 
   /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */
   wakeOwnGroup(): void {
-    const { quiescent, id, likelyLeader = id } = this.#context.core.status;
+    const { quiescent, id, likelyLeader = id } = this.#deps.core.status;
     if (quiescent && likelyLeader === id) this.#wake();
   }
 
   #wake(): void {
-    const { core, driver } = this.#context;
+    const { core, driver } = this.#deps;
     driver.turn((nowMs) => {
       // A follower that hears nothing cannot know whether its leader has died, so it suspects the leader. A leader that
       // was only silent answers the request for a vote.
@@ -63,14 +77,14 @@ export class GroupWaker {
 
   /**
    * Called with each request. Does nothing if this replica leads, or is awake and has heard its leader. Otherwise there
-   * are two possible reasons. This replica may have been removed while it was cut off, so it asks for the newest topology.
-   * Or the group fell asleep during a membership change, and clients call only replicas that do not vote. Then this
-   * replica wakes the voters.
+   * are two possible reasons. This replica may have been removed while it was cut off, so it asks for the newest
+   * topology. Or the group became quiescent during a membership change, and clients call only replicas that do not
+   * vote. Then this replica wakes the voters.
    */
   checkLeader(slot: number): void {
-    const { core, isReadReplica, options, ports } = this.#context;
-    // A leader changes members and moves slots only while it is awake. Lone requests do not wake it.
-    const isIdle = this.#members.isSettled && this.#members.hasList && this.#mover.isSettled;
+    const { core, isReadReplica, options, ports } = this.#deps;
+    // A leader changes members and moves slots only while it is awake. Isolated requests do not wake it.
+    const isIdle = this.#deps.members.isSettled && this.#deps.members.hasList && this.#deps.mover.isSettled;
     if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.#wake();
     // A read replica learns of newer topologies from its leader.
     if (core.status.role === "leader" || isReadReplica) return;
@@ -84,12 +98,12 @@ export class GroupWaker {
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
     // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
     // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
-    const isBehind = core.status.isVoter && this.#context.ownerRefusal(slot)?.status === "not_leader";
+    const isBehind = core.status.isVoter && this.#deps.guard.ownerRefusal(slot)?.status === "not_leader";
     if (isBehind) {
       this.#lastWokenMs = nowMs;
       this.#wake();
     }
-    if (this.#members.isSettled) return;
+    if (this.#deps.members.isSettled) return;
     this.#lastWokenMs = nowMs;
     if (core.status.isVoter) this.topologyChanged();
     else {
@@ -105,7 +119,7 @@ export class GroupWaker {
    * followers can notice.
    */
   askForLeader(): void {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     const nowMs = ports.timers.now();
     const { leader } = core.status;
     if (
@@ -124,10 +138,10 @@ export class GroupWaker {
    * answer either.
    */
   async suspect(request: SuspectRequest): Promise<void> {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     const { likelyLeader: leader } = core.status;
     if (leader !== undefined && replicaOf(leader) !== request.leader) return;
-    // A group that has slept for long has no leader, so there is nothing to check. The next request that needs a leader
+    // A group that has hibernated has no leader, so there is nothing to check. The next request that needs a leader
     // starts an election.
     if (leader === undefined && core.status.quiescent) return;
     const suspected = leader ?? core.status.membership.voters.find((id) => replicaOf(id) === request.leader);
@@ -137,7 +151,7 @@ export class GroupWaker {
 
   /** Called when a read replica subscribes. Checks the leader if it did not answer the read replica. */
   subscribed({ silentLeader }: Subscribe): void {
-    if (silentLeader === undefined || silentLeader !== this.#context.core.status.likelyLeader) return;
+    if (silentLeader === undefined || silentLeader !== this.#deps.core.status.likelyLeader) return;
     // The read replica has waited for little more than a round trip, so the leader gets the full time for its answer. A
     // failure of this replica ends its instance, and is reported there.
     this.#check(silentLeader, "refused").catch(() => undefined);
@@ -148,7 +162,7 @@ export class GroupWaker {
   }
 
   #suspectLeader(leader: string): void {
-    const { core, driver } = this.#context;
+    const { core, driver } = this.#deps;
     driver.turn((nowMs) => {
       core.suspect(leader, nowMs);
       core.tick(nowMs);

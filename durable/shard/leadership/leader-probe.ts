@@ -5,18 +5,19 @@ import { inTime } from "../../../common/time/in-time.ts";
 import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
 
 /**
  * The shortest time to wait for a leader's answer. It is longer than a pause for garbage collection, and than the start
- * of a sleeping object.
+ * of a hibernated object.
  */
 export const ANSWER_MS_MIN = 250;
-/** The shortest time to wait if an edge has already waited in vain, for longer than a pause takes. */
+/** The shortest time to wait if an edge's call has already timed out, which rules out a short pause. */
 const SECOND_ANSWER_MS_MIN = 150;
 
-interface Asked {
+interface Probe {
   readonly leader: string;
   readonly answers: AnswerTimer;
   /**
@@ -26,35 +27,42 @@ interface Asked {
   isMissing: Promise<boolean> | undefined;
 }
 
-export class LeaderProbe {
-  readonly #context: ReplicaContext;
-  /** The leader that was pinged last. */
-  #asked: Asked | undefined;
+interface LeaderProbeDeps {
+  readonly options: Pick<ShardReplicaOptions, "region" | "shard" | "timing">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "transport">;
+  readonly core: Replica;
+}
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+export class LeaderProbe {
+  readonly #deps: LeaderProbeDeps;
+  /** The leader that was pinged last. */
+  #last: Probe | undefined;
+
+  constructor(deps: LeaderProbeDeps) {
+    this.#deps = deps;
   }
 
   /** Whether this replica, too, gets no answer from the leader. */
   async misses(leader: string, evidence: SuspectRequest["evidence"]): Promise<boolean> {
-    const { core, options, ports } = this.#context;
+    const { core, options, ports } = this.#deps;
     const heardMs = core.status.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
-    // The edge has waited for longer than this without an answer, so the leader lives and is only busy.
+    // The edge has waited for longer than this without an answer, so a leader that this replica has heard recently is
+    // only busy.
     const isHeard = core.status.leader === leader && ports.timers.now() - heardMs < 2 * options.timing.heartbeatMs;
     if (evidence === "silent" && isHeard) return false;
-    if (this.#asked?.leader !== leader) {
+    if (this.#last?.leader !== leader) {
       const answers = new AnswerTimer(SECOND_ANSWER_MS_MIN, this.#distanceMs(leader));
-      this.#asked = { leader, answers, isMissing: undefined };
+      this.#last = { leader, answers, isMissing: undefined };
     }
-    const asked = this.#asked;
+    const asked = this.#last;
     asked.isMissing ??= this.#ask(asked, evidence === "silent" ? 0 : ANSWER_MS_MIN).finally(() => {
       asked.isMissing = undefined;
     });
     return asked.isMissing;
   }
 
-  async #ask({ leader, answers }: Asked, leastMs: number): Promise<boolean> {
-    const { core, ports } = this.#context;
+  async #ask({ leader, answers }: Probe, leastMs: number): Promise<boolean> {
+    const { core, ports } = this.#deps;
     const { timers, transport } = ports;
     const startedMs = timers.now();
     // A late answer still shows how far away the leader is.
@@ -70,7 +78,7 @@ export class LeaderProbe {
   }
 
   #distanceMs(leader: string): number {
-    const { options, ports } = this.#context;
+    const { options, ports } = this.#deps;
     const placed = ports.ownership.placed(options.shard).find((replica) => memberId(replica) === leader);
     return placed === undefined ? 0 : regionRoundTripMs(options.region, placed.region);
   }

@@ -1,22 +1,37 @@
-// Tells when this replica's own leadership begins or ends, and lets requests wait until a leader is known.
-// Platform-free.
+// This replica's view of who leads: its own role, changes of its leadership, requests that wait for an election, and the
+// refusals that redirect a caller to the leader. Platform-free.
 
 import type { Replica } from "../../raft/replica.ts";
+import type { Refusal, ReplicaRole } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
+import { replicaOf } from "../ownership.ts";
+import { LEADER_WAIT_MS } from "../ports.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 
 /** Maximum number of requests that wait for an election at the same time. */
 const AWAITING_MAX = 8_192;
 
+interface LeadershipDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly isReadReplica: boolean;
+  readonly core: Replica;
+  readonly driver: Driver;
+}
+
 export class Leadership {
-  readonly #core: Replica;
+  readonly #deps: LeadershipDeps;
   #led: { readonly term: number } | undefined;
   #awaiting: { readonly deadlineMs: number; readonly settle: (known: boolean) => void }[] = [];
 
-  constructor(core: Replica) {
-    this.#core = core;
+  constructor(deps: LeadershipDeps) {
+    this.#deps = deps;
   }
 
-  get isAwaited(): boolean {
-    return this.#awaiting.length > 0;
+  get role(): ReplicaRole {
+    const { role, isVoter } = this.#deps.core.status;
+    if (role === "leader") return "leader";
+    if (role === "follower") return isVoter ? "follower" : "learner";
+    return "candidate";
   }
 
   get waiting(): number {
@@ -25,7 +40,7 @@ export class Leadership {
 
   /** Whether this replica has begun or ceased to lead since the last call. A new term counts as a new leadership. */
   changed(): boolean {
-    const { role, term } = this.#core.status;
+    const { role, term } = this.#deps.core.status;
     const leads = role === "leader";
     if (leads === (this.#led !== undefined) && (!leads || this.#led?.term === term)) return false;
     this.#led = leads ? { term } : undefined;
@@ -39,20 +54,53 @@ export class Leadership {
   }
 
   settle(): void {
-    if (this.#awaiting.length === 0 || this.#core.status.leader === undefined || this.#core.status.suspectsLeader)
+    if (
+      this.#awaiting.length === 0 ||
+      this.#deps.core.status.leader === undefined ||
+      this.#deps.core.status.suspectsLeader
+    )
       return;
-    this.#finish(this.#awaiting, true);
-    this.#awaiting = [];
+    for (const { settle } of this.#awaiting.splice(0)) settle(true);
   }
 
   expire(nowMs: number): void {
     if (this.#awaiting.length === 0) return;
     const late = this.#awaiting.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     this.#awaiting = this.#awaiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
-    this.#finish(late, false);
+    for (const { settle } of late) settle(false);
   }
 
-  #finish(waiting: readonly { readonly settle: (known: boolean) => void }[], known: boolean): void {
-    for (const { settle } of waiting) settle(known);
+  /**
+   * Waits until a leader is known. Returns a refusal if another replica leads, or if no leader is elected in time.
+   * Undefined: this replica leads.
+   */
+  async require(deadlineMs: number): Promise<Refusal | undefined> {
+    const { core } = this.#deps;
+    if (this.#deps.isReadReplica) return this.notLeader();
+    if (core.status.likelyLeader === undefined || core.status.suspectsLeader) {
+      const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
+      const known = this.await(waitMs);
+      this.#deps.driver.turn((nowMs) => {
+        core.wake(nowMs);
+        core.tick(nowMs);
+      });
+      if (!(await known)) return this.unavailable("no leader was elected in time");
+    }
+    return core.status.role === "leader" ? undefined : this.notLeader();
+  }
+
+  /** The refusal of a write that was certainly not applied. */
+  notApplied(reason: string): Refusal {
+    return this.#deps.core.status.role === "leader" ? this.unavailable(reason) : this.notLeader();
+  }
+
+  notLeader(): Refusal {
+    const { term, likelyLeader } = this.#deps.core.status;
+    return { status: "not_leader", leader: replicaOf(likelyLeader), term };
+  }
+
+  unavailable(reason: string): Refusal {
+    const { term, likelyLeader } = this.#deps.core.status;
+    return { status: "unavailable", reason, term, leader: replicaOf(likelyLeader) };
   }
 }

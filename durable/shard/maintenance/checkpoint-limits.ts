@@ -22,17 +22,17 @@ export interface CheckpointLimits {
    */
   readonly entriesKept: number;
   /**
-   * Number of entries since the last checkpoint at which a sleeping replica takes the next one. It may lose its memory
+   * Number of entries since the last checkpoint at which a quiescent replica takes the next one. It may lose its memory
    * at any time, and the next request then waits while these entries are read and applied. Absent: no limit.
    */
-  readonly entriesAtRest?: number | undefined;
+  readonly quiescentEntriesMax?: number | undefined;
   /**
-   * Number of dirty bytes at which sending a snapshot is broken off. While a snapshot is sent, checkpoints wait, and
-   * dirty bytes fill the memory.
+   * Number of dirty bytes at which sending a snapshot is aborted. While a snapshot is sent, checkpoints wait, and dirty
+   * bytes fill the memory.
    */
   readonly snapshotHoldBytes: number;
   /**
-   * Size of the log since the last checkpoint at which sending a snapshot is broken off. The log uses disk, not memory.
+   * Size of the log since the last checkpoint at which sending a snapshot is aborted. The log uses disk, not memory.
    * Default: `snapshotHoldBytes`.
    */
   readonly snapshotHoldLogBytes?: number | undefined;
@@ -47,7 +47,7 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
   sliceBytes: 512 * 1024,
   logBytes: 16 * 1024 * 1024,
   entriesKept: 512,
-  entriesAtRest: 128,
+  quiescentEntriesMax: 128,
   snapshotHoldBytes: 10 * 1024 * 1024,
   snapshotHoldLogBytes: 32 * 1024 * 1024,
 };

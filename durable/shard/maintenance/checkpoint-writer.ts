@@ -61,12 +61,9 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
     return slice;
   };
   const removed = new Set<unknown>([...delta.metadataRemovals, ...delta.removals]);
-  for (const metadataRecord of [...delta.metadataUpserts, ...delta.metadataRemovals].sort(compareRecords)) {
-    if (removed.has(metadataRecord)) sliceFor(removalBytes(metadataRecord.name)).metadataRemovals.push(metadataRecord);
-    else
-      sliceFor(metadataRecordBytes(metadataRecord as MetadataRecord)).metadataUpserts.push(
-        metadataRecord as MetadataRecord,
-      );
+  for (const record of [...delta.metadataUpserts, ...delta.metadataRemovals].sort(compareRecords)) {
+    if (removed.has(record)) sliceFor(removalBytes(record.name)).metadataRemovals.push(record);
+    else sliceFor(metadataRecordBytes(record as MetadataRecord)).metadataUpserts.push(record as MetadataRecord);
   }
   for (const row of [...delta.upserts, ...delta.removals].sort(compareRows)) {
     if (removed.has(row)) sliceFor(removalBytes(row.key)).removals.push(row);

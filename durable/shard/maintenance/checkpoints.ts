@@ -4,12 +4,16 @@
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { wantsSnapshot } from "../../raft/replica.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
+import type { Store } from "../../store/store.ts";
+import type { Driver } from "../driver.ts";
+import type { PendingWork } from "../pending-work.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { StandbySync } from "../read-replicas/standby-sync.ts";
-import type { ReplicaContext } from "../replica-context.ts";
-import type { WaitingWork } from "../waiting-work.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
 import {
   CHECKPOINT_PAUSE_MS,
   CHECKPOINT_STAGGER,
@@ -33,11 +37,24 @@ const CHANGE_BYTES = 30;
 const ROWS_PER_BLOB = 2;
 /** Applying this many bytes takes about as long as applying one small entry. */
 const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
-/** Share of `entriesAtRest` for a replica that has just fallen asleep or started. Each start pays for the rows it reads. */
-const DROWSY_SHARE = 1 / 3;
+/**
+ * Share of `quiescentEntriesMax` for a replica that has just become quiescent or started. Each start pays for the rows
+ * it reads.
+ */
+const NEWLY_QUIESCENT_SHARE = 1 / 3;
+
+interface CheckpointsDeps {
+  readonly options: Pick<ShardReplicaOptions, "checkpoints" | "replica" | "storage">;
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "storage" | "timers" | "transport">;
+  readonly isReadReplica: boolean;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly telemetry: ReplicaTelemetry;
+}
 
 export class Checkpoints {
-  readonly #context: ReplicaContext;
+  readonly #deps: CheckpointsDeps;
   readonly #limits: ReturnType<typeof withinBudget>;
   readonly #receiver: SnapshotReceiver;
   readonly #standby: StandbySync;
@@ -48,26 +65,26 @@ export class Checkpoints {
   #keepsLog = false;
   /** Whether a checkpoint was saved in the middle of a turn, where the core's log must not change. */
   #isCompactionDue = false;
-  #wasAsleep = false;
-  #isTidying = false;
+  #wasQuiescent = false;
+  #isMerging = false;
   /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
   #writer: CheckpointWriter | undefined;
   /** Size of the log that the last checkpoint has kept for followers. It does not count towards the next checkpoint. */
   #logBytesKept = 0;
   #streams = 0;
 
-  constructor(context: ReplicaContext, standby: StandbySync, onInstalled: (index: number) => void) {
-    this.#context = context;
+  constructor(deps: CheckpointsDeps, standby: StandbySync, onInstalled: (index: number) => void) {
+    this.#deps = deps;
     this.#standby = standby;
-    const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = context.options;
+    const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = deps.options;
     this.#limits = withinBudget(checkpoints, storage?.storageBytesMax ?? STORAGE_BYTES_MAX_DEFAULT);
-    this.#receiver = new SnapshotReceiver(context.ports.storage);
+    this.#receiver = new SnapshotReceiver(deps.ports.storage);
     this.#onInstalled = onInstalled;
   }
 
   /** Estimated number of rows that writing and merging the unwritten changes will cost. */
   get rowsOwed(): number {
-    const { dirtyKeys, unwritten, unwrittenRecords } = this.#context.store;
+    const { dirtyKeys, unwritten, unwrittenRecords } = this.#deps.store;
     const { blobBytes, pageBytes } = DEFAULT_TREE_LIMITS;
     let [blobs, bytes] = [0, dirtyKeys * CHANGE_BYTES];
     for (const { key, value } of unwritten.upserts) {
@@ -79,17 +96,17 @@ export class Checkpoints {
     return ROWS_PER_BLOB * blobs + (WRITES_PER_CHANGE * bytes) / pageBytes;
   }
 
-  get waitingWork(): WaitingWork {
+  get pendingWork(): PendingWork {
     return {
       "checkpoints under way": this.#isDue || this.#writer !== undefined ? 1 : 0,
-      "checkpoints that are merged": this.#isTidying ? 1 : 0,
+      "checkpoints that are merged": this.#isMerging ? 1 : 0,
       "snapshots that are sent": this.#streams,
     };
   }
 
   /** Whether a checkpoint is due, is being written, or is being merged with earlier ones. */
   get isUnderWay(): boolean {
-    return this.#isDue || this.#isTidying;
+    return this.#isDue || this.#isMerging;
   }
 
   /**
@@ -97,18 +114,18 @@ export class Checkpoints {
    * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
    */
   applied(index: number): void {
-    if (this.#context.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+    if (this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
     if (this.#writer !== undefined) this.#finish(this.#writer);
     this.#finish(this.#begin(index));
     // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.
-    if (this.#context.isReadReplica) this.#compactLog();
+    if (this.#deps.isReadReplica) this.#compactLog();
     else this.#isCompactionDue = true;
   }
 
   /** Called at the end of a turn. Schedules a checkpoint if one is due. */
   turnEnded(): void {
     if (this.#isCompactionDue) this.#compactLog();
-    if (this.#context.isReadReplica) this.#dropAppliedLog();
+    if (this.#deps.isReadReplica) this.#dropAppliedLog();
     this.#maybeSchedule();
   }
 
@@ -117,28 +134,28 @@ export class Checkpoints {
    * written, because the term of that checkpoint's last entry is stored with it.
    */
   #dropAppliedLog(): void {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     const upTo = this.#writer?.index ?? core.status.appliedIndex;
     if (upTo >= core.status.firstIndex) core.compactTo(upTo);
   }
 
   #maybeSchedule(): void {
     if (this.#isDue) return;
-    const { core, driver, options, ports, store } = this.#context;
+    const { core, driver, options, ports, store } = this.#deps;
     const { storage, timers } = ports;
     const limits = this.#limits;
     const { dirtyKeys, dirtyBytes } = store;
     const newLogBytes = storage.logBytes - this.#logBytesKept;
-    const timeout = this.#context.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
+    const stagger = this.#deps.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
     // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
     // replica would need a snapshot of everything.
     const isLeftBehind = driver.replication.receiver.status.senderFirstIndex > storage.lastIndex + 1;
     const isDue =
-      dirtyKeys >= limits.dirtyKeys * timeout ||
+      dirtyKeys >= limits.dirtyKeys * stagger ||
       // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
-    if (!this.#isDueAtRest() && !isDue) return;
+    if (!this.#isDueWhileQuiescent() && !isDue) return;
     const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
     if (this.#streams > 0 && dirtyBytes < snapshotHoldBytes && newLogBytes < snapshotHoldLogBytes) return;
     this.#isDue = true;
@@ -148,32 +165,33 @@ export class Checkpoints {
   }
 
   /**
-   * Whether the replica sleeps, and would take long to start again. If it has just fallen asleep or started, more starts
-   * are likely: then the limit is lower, and the entries' size counts. Otherwise lone batches would pay for many checkpoints.
+   * Whether the replica is quiescent and has a long log to replay at its next start. Right after it became quiescent or
+   * started, more starts are likely, so the limit is lower and entry sizes count. Later, the higher limit keeps
+   * occasional writes from causing many checkpoints.
    */
-  #isDueAtRest(): boolean {
-    const { core, isReadReplica, ports, store } = this.#context;
-    const wasAsleep = this.#wasAsleep;
-    this.#wasAsleep = core.status.quiescent;
+  #isDueWhileQuiescent(): boolean {
+    const { core, isReadReplica, ports, store } = this.#deps;
+    const wasQuiescent = this.#wasQuiescent;
+    this.#wasQuiescent = core.status.quiescent;
     if (!core.status.quiescent || isReadReplica) return false;
     const entries = core.status.appliedIndex - ports.storage.checkpointIndex;
-    if (wasAsleep) return entries >= this.#entriesAtRest;
+    if (wasQuiescent) return entries >= this.#quiescentEntriesMax;
     const changes = Math.max(store.dirtyKeys, store.dirtyBytes / REPLAY_BYTES_PER_ENTRY);
-    return changes >= this.#entriesAtRest || entries >= DROWSY_SHARE * this.#entriesAtRest;
+    return changes >= this.#quiescentEntriesMax || entries >= NEWLY_QUIESCENT_SHARE * this.#quiescentEntriesMax;
   }
 
-  get #entriesAtRest(): number {
-    return this.#limits.entriesAtRest ?? Number.POSITIVE_INFINITY;
+  get #quiescentEntriesMax(): number {
+    return this.#limits.quiescentEntriesMax ?? Number.POSITIVE_INFINITY;
   }
 
   #take(): void {
     // Race: `storeAll` may have written the checkpoint that was due.
     if (this.#writer !== undefined || !this.#isDue) return;
-    this.#context.driver.backgroundTurn(() => this.#write(this.#begin()));
+    this.#deps.driver.backgroundTurn(() => this.#write(this.#begin()));
   }
 
-  #begin(index = this.#context.core.status.appliedIndex): CheckpointWriter {
-    const { ports, store } = this.#context;
+  #begin(index = this.#deps.core.status.appliedIndex): CheckpointWriter {
+    const { ports, store } = this.#deps;
     this.#writer = new CheckpointWriter(ports.storage, store.checkpointDelta(), index, this.#limits);
     return this.#writer;
   }
@@ -183,18 +201,18 @@ export class Checkpoints {
    * survive. `shipped`: the entries of this sync. If they continue the stored log, they cost one row instead of a checkpoint.
    */
   storeShipped(shipped: readonly LogEntry[]): void {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     const { checkpointIndex, lastIndex } = ports.storage;
     const { appliedIndex } = core.status;
     const added = shipped.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
     const isWhole = added.length === appliedIndex - lastIndex;
-    if (!isWhole || appliedIndex - checkpointIndex >= this.#entriesAtRest) this.storeAll();
+    if (!isWhole || appliedIndex - checkpointIndex >= this.#quiescentEntriesMax) this.storeAll();
     else if (added.length > 0) driver.turn(() => ports.storage.appendLog(added, appliedIndex));
   }
 
   /** Takes a checkpoint of everything that is applied, in one turn. */
   storeAll(): void {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     driver.turn(() => {
       if (this.#writer !== undefined) this.#write(this.#writer, true);
       if (core.status.appliedIndex > ports.storage.checkpointIndex) this.#write(this.#begin(), true);
@@ -203,7 +221,7 @@ export class Checkpoints {
 
   /** Writes one turn's part of the checkpoint, or all the rest if memory fills too fast or the caller wants it. */
   #write(writer: CheckpointWriter, isWhole = false): void {
-    const { driver, ports, store } = this.#context;
+    const { driver, ports, store } = this.#deps;
     const isLate = isWhole || store.dirtyBytes >= FAST_CHECKPOINT_FACTOR * this.#limits.dirtyBytes;
     let isSaved = writer.step();
     while (isLate && !isSaved) isSaved = writer.step();
@@ -224,34 +242,34 @@ export class Checkpoints {
   }
 
   #saved({ delta }: CheckpointWriter): void {
-    this.#context.counters.checkpoints++;
-    this.#context.store.markCheckpointed(delta);
+    this.#deps.telemetry.count("checkpoints");
+    this.#deps.store.markCheckpointed(delta);
     this.#end();
   }
 
   #end(): void {
     this.#writer = undefined;
     this.#isDue = false;
-    if (!this.#isTidying) this.#tidyLater();
+    if (!this.#isMerging) this.#mergeLater();
   }
 
   /** Merges the new checkpoint with earlier ones, a short part in each turn. */
-  #tidyLater(): void {
-    const { driver, ports } = this.#context;
-    this.#isTidying = true;
+  #mergeLater(): void {
+    const { driver, ports } = this.#deps;
+    this.#isMerging = true;
     ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
-        if (ports.storage.tidy()) this.#tidyLater();
-        else this.#isTidying = false;
+        if (ports.storage.tidy()) this.#mergeLater();
+        else this.#isMerging = false;
       });
     });
   }
 
   #compactLog(): void {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     const { storage } = ports;
     this.#isCompactionDue = false;
-    if (this.#context.isReadReplica) {
+    if (this.#deps.isReadReplica) {
       const meta = core.metaAt(storage.checkpointIndex);
       invariant(meta !== undefined, "a read replica knows the term of its checkpoint");
       storage.compactLog(meta);
@@ -271,7 +289,7 @@ export class Checkpoints {
 
   /** The lowest index from `from` on after which the log has at most `bytesMax`, but at most that of the checkpoint. */
   #keepingAtMost(bytesMax: number, from: number): number {
-    const { storage } = this.#context.ports;
+    const { storage } = this.#deps.ports;
     if (storage.logBytes <= bytesMax) return from;
     let [low, high] = [Math.max(from, storage.snapshot.index), storage.checkpointIndex];
     while (low < high) {
@@ -284,28 +302,28 @@ export class Checkpoints {
 
   /** Sends the checkpoint to a member that needs log entries which are already deleted. */
   sendSnapshot(to: string): void {
-    const { core, counters, driver, ports } = this.#context;
+    const { core, driver, ports, telemetry } = this.#deps;
     const { storage, transport, timers } = ports;
     const { term } = core.status;
     const index = storage.checkpointIndex;
     const meta = core.metaAt(index);
     invariant(meta !== undefined, "the log knows the term of the checkpoint");
     this.#streams++;
-    counters.snapshots_sent++;
-    const mayGoOn = () => {
+    telemetry.count("snapshots_sent");
+    const mayContinue = () => {
       const isValid = core.status.term === term && core.status.role === "leader" && storage.checkpointIndex === index;
-      // `streamSnapshot` calls `mayGoOn` before each part, so this counts the parts.
-      if (isValid) counters.snapshot_parts_sent++;
+      // `streamSnapshot` calls `mayContinue` before each part, so this counts the parts.
+      if (isValid) telemetry.count("snapshot_parts_sent");
       return isValid;
     };
-    const stream = streamSnapshot({ from: core.status.id, to, term, meta, storage, transport, timers, mayGoOn });
+    const stream = streamSnapshot({ from: core.status.id, to, term, meta, storage, transport, timers, mayContinue });
     stream
       .then((held) => {
         this.#streams--;
         driver.backgroundTurn((nowMs) => {
           // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
           // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
-          // and the streams would break each other off for ever.
+          // and the streams would abort each other forever.
           if (core.status.term === term) driver.replication.snapshotFinished(to, held, nowMs);
         });
       })
@@ -313,7 +331,7 @@ export class Checkpoints {
   }
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
-    const { core, counters, driver } = this.#context;
+    const { core, driver, telemetry } = this.#deps;
     if (part.term < core.status.term) return { status: "refused", term: core.status.term };
     if (!wantsSnapshot(core, part.meta)) return { status: "done" };
     let progress = "out_of_order" as ReturnType<SnapshotReceiver["accept"]>;
@@ -323,21 +341,21 @@ export class Checkpoints {
       if (progress === "complete") this.#install(part, nowMs);
     });
     if (progress === "damaged") {
-      counters.parts_damaged++;
+      telemetry.count("parts_damaged");
       return { status: "damaged" };
     }
     return progress === "out_of_order" ? { status: "refused", term: core.status.term } : { status: "ok" };
   }
 
   #install({ meta, from, term }: SnapshotPart, nowMs: number): void {
-    const { core, counters, ports } = this.#context;
+    const { core, ports, telemetry } = this.#deps;
     const { storage } = ports;
     storage.finishImport(meta);
     this.#end();
-    this.#context.store.restore(storage.checkpointState);
+    this.#deps.store.restore(storage.checkpointState);
     this.#logBytesKept = storage.logBytes;
     core.installSnapshot(meta, { id: from, term }, nowMs);
-    counters.snapshots_installed++;
+    telemetry.count("snapshots_installed");
     this.#onInstalled(meta.index);
   }
 }

@@ -1,50 +1,57 @@
-// Proposes what housekeeping has decided. A sleeping leader holds the removal of a few expired rows back until the next
-// write, whose log row and call it then shares. Expired rows count as absent meanwhile. Platform-free.
+// Proposes the garbage collector's removals. A quiescent leader defers the removal of a few expired rows until the next
+// write, so that both share a log row and a call. Expired rows count as absent meanwhile. Platform-free.
 
+import { invariant } from "../../raft/invariant.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Store } from "../../store/store.ts";
 
 /** Maximum number of rows that are held back. More are worth a log entry of their own. */
 const HELD_ROWS_MAX = 64;
 
 type RowName = Pick<EntryHead, "slot" | "key" | "version">;
 
+interface RemovalsDeps {
+  readonly core: Replica;
+  readonly store: Store;
+}
+
 export class Removals {
-  readonly #context: ReplicaContext;
+  readonly #deps: RemovalsDeps;
   readonly #onProposed: (index: number, term: number, batch: Batch) => void;
   readonly #held = new Map<string, RowName>();
   /** Log index of the last proposal in this leadership. */
   proposedIndex = 0;
 
-  constructor(context: ReplicaContext, onProposed: (index: number, term: number, batch: Batch) => void) {
-    this.#context = context;
+  constructor(deps: RemovalsDeps, onProposed: (index: number, term: number, batch: Batch) => void) {
+    this.#deps = deps;
     this.#onProposed = onProposed;
   }
 
-  /** Holds back the removal of expired rows, if the group sleeps and they are few. */
+  /** Holds back the removal of expired rows, if the group is quiescent and they are few. */
   maybeHold(expired: readonly EntryHead[]): boolean {
-    if (!this.#context.core.status.quiescent || this.#held.size + expired.length > HELD_ROWS_MAX) return false;
+    if (!this.#deps.core.status.quiescent || this.#held.size + expired.length > HELD_ROWS_MAX) return false;
     for (const row of expired) this.#held.set(row.key, nameOf(row));
     return true;
   }
 
   /** Proposes the held removals if another entry is about to be stored, or the group is awake. */
   turnEnded(nowMs: number): void {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     if (this.#held.size === 0 || !core.status.canPropose) return;
     if (!core.status.quiescent || core.status.stableIndex < core.status.lastIndex) this.propose([], nowMs);
   }
 
   /** The held removals come first, so the log has all decisions in their order. */
   propose(mutations: readonly Mutation[], nowMs: number): void {
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     const held: Mutation[] = this.#held.size === 0 ? [] : [{ kind: "reclaim", rows: [...this.#held.values()] }];
     this.#held.clear();
     const batch: Batch = { stampMs: Math.max(nowMs, store.clockMs), mutations: [...held, ...mutations] };
     const proposal = core.propose("batch", encodeBatch(batch), nowMs, { isClients: false });
-    if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
+    invariant(proposal !== undefined, "the core accepts a proposal while it can propose");
     this.proposedIndex = proposal.index;
     this.#onProposed(proposal.index, proposal.term, batch);
   }

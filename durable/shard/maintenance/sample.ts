@@ -3,9 +3,11 @@
 // has a new term, and the term chooses the sample, so no position has to be stored. Platform-free.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { exists } from "../../store/lifetime.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Store } from "../../store/store.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 
 /** Number of rows in a sample. */
 const SAMPLE_ROWS = 128;
@@ -14,23 +16,29 @@ const SAMPLE_EVERY_TERMS = 8;
 /** The multiples of this number, modulo 1, are spread evenly. So are those of every second or eighth term. */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
+interface SampleDeps {
+  readonly ports: Pick<ShardReplicaPorts, "storage">;
+  readonly core: Replica;
+  readonly store: Store;
+}
+
 /** Whether a sample could find dead rows, and costs little in this turn. */
-export function isSampleDue({ core, store }: ReplicaContext): boolean {
+export function isSampleDue({ core, store }: SampleDeps): boolean {
   if (!core.status.quiescent || store.usage.expiring + store.shardMetadata.purges === 0) return false;
   // The removals of a write's turn share its row and its call.
   return core.status.stableIndex < core.status.lastIndex || core.status.term % SAMPLE_EVERY_TERMS === 0;
 }
 
 /** The rows of this term's sample that are purged, or have expired by `clockMs`. */
-export function deadOfSample({ core, ports, store }: ReplicaContext, clockMs: number): readonly EntryHead[] {
+export function deadOfSample({ core, ports, store }: SampleDeps, clockMs: number): readonly EntryHead[] {
   const { shardMetadata } = store;
-  // The terms of later eras are too large to leave a precise fraction.
+  // The terms of later incarnations are too large to leave a precise fraction.
   const slot = Math.floor((((core.status.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
   const later = ports.storage.headsAfter({ slot, key: "" }, SAMPLE_ROWS);
   const left = SAMPLE_ROWS - later.length;
   const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);
   return [...later, ...earlier.filter((row) => row.slot < slot)].filter((row) => {
-    // A row may have a newer form in memory. Rows of a moving slot belong to its copy.
+    // A row may have a newer form in memory. Rows of a moving slot belong to its migration.
     if (store.isUnwritten(row.key) || shardMetadata.slots.refusal(row.slot) !== undefined) return false;
     return !exists(row, clockMs) || shardMetadata.survivor(row) === undefined;
   });

@@ -1,7 +1,7 @@
 // Sends snapshots in parts, one call each, and several calls at a time. The sender pages through its checkpoint. The
 // receiver stages the parts, and installs them at the end in one transaction. Meanwhile, the sender takes no
-// checkpoint, so that all parts are of one state. If that delays a checkpoint for too long, the stream is broken off
-// and starts again from a newer state. Platform-free.
+// checkpoint, so that all parts are of one state. If that delays a checkpoint for too long, the stream is aborted and
+// starts again from a newer state. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
@@ -36,7 +36,7 @@ interface SnapshotStream {
   readonly transport: ReplicaTransport;
   readonly timers: ReplicaTimers;
   /** Called before each part. False ends the stream. */
-  readonly mayGoOn: () => boolean;
+  readonly mayContinue: () => boolean;
 }
 
 /**
@@ -44,10 +44,10 @@ interface SnapshotStream {
  * failed.
  */
 export async function streamSnapshot(stream: SnapshotStream): Promise<number | undefined> {
-  const { meta, storage, mayGoOn } = stream;
+  const { meta, storage, mayContinue } = stream;
   const sent: Promise<PartStatus>[] = [];
   let cursor: SnapshotCursor | undefined;
-  for (let part = 0; mayGoOn(); part++) {
+  for (let part = 0; mayContinue(); part++) {
     const { bytes, next } = storage.exportChunk(cursor);
     const isLast = next === undefined;
     // The first part begins the stream at the receiver, and the last one completes it. Both are sent alone. So the
@@ -76,7 +76,7 @@ type PartStatus = SnapshotPartReply["status"] | undefined;
 
 /** Sends a part, again if it arrives damaged. Never rejects. */
 async function sendPart(
-  { from, to, term, meta, transport, timers, mayGoOn }: SnapshotStream,
+  { from, to, term, meta, transport, timers, mayContinue }: SnapshotStream,
   part: number,
   bytes: Uint8Array,
   isLast: boolean,
@@ -84,7 +84,7 @@ async function sendPart(
   const checksum = hashBytes(bytes);
   const message: SnapshotPart = { v: MESSAGE_VERSION, from, to, term, meta, part, isLast, bytes, checksum };
   let reply = await inTime(transport.sendSnapshotPart(message), PART_DEADLINE_MS, timers);
-  for (let tries = 1; reply?.status === "damaged" && tries < PART_TRIES_MAX && mayGoOn(); tries++) {
+  for (let tries = 1; reply?.status === "damaged" && tries < PART_TRIES_MAX && mayContinue(); tries++) {
     reply = await inTime(transport.sendSnapshotPart(message), PART_DEADLINE_MS, timers);
   }
   return reply?.status;

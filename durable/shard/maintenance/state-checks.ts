@@ -4,20 +4,24 @@
 // state is right, so there is only an alarm. The checks cost no calls and keep no group awake. Platform-free.
 
 import { quorumSize } from "../../../routing/topology/quorum.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { Store } from "../../store/store.ts";
 import type { StateSummary } from "../../wire/protocol.ts";
 import { DamagedStorageError } from "../damage.ts";
+import type { Driver } from "../driver.ts";
 import type { PeerMessage, StateCheck } from "../peer-message.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
 
 /**
- * Number of log entries between two comparisons. A comparison takes some ten microseconds, and more if there are many
- * marks, so comparing costs at most a thousandth of the time.
+ * Number of log entries between two comparisons. A comparison takes some ten microseconds, and more if there is much
+ * shard metadata, so comparing costs at most a thousandth of the time.
  */
 const CHECK_ENTRIES = 256;
 /** Number of hashes of its own state that a replica remembers, to compare them with members that are behind. */
 const CHECKS_KEPT = 16;
 /**
- * Number of the method by which hashes are computed. Increase it when you change that method. Only hashes of the same
+ * Version of the method by which hashes are computed. Increase it when you change that method. Only hashes of the same
  * method are compared.
  */
 const HASH_WAY = 1;
@@ -37,8 +41,17 @@ interface Follower {
   mustRepair: boolean;
 }
 
+interface StateChecksDeps {
+  readonly options: Pick<ShardReplicaOptions, "checkEntries">;
+  readonly ports: Pick<ShardReplicaPorts, "diverged" | "storage">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly telemetry: ReplicaTelemetry;
+}
+
 export class StateChecks {
-  readonly #context: ReplicaContext;
+  readonly #deps: StateChecksDeps;
   readonly #everyEntries: number;
   /** Hashes of this replica's own state, oldest first. */
   readonly #own: StateSummary[] = [];
@@ -53,9 +66,9 @@ export class StateChecks {
   #reported: { readonly summary: StateSummary; readonly term: number } | undefined;
   #mustRepair = false;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
-    this.#everyEntries = context.options.checkEntries ?? CHECK_ENTRIES;
+  constructor(deps: StateChecksDeps) {
+    this.#deps = deps;
+    this.#everyEntries = deps.options.checkEntries ?? CHECK_ENTRIES;
   }
 
   /** Called when the entry at `index` has been applied. Hashes the state if it is time for that. */
@@ -81,7 +94,7 @@ export class StateChecks {
   }
 
   incoming(message: PeerMessage): void {
-    const { instance, role, term } = this.#context.core.status;
+    const { instance, role, term } = this.#deps.core.status;
     if (message.repair === instance && message.term === term) this.#mustRepair = true;
     if (role !== "leader" || !isReport(message)) return;
     const { check, from: id } = message;
@@ -94,13 +107,13 @@ export class StateChecks {
 
   /** Hashes for tools that compare replicas, newest first. */
   all(): readonly StateSummary[] {
-    const now = this.#summaryAt(this.#context.core.status.appliedIndex);
+    const now = this.#summaryAt(this.#deps.core.status.appliedIndex);
     const earlier = this.#own.filter(({ index }) => index !== now?.index).toReversed();
     return now === undefined ? earlier : [now, ...earlier];
   }
 
   #summaryAt(index: number): StateSummary | undefined {
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     if (core.status.lost !== undefined) return undefined;
     return { index, hash: store.stateHash(), way: HASH_WAY, ranges: store.state.ranges };
   }
@@ -115,7 +128,7 @@ export class StateChecks {
    * said so.
    */
   turnEnded(nowMs: number): void {
-    const { core, driver } = this.#context;
+    const { core, driver } = this.#deps;
     if (this.#mustRepair) this.#beginAnew("the leader has found that a majority holds another state");
     if (driver.replication.receiver.status.hasDiverged) this.#beginAnew("the group's log has another history");
     if (core.status.role !== "leader") this.#followers.clear();
@@ -128,14 +141,14 @@ export class StateChecks {
   }
 
   #judge(members: readonly Follower[], nowMs: number): void {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     const { voters } = core.status.membership;
     const needed = quorumSize(voters.length);
     const compared = members.flatMap((member) => {
       const own = this.#own.find(({ index, way }) => index === member.check.index && way === member.check.way);
       return own === undefined ? [] : [{ member, check: member.check, own }];
     });
-    this.#context.counters.states_compared += compared.length;
+    this.#deps.telemetry.count("states_compared", compared.length);
     const differing = compared.filter(({ check, own }) => check.hash !== own.hash);
     const agreeing = compared.filter(({ check, own, member }) => check.hash === own.hash && voters.includes(member.id));
     const isMajority = agreeing.length + (voters.includes(core.status.id) ? 1 : 0) >= needed;
@@ -148,23 +161,23 @@ export class StateChecks {
   }
 
   #accuse(follower: Follower, { index }: StateCheck, isMinority: boolean, nowMs: number): void {
-    const { counters, ports } = this.#context;
+    const { ports, telemetry } = this.#deps;
     const { id } = follower;
     const sinceMs = nowMs - (this.#repairedMs.get(id) ?? Number.NEGATIVE_INFINITY);
     const mayRepair = isMinority && sinceMs >= REPAIR_INTERVAL_MS;
     if (this.#accusedAt.get(id) !== index) {
       this.#accusedAt.set(id, index);
-      counters.divergences++;
+      telemetry.count("divergences");
       ports.diverged?.({ member: id, index, isRepaired: mayRepair });
     }
     if (!mayRepair) return;
     this.#repairedMs.set(id, nowMs);
     follower.mustRepair = true;
-    counters.repairs++;
+    telemetry.count("repairs");
   }
 
   #beginAnew(why: string): never {
-    this.#context.ports.storage.condemn();
+    this.#deps.ports.storage.condemn();
     throw new DamagedStorageError(why);
   }
 }

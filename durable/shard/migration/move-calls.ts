@@ -15,7 +15,7 @@ import {
   type TargetStep,
 } from "../../wire/protocol.ts";
 import type { MovePort } from "../ports.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 
 /**
  * How long a replica of the target may take to answer a step for which writers wait. After that, the next replica is
@@ -25,7 +25,7 @@ export const TIMEOUT_MS = 250;
 /** Maximum size of one call: as much as a log entry holds. A single larger step still makes a call. */
 const CALL_BYTES_MAX = 1024 * 1024;
 
-interface Asked {
+interface QueuedStep {
   readonly step: TargetStep;
   readonly bytes: number;
   /** When the caller stops waiting. */
@@ -38,13 +38,17 @@ interface Lane {
   readonly to: number;
   /** Whether writers wait for these steps. If so, the next replica is called while a slow one has not answered. */
   readonly isUrgent: boolean;
-  waiting: Asked[];
+  waiting: QueuedStep[];
   isCalling: boolean;
+}
+
+interface MoveCallsDeps {
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "restart" | "timers">;
 }
 
 /** Sends the steps of all moves during one leadership. The next leadership uses a new object. */
 export class MoveCalls {
-  readonly #context: ReplicaContext;
+  readonly #deps: MoveCallsDeps;
   readonly #port: MovePort;
   readonly #isCurrent: () => boolean;
   readonly #lanes = new Map<string, Lane>();
@@ -53,8 +57,8 @@ export class MoveCalls {
   /** By shard: how long its replicas take to answer. */
   readonly #answers = new Map<number, AnswerTimer>();
 
-  constructor(context: ReplicaContext, port: MovePort, isCurrent: () => boolean) {
-    this.#context = context;
+  constructor(deps: MoveCallsDeps, port: MovePort, isCurrent: () => boolean) {
+    this.#deps = deps;
     this.#port = port;
     this.#isCurrent = isCurrent;
   }
@@ -64,7 +68,7 @@ export class MoveCalls {
    * within `ms`. The step may arrive twice.
    */
   ask(to: number, step: TargetStep, isUrgent: boolean, ms: number): Promise<StepReply | undefined> {
-    const { ports } = this.#context;
+    const { ports } = this.#deps;
     const lane = this.#lane(to, isUrgent);
     const bytes = mutationBytes(step.mutation) + (step.followedBy === undefined ? 0 : mutationBytes(step.followedBy));
     const untilMs = ports.timers.now() + ms;
@@ -90,7 +94,7 @@ export class MoveCalls {
 
   async #run(lane: Lane): Promise<void> {
     while (lane.waiting.length > 0 && this.#isCurrent()) {
-      const nowMs = this.#context.ports.timers.now();
+      const nowMs = this.#deps.ports.timers.now();
       // Steps whose callers have given up must not reach the target.
       lane.waiting = lane.waiting.filter(({ untilMs }) => untilMs > nowMs);
       const asked = takeFrom(lane);
@@ -114,7 +118,7 @@ export class MoveCalls {
     steps: Pick<MoveRequest, keyof TargetStep | "more">,
     ms: number,
   ): Promise<MoveReply | undefined> {
-    const { ownership, timers } = this.#context.ports;
+    const { ownership, timers } = this.#deps.ports;
     const replicas = ownership.view.shard(to)?.replicas ?? [];
     const known = this.#leaders.get(to);
     const answers = this.#answers.get(to) ?? new AnswerTimer(TIMEOUT_MS, 0);
@@ -167,11 +171,11 @@ export class MoveCalls {
   }
 
   #headerFor(replica: ReplicaView): Pick<MoveRequest, "v" | "to" | "epoch"> {
-    return { v: PROTOCOL_VERSION, to: replica.name, epoch: this.#context.ports.ownership.epoch };
+    return { v: PROTOCOL_VERSION, to: replica.name, epoch: this.#deps.ports.ownership.epoch };
   }
 }
 
-function takeFrom(lane: Lane): readonly Asked[] {
+function takeFrom(lane: Lane): readonly QueuedStep[] {
   let bytes = 0;
   let count = 0;
   for (const asked of lane.waiting) {

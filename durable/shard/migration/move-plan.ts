@@ -12,15 +12,15 @@ export type MoveTask =
    */
   | { readonly kind: "give"; readonly move: SlotMove }
   /**
-   * An earlier attempt has left the slot frozen. Its writers must not wait for other copies, or for the end of a pause,
-   * as a new attempt does.
+   * An earlier attempt has left the slot frozen. Its writers must not wait for other migrations, or for the end of a
+   * pause, as a new attempt does.
    */
   | { readonly kind: "thaw"; readonly move: SlotMove }
   /** The move is decided: tell the target until it owns the slot, and then tell the Directory. */
   | { readonly kind: "finish"; readonly move: SlotMove }
   /**
    * The move was cancelled before it was decided. Write into the log that the slot will never make this move, and have
-   * the target delete its copy.
+   * the target delete the imported rows.
    */
   | { readonly kind: "call_off"; readonly move: SlotMove };
 

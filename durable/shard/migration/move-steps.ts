@@ -1,12 +1,15 @@
 // The steps of one move, as its source takes them. Each is an entry in the source's own log or in the target's log.
 // Platform-free.
 
+import { pause } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
-import type { Mutation, Outcome } from "../../store/command.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { Outcome } from "../../store/command.ts";
 import type { MoveMutation, MoveStep } from "../../store/slots/slot-mutation.ts";
-import { slotBitmap } from "../../store/slots/slots.ts";
 import type { StepReply, TargetStep } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import type { MoveCalls } from "./move-calls.ts";
 
@@ -18,17 +21,24 @@ const SENDS_MAX = 3;
 const RESEND_MS = 20;
 
 /** A step has failed, or its result is unknown. The task ends, and is planned again from what the logs say. */
-export class BrokenOff extends Error {}
+export class MoveInterrupted extends Error {}
 
-/** The target has no room for the slot, and `message` says why. The move is tried again much later. */
-export class NoCapacity extends BrokenOff {}
+/** The target has no capacity for the slot, and `message` says why. The move is tried again much later. */
+export class NoCapacity extends MoveInterrupted {}
 
 export type MoveOutcome = Extract<Outcome, { kind: "move" }>;
 
-/** The steps of one move. They throw BrokenOff if a step fails or the leadership ends. */
+interface StepsDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly guard: RequestGuard;
+  readonly writes: Pick<WritePath, "submit">;
+}
+
+/** The steps of one move. They throw MoveInterrupted if a step fails or the leadership ends. */
 export class Steps {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: StepsDeps;
   readonly #calls: MoveCalls;
   readonly #move: SlotMove;
   readonly #isCurrent: () => boolean;
@@ -37,9 +47,8 @@ export class Steps {
   /** Whether writers wait for the steps. */
   isUrgent = false;
 
-  constructor(context: ReplicaContext, writes: WritePath, calls: MoveCalls, move: SlotMove, isCurrent: () => boolean) {
-    this.#context = context;
-    this.#writes = writes;
+  constructor(deps: StepsDeps, calls: MoveCalls, move: SlotMove, isCurrent: () => boolean) {
+    this.#deps = deps;
     this.#calls = calls;
     this.#move = move;
     this.#isCurrent = isCurrent;
@@ -51,23 +60,20 @@ export class Steps {
    */
   async own(step: MoveStep): Promise<MoveOutcome> {
     this.#check();
-    const { ports } = this.#context;
-    const mutations = withBootstrap(this.#context, [{ kind: "move", ...step }]);
-    const results = await Promise.all(
-      this.#writes.submit(mutations, ports.timers.now() + this.#stepMs, {
-        step: this.isUrgent ? "urgent" : "bulk",
-      }),
-    );
+    const { ports } = this.#deps;
+    const mutations = this.#deps.guard.withBootstrap([{ kind: "move", ...step }]);
+    const lane = { step: this.isUrgent ? "urgent" : "bulk" } as const;
+    const results = await Promise.all(this.#deps.writes.submit(mutations, ports.timers.now() + this.#stepMs, lane));
     this.#check();
     const result = results.at(-1);
-    if (result?.status !== "applied" || result.outcome.kind !== "move") throw new BrokenOff();
-    this.#gotOn();
+    if (result?.status !== "applied" || result.outcome.kind !== "move") throw new MoveInterrupted();
+    this.#noteProgress();
     return result.outcome;
   }
 
   async ownDone(step: MoveStep): Promise<MoveOutcome> {
     const outcome = await this.own(step);
-    if (!outcome.isDone) throw new BrokenOff();
+    if (!outcome.isDone) throw new MoveInterrupted();
     return outcome;
   }
 
@@ -81,11 +87,11 @@ export class Steps {
       this.#check();
       if (reply?.status === "full") throw new NoCapacity(reply.reason);
       if (reply?.status === "ok") {
-        if (reply.outcome.kind !== "move" || !reply.outcome.isDone) throw new BrokenOff();
-        this.#gotOn();
+        if (reply.outcome.kind !== "move" || !reply.outcome.isDone) throw new MoveInterrupted();
+        this.#noteProgress();
         return;
       }
-      if (sent >= SENDS_MAX) throw new BrokenOff();
+      if (sent >= SENDS_MAX) throw new MoveInterrupted();
       await this.pause(RESEND_MS);
     }
   }
@@ -94,19 +100,17 @@ export class Steps {
   async target(mutation: MoveMutation): Promise<void> {
     const reply = await this.#ask({ mutation });
     this.#check();
-    if (reply?.status !== "ok") throw new BrokenOff();
-    this.#gotOn();
+    if (reply?.status !== "ok") throw new MoveInterrupted();
+    this.#noteProgress();
   }
 
   async pause(ms: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.#context.ports.timers.after(ms, resolve);
-    });
+    await pause(ms, this.#deps.ports.timers);
     this.#check();
   }
 
   get #stepMs(): number {
-    const leftMs = (this.frozenUntilMs ?? Number.POSITIVE_INFINITY) - this.#context.ports.timers.now();
+    const leftMs = (this.frozenUntilMs ?? Number.POSITIVE_INFINITY) - this.#deps.ports.timers.now();
     return Math.max(0, Math.min(STEP_MS_MAX, leftMs));
   }
 
@@ -120,34 +124,16 @@ export class Steps {
    * say.
    */
   #check(): void {
-    if (!this.#isStill()) throw new BrokenOff();
-  }
-
-  #isStill(): boolean {
-    return this.#isCurrent() && this.#context.core.status.role === "leader";
+    if (!this.#isCurrent() || this.#deps.core.status.role !== "leader") throw new MoveInterrupted();
   }
 
   /**
    * Progress keeps the group awake. Race: the group became quiescent while this step waited, for the leases of read
    * replicas or for a slow target. Without a wake-up, the finished move would not be reported.
    */
-  #gotOn(): void {
-    const { core, driver, ports } = this.#context;
+  #noteProgress(): void {
+    const { core, driver, ports } = this.#deps;
     if (core.status.quiescent) driver.turn((nowMs) => core.wake(nowMs));
     else core.noteActivity("work", ports.timers.now());
   }
-}
-
-/**
- * Puts the list of the shard's slots before the first step in its log. The topology provides this list. Until a shard
- * takes part in a move, its log does not mention slots.
- */
-export function withBootstrap(
-  { options, ports, store }: ReplicaContext,
-  mutations: readonly Mutation[],
-): readonly Mutation[] {
-  if (store.shardMetadata.slots.isBootstrapped) return mutations;
-  const { slots } = ports.ownership.view.topology;
-  const own = [...slots.keys()].filter((slot) => slots[slot] === options.shard);
-  return [{ kind: "bootstrap_slots", slots: slotBitmap(own) }, ...mutations];
 }

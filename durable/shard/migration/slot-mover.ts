@@ -1,6 +1,6 @@
-// Gives slots to other shards while this replica leads. move-plan.ts says which slots, and slot-copy.ts says what to
-// send. Every step is an entry in the source's or the target's log. So a new leader needs nothing from the last one: it
-// starts the copy again, or continues from the decision. Platform-free.
+// Gives slots to other shards while this replica leads. move-plan.ts says which slots, and slot-migration.ts says what
+// to send. Every step is an entry in the source's or the target's log. So a new leader needs nothing from the last one:
+// it restarts the migration, or continues from the decision. Platform-free.
 //
 //   source's log   begin ───────────────────────── freeze ────── out
 //   target's log          import, rows ─ rows ─ …  rows, seal          own
@@ -8,9 +8,9 @@
 //                                                  ◀── writers wait ──▶
 //
 // Writers wait from the freeze until the target owns the slot. That takes three log entries, one after the other, each
-// stored by a majority. They are the freeze (with the rest of the copy and its seal), the decision, and the ownership.
-// It also takes two calls to the target. No entry can be left out. The target must have all rows before the decision,
-// and the decision must be stored before the target acts on it.
+// stored by a majority. They are the freeze (with the last changes and the seal), the decision, and the ownership. It
+// also takes two calls to the target. No entry can be left out. The target must have all rows before the decision, and
+// the decision must be stored before the target acts on it.
 //
 // If no write of the slot is on its way into the log, the seal is sent while the freeze is still being stored. Writes
 // after the freeze change nothing, so the source's rows are final. The seal has no effect without the decision, which
@@ -22,20 +22,28 @@
 import { inTime } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
 import { invariant } from "../../raft/invariant.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { MoveId } from "../../store/slots/slot-mutation.ts";
+import type { Store } from "../../store/store.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
+import type { BackgroundPause } from "../background-pause.ts";
+import type { Driver } from "../driver.ts";
+import type { PendingWork } from "../pending-work.ts";
 import type { MovePort, MovesReply } from "../ports.ts";
-import type { ReplicaContext } from "../replica-context.ts";
-import type { WaitingWork } from "../waiting-work.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Admission } from "../writes/admission.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import { MigrationSender } from "./copy-sender.ts";
+import { MigrationSender } from "./migration-sender.ts";
 import { MoveCalls } from "./move-calls.ts";
 import { type MoveTask, moveTasks } from "./move-plan.ts";
-import { BrokenOff, NoCapacity, STEP_MS_MAX, Steps } from "./move-steps.ts";
-import { SlotMigration } from "./slot-copy.ts";
+import { MoveInterrupted, NoCapacity, STEP_MS_MAX, Steps } from "./move-steps.ts";
+import { SlotMigration } from "./slot-migration.ts";
 
 /**
- * Maximum number of slots that are copied at the same time. Each needs memory for one chunk at both shards. They start
+ * Maximum number of slots that migrate at the same time. Each needs memory for one chunk at both shards. They start
  * together, and the next ones start when all of them are done. So they share log entries and calls, which are most of
  * the cost of a small slot.
  */
@@ -44,7 +52,7 @@ export const MOVES_AT_ONCE = 8;
  * Longest pause after a group of slots has moved. The pause is as long as the move was, so that clients get half of the
  * time.
  */
-const REST_MS_MAX = 300;
+const COOLDOWN_MS_MAX = 300;
 /** Maximum number of decided and cancelled moves that are handled at the same time. Each needs one or two calls. */
 const SETTLED_AT_ONCE = 16;
 /**
@@ -61,8 +69,8 @@ export const FREEZE_MS_MAX = 1_500;
 export const RETRY_MS = 500;
 const RETRY_DOUBLINGS_MAX = 3;
 /**
- * Pause before a target that had no room is asked again. It is longer than a group takes to fall asleep, so the group
- * need not stay awake.
+ * Pause before a target that had no capacity is asked again. It is longer than a group takes to become quiescent, so
+ * the group need not stay awake.
  */
 export const NO_CAPACITY_RETRY_MS = 30_000;
 /** Maximum number of waiting moves that the status lists. */
@@ -73,43 +81,55 @@ export const WAITING_MAX = 16;
  */
 export const REPORT_INTERVAL_MS = 1_000;
 /** Minimum time between two checks of the tasks. */
-const LOOK_INTERVAL_MS = 20;
+const CHECK_INTERVAL_MS = 20;
 
 interface Report {
   readonly kind: "completeMoves" | "settleCancelled";
   readonly move: SlotMove;
 }
 
+interface SlotMoverDeps {
+  readonly options: Pick<ShardReplicaOptions, "copy" | "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "moves" | "ownership" | "restart" | "storage" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly telemetry: ReplicaTelemetry;
+  readonly admission: Admission;
+  readonly held: HeldReplies;
+  readonly background: BackgroundPause;
+  readonly writes: Pick<WritePath, "hasWaitingPurge" | "limits" | "mayChange" | "onApplied" | "submit">;
+}
+
 export class SlotMover {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: SlotMoverDeps;
   /** By slot: the kind of task that is under way in this leadership. */
   readonly #running = new Map<number, MoveTask["kind"]>();
-  readonly #copies = new Map<number, SlotMigration>();
+  readonly #migrations = new Map<number, SlotMigration>();
   /** By slot: a move that both logs have finished, but that the Directory was not told of yet. */
   readonly #reports = new Map<number, Report>();
   /** By slot: when a failed task may be tried again. */
   readonly #notBeforeMs = new Map<number, number>();
   /** By slot: number of freezes that have failed. */
-  readonly #inVain = new Map<number, number>();
-  /** By slot: why the target had no room when it was last asked. */
+  readonly #failedFreezes = new Map<number, number>();
+  /** By slot: why the target had no capacity when it was last asked. */
   readonly #noCapacity = new Map<number, string>();
   #calls: MoveCalls | undefined;
   #leadership = 0;
-  #lastLookMs = Number.NEGATIVE_INFINITY;
+  #lastCheckMs = Number.NEGATIVE_INFINITY;
   #lastReportMs = Number.NEGATIVE_INFINITY;
   #isReporting = false;
   /** When the current or last group of slots began to move. */
   #begunMs = 0;
-  #restUntilMs = Number.NEGATIVE_INFINITY;
+  #cooldownUntilMs = Number.NEGATIVE_INFINITY;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   #longestPauseMs = 0;
 
-  constructor(context: ReplicaContext, writes: WritePath) {
-    this.#context = context;
-    this.#writes = writes;
-    writes.onApplied = (mutations) => {
-      for (const copy of this.#copies.values()) copy.applied(mutations);
+  constructor(deps: SlotMoverDeps) {
+    this.#deps = deps;
+    deps.writes.onApplied = (mutations) => {
+      for (const migration of this.#migrations.values()) migration.applied(mutations);
     };
   }
 
@@ -131,53 +151,60 @@ export class SlotMover {
     return this.#tasks().length === 0;
   }
 
-  get waitingWork(): WaitingWork {
+  get pendingWork(): PendingWork {
     return {
       "moves under way": this.#running.size,
-      "copies of slots": this.#copies.size,
+      "slot migrations": this.#migrations.size,
       "moves to be reported": this.#reports.size,
     };
   }
 
   leadershipChanged(): void {
     this.#leadership++;
-    for (const clear of [this.#running, this.#copies, this.#reports, this.#notBeforeMs, this.#noCapacity, this.#inVain])
+    for (const clear of [
+      this.#running,
+      this.#migrations,
+      this.#reports,
+      this.#notBeforeMs,
+      this.#noCapacity,
+      this.#failedFreezes,
+    ])
       clear.clear();
     this.#calls = undefined;
     this.#isReporting = false;
-    this.#lastLookMs = Number.NEGATIVE_INFINITY;
+    this.#lastCheckMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Called at the end of a turn. Reports finished moves, and starts tasks. */
   turnEnded(nowMs: number): void {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     if (ports.moves === undefined || core.status.role !== "leader" || core.status.quiescent) return;
-    if (nowMs - this.#lastLookMs < LOOK_INTERVAL_MS) return;
-    this.#lastLookMs = nowMs;
+    if (nowMs - this.#lastCheckMs < CHECK_INTERVAL_MS) return;
+    this.#lastCheckMs = nowMs;
     this.#maybeReport(ports.moves, nowMs);
     this.#startTasks(ports.moves, nowMs);
   }
 
   #tasks(): readonly MoveTask[] {
-    const { options, ports, store } = this.#context;
+    const { options, ports, store } = this.#deps;
     const { view } = ports.ownership;
     const { moves, cancelled } = view.topology;
-    const isQuiet =
+    const isIdle =
       (moves?.length ?? 0) === 0 && (cancelled?.length ?? 0) === 0 && !store.shardMetadata.slots.isBootstrapped;
-    return isQuiet ? [] : moveTasks(options.shard, view, store.shardMetadata.slots);
+    return isIdle ? [] : moveTasks(options.shard, view, store.shardMetadata.slots);
   }
 
   #startTasks(port: MovePort, nowMs: number): void {
     let given = 0;
     for (const kind of this.#running.values()) if (kind === "give") given++;
     let settling = this.#running.size - given;
-    const isUnderWay = given > 0 || nowMs < this.#restUntilMs;
+    const isUnderWay = given > 0 || nowMs < this.#cooldownUntilMs;
     if (!isUnderWay) this.#begunMs = nowMs;
-    const isPaused = this.#context.background.isPaused(nowMs);
+    const isPaused = this.#deps.background.isPaused(nowMs);
     for (const task of this.#tasks()) {
       const { slot } = task.move;
-      // After a target had no room, only the next attempt to give the slot has to wait. Cancelling the move does not
-      // wait.
+      // After a target had no capacity, only the next attempt to give the slot has to wait. Cancelling the move does
+      // not wait.
       const mayWait = task.kind === "give" || !this.#noCapacity.has(slot);
       const isWaiting = mayWait && (this.#notBeforeMs.get(slot) ?? nowMs) > nowMs;
       if (this.#running.has(slot) || this.#reports.has(slot) || isWaiting) continue;
@@ -199,53 +226,53 @@ export class SlotMover {
       .then(
         () => this.#ended(task, leadership, undefined),
         (error) => {
-          if (!(error instanceof BrokenOff)) this.#context.ports.restart(error);
+          if (!(error instanceof MoveInterrupted)) this.#deps.ports.restart(error);
           else this.#ended(task, leadership, error);
         },
       )
-      .catch(this.#context.ports.restart);
+      .catch(this.#deps.ports.restart);
     this.#notBeforeMs.delete(slot);
   }
 
-  #ended({ kind, move: { slot } }: MoveTask, leadership: number, error: BrokenOff | undefined): void {
+  #ended({ kind, move: { slot } }: MoveTask, leadership: number, error: MoveInterrupted | undefined): void {
     if (leadership !== this.#leadership) return;
-    const { counters, driver, ports } = this.#context;
+    const { driver, ports, telemetry } = this.#deps;
     invariant(this.#running.get(slot) === kind, "a slot has one task at a time");
     this.#running.delete(slot);
     const nowMs = ports.timers.now();
     if (kind === "give" && ![...this.#running.values()].includes("give")) {
-      const restMs = Math.min(nowMs - this.#begunMs, REST_MS_MAX);
-      this.#restUntilMs = nowMs + restMs;
-      this.#lookIn(restMs);
+      const cooldownMs = Math.min(nowMs - this.#begunMs, COOLDOWN_MS_MAX);
+      this.#cooldownUntilMs = nowMs + cooldownMs;
+      this.#checkAfter(cooldownMs);
     }
-    this.#copies.delete(slot);
+    this.#migrations.delete(slot);
     if (error instanceof NoCapacity) this.#noCapacity.set(slot, error.message);
     else this.#noCapacity.delete(slot);
-    if (error === undefined) this.#inVain.delete(slot);
+    if (error === undefined) this.#failedFreezes.delete(slot);
     else {
-      counters.moves_broken_off++;
-      const doublings = Math.min(this.#inVain.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
+      telemetry.count("moves_broken_off");
+      const doublings = Math.min(this.#failedFreezes.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
       const retryMs = error instanceof NoCapacity ? NO_CAPACITY_RETRY_MS : RETRY_MS * 2 ** doublings;
       this.#notBeforeMs.set(slot, nowMs + retryMs);
-      this.#lookIn(retryMs);
+      this.#checkAfter(retryMs);
     }
     // Runs a turn at once, in which writers that waited for the slot continue, and other tasks may start.
-    this.#lastLookMs = Number.NEGATIVE_INFINITY;
+    this.#lastCheckMs = Number.NEGATIVE_INFINITY;
     driver.backgroundTurn();
   }
 
   /**
-   * Checks the tasks after `ms`. There is one timer, for the earliest check. While the group sleeps, the check waits
-   * until it wakes.
+   * Checks the tasks after `ms`. There is one timer, for the earliest check. While the group is quiescent, the check
+   * waits until it wakes.
    */
-  #lookIn(ms: number): void {
-    const { core, driver, ports } = this.#context;
+  #checkAfter(ms: number): void {
+    const { core, driver, ports } = this.#deps;
     const atMs = ports.timers.now() + ms;
     if (this.#timer !== undefined && this.#timer.atMs <= atMs) return;
     this.#timer?.cancel();
     const cancel = ports.timers.after(ms, () => {
       this.#timer = undefined;
-      this.#lastLookMs = Number.NEGATIVE_INFINITY;
+      this.#lastCheckMs = Number.NEGATIVE_INFINITY;
       if (core.status.role === "leader" && !core.status.quiescent) driver.backgroundTurn();
     });
     this.#timer = { atMs, cancel };
@@ -253,8 +280,8 @@ export class SlotMover {
 
   async #run(port: MovePort, task: MoveTask, leadership: number): Promise<void> {
     const isCurrent = () => this.#leadership === leadership;
-    this.#calls ??= new MoveCalls(this.#context, port, isCurrent);
-    const steps = new Steps(this.#context, this.#writes, this.#calls, task.move, isCurrent);
+    this.#calls ??= new MoveCalls(this.#deps, port, isCurrent);
+    const steps = new Steps(this.#deps, this.#calls, task.move, isCurrent);
     switch (task.kind) {
       case "give":
         await this.#give(steps, task.move);
@@ -277,45 +304,42 @@ export class SlotMover {
   }
 
   async #thaw(steps: Steps, slot: number): Promise<void> {
-    const record = this.#context.store.shardMetadata.slots.record(slot);
+    const record = this.#deps.store.shardMetadata.slots.record(slot);
     steps.isUrgent = true;
     if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
   }
 
   async #give(steps: Steps, move: SlotMove): Promise<void> {
     const { slot, epoch, from, to } = move;
-    const { ports } = this.#context;
+    const { ports } = this.#deps;
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
     const id: MoveId = { slot, move: epoch, attempt };
-    const copy = new SlotMigration(this.#context.store, ports.storage, slot, this.#context.options.copy);
-    this.#copies.set(slot, copy);
-    const sender = new MigrationSender(this.#context, this.#writes, steps, id, copy);
+    const migration = new SlotMigration(this.#deps.store, ports.storage, slot, this.#deps.options.copy);
+    this.#migrations.set(slot, migration);
+    const sender = new MigrationSender(this.#deps, steps, id, migration);
     await sender.begin(from);
-    await sender.sendWhileWritten();
+    await sender.catchUp();
     await this.#untilFreezable(steps, slot);
-    if (!this.#isWanted(move)) throw new BrokenOff();
+    if (!this.#isPlanned(move)) throw new MoveInterrupted();
     const frozenMs = ports.timers.now();
     steps.isUrgent = true;
-    const inVain = this.#inVain.get(slot) ?? 0;
-    const freezeMs = inVain === 0 ? FREEZE_MS_FIRST : FREEZE_MS_MAX;
+    const failedFreezes = this.#failedFreezes.get(slot) ?? 0;
+    const freezeMs = failedFreezes === 0 ? FREEZE_MS_FIRST : FREEZE_MS_MAX;
     steps.frozenUntilMs = frozenMs + freezeMs;
     try {
       const isInTime = () => ports.timers.now() - frozenMs < freezeMs;
       await sender.freeze(isInTime);
-      if (!isInTime()) throw new BrokenOff();
+      if (!isInTime()) throw new MoveInterrupted();
       steps.frozenUntilMs = undefined;
     } catch (error) {
       steps.frozenUntilMs = undefined;
-      this.#inVain.set(slot, inVain + 1);
-      if (error instanceof BrokenOff) await steps.own({ step: "thaw", ...id });
+      this.#failedFreezes.set(slot, failedFreezes + 1);
+      if (error instanceof MoveInterrupted) await steps.own({ step: "thaw", ...id });
       throw error;
     }
     await steps.ownDone({ step: "out", ...id });
-    invariant(
-      !this.#context.store.shardMetadata.slots.owns(slot),
-      "the source gives up a slot before the target owns it",
-    );
-    this.#context.counters.slots_given++;
+    invariant(!this.#deps.store.shardMetadata.slots.owns(slot), "the source gives up a slot before the target owns it");
+    this.#deps.telemetry.count("slots_given");
     await this.#finish(steps, move);
     this.#longestPauseMs = Math.max(this.#longestPauseMs, ports.timers.now() - frozenMs);
   }
@@ -324,21 +348,22 @@ export class SlotMover {
    * Whether the topology still wants the move. This is not checked after the freeze, because finishing the move is then
    * as fast as cancelling it.
    */
-  #isWanted({ slot, epoch, from }: SlotMove): boolean {
-    const { view } = this.#context.ports.ownership;
+  #isPlanned({ slot, epoch, from }: SlotMove): boolean {
+    const { view } = this.#deps.ports.ownership;
     return view.movesFrom(from).some((listed) => listed.slot === slot && listed.epoch === epoch);
   }
 
-  /** Waits until no purge waits, and the rows of the slot's rate limits have everything that was taken from memory. */
+  /** Waits until no purge is pending and all in-memory allowances of the slot's rate limits are settled in the log. */
   async #untilFreezable(steps: Steps, slot: number): Promise<void> {
-    while (this.#writes.hasWaitingPurge || !this.#writes.limits.isSettled(slot)) await steps.pause(LOOK_INTERVAL_MS);
+    while (this.#deps.writes.hasWaitingPurge || !this.#deps.writes.limits.isSettled(slot))
+      await steps.pause(CHECK_INTERVAL_MS);
   }
 
   async #finish(steps: Steps, move: SlotMove): Promise<void> {
-    const { core, options, store } = this.#context;
+    const { core, options, store } = this.#deps;
     const { slots } = store.shardMetadata;
     const record = slots.record(move.slot);
-    if (record?.state !== "moved" || record.move !== move.epoch) throw new BrokenOff();
+    if (record?.state !== "moved" || record.move !== move.epoch) throw new MoveInterrupted();
     const { slot, attempt, revision } = record;
     invariant(
       attempt <= revision && revision <= store.revision,
@@ -348,7 +373,7 @@ export class SlotMover {
     // log up to `appliedIndex`, and the older logs up to the positions that this shard knows.
     const before = slots.past.filter(({ shard }) => shard !== move.to);
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
-    await this.#context.held.settled([slot]);
+    await this.#deps.held.settled([slot]);
     const past = [...before, { shard: options.shard, index: core.status.appliedIndex }];
     const records = [...store.shardMetadata.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
@@ -363,15 +388,15 @@ export class SlotMover {
 
   #report(kind: Report["kind"], move: SlotMove): void {
     this.#reports.set(move.slot, { kind, move });
-    this.#lookIn(REPORT_INTERVAL_MS / 2);
+    this.#checkAfter(REPORT_INTERVAL_MS / 2);
   }
 
   #maybeReport(port: MovePort, nowMs: number): void {
     if (this.#isReporting || this.#reports.size === 0) return;
     if (nowMs - this.#lastReportMs < REPORT_INTERVAL_MS) {
       // Keeps the group awake until the report is sent.
-      this.#context.core.noteActivity("work", nowMs);
-      this.#lookIn(REPORT_INTERVAL_MS / 2);
+      this.#deps.core.noteActivity("work", nowMs);
+      this.#checkAfter(REPORT_INTERVAL_MS / 2);
       return;
     }
     this.#isReporting = true;
@@ -380,17 +405,17 @@ export class SlotMover {
     const reports = [...this.#reports.values()];
     Promise.resolve()
       .then(() => this.#send(port, reports))
-      .then((isTold) => {
+      .then((isReported) => {
         if (leadership !== this.#leadership) return;
         this.#isReporting = false;
         // Forgets the reports even if the Directory has refused them. The topology lists the moves that are still to be
         // done, and each of them becomes a new task.
-        if (isTold) for (const report of reports) this.#reports.delete(report.move.slot);
-        if (this.#reports.size > 0) this.#lookIn(REPORT_INTERVAL_MS / 2);
-        this.#lastLookMs = Number.NEGATIVE_INFINITY;
-        this.#context.driver.backgroundTurn();
+        if (isReported) for (const report of reports) this.#reports.delete(report.move.slot);
+        if (this.#reports.size > 0) this.#checkAfter(REPORT_INTERVAL_MS / 2);
+        this.#lastCheckMs = Number.NEGATIVE_INFINITY;
+        this.#deps.driver.backgroundTurn();
       })
-      .catch(this.#context.ports.restart);
+      .catch(this.#deps.ports.restart);
   }
 
   /**
@@ -398,7 +423,7 @@ export class SlotMover {
    * harmless.
    */
   async #send(port: MovePort, reports: readonly Report[]): Promise<boolean> {
-    const { timers } = this.#context.ports;
+    const { timers } = this.#deps.ports;
     for (const kind of ["completeMoves", "settleCancelled"] as const) {
       const moves = reports.filter((report) => report.kind === kind).map(({ move }) => move);
       if (moves.length === 0) continue;
@@ -406,7 +431,7 @@ export class SlotMover {
       if (reply === undefined) return false;
       // The Directory has never planned one of these moves, so the tasks are planned again. The counter shows that this
       // happened.
-      if (reply.status === "invalid") this.#context.counters.moves_broken_off++;
+      if (reply.status === "invalid") this.#deps.telemetry.count("moves_broken_off");
       else port.learned(reply.topology);
     }
     return true;

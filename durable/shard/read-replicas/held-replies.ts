@@ -37,19 +37,19 @@ interface HeldReply {
   readonly release: () => void;
 }
 
-interface HeldRepliesContext {
+interface HeldRepliesDeps {
   readonly core: Pick<Replica, "status">;
   readonly driver: Pick<Driver, "backgroundTurn" | "replication">;
   readonly ports: { readonly timers: ReplicaTimers };
 }
 
 export class HeldReplies {
-  readonly #context: HeldRepliesContext;
+  readonly #deps: HeldRepliesDeps;
   #unsettled: Unsettled[] = [];
   #held: HeldReply[] = [];
 
-  constructor(context: HeldRepliesContext) {
-    this.#context = context;
+  constructor(deps: HeldRepliesDeps) {
+    this.#deps = deps;
     // An earlier instance may have applied some of its entries just before it ended.
     this.replaced();
   }
@@ -73,18 +73,18 @@ export class HeldReplies {
   }
 
   get #everywhere(): readonly string[] {
-    return this.#context.core.status.membership.everywhere ?? NONE;
+    return this.#deps.core.status.membership.everywhere ?? NONE;
   }
 
   /** Called when the state was restored or replaced by a snapshot. Its newest entries may not be settled. */
   replaced(): void {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     this.#note({ index: core.status.appliedIndex, untilMs: ports.timers.now() + SETTLED_AFTER_MS, concerned: "all" });
   }
 
   /** Called in the turn in which the entry was applied. */
   applied({ index }: LogEntry, mutations: readonly Mutation[]): void {
-    const { driver, ports } = this.#context;
+    const { driver, ports } = this.#deps;
     if (this.#everywhere.length === 0) return;
     const concerned = mutations.map((mutation) => this.#changedBy(mutation));
     if (concerned.every(({ length }) => length === 0)) return;
@@ -109,7 +109,7 @@ export class HeldReplies {
   /** Resolves when the applied changes of these slots are settled. Undefined: they are settled now. */
   settled(shown: Concerned): Promise<void> | undefined {
     if (shown.length === 0) return undefined;
-    const { driver, ports } = this.#context;
+    const { driver, ports } = this.#deps;
     this.#forgetSettled(ports.timers.now());
     const last = this.#unsettled.findLast(({ concerned }) => overlap(concerned, shown));
     if (last === undefined) return undefined;
@@ -131,7 +131,7 @@ export class HeldReplies {
   }
 
   #note(unsettled: Unsettled): void {
-    this.#forgetSettled(this.#context.ports.timers.now());
+    this.#forgetSettled(this.#deps.ports.timers.now());
     this.#unsettled.push(unsettled);
   }
 
@@ -141,7 +141,7 @@ export class HeldReplies {
   }
 
   #settledIndex(nowMs: number): number {
-    const { receiver, shipper } = this.#context.driver.replication;
+    const { receiver, shipper } = this.#deps.driver.replication;
     return shipper.leases?.settledIndex(nowMs) ?? receiver.status.settledIndex;
   }
 

@@ -5,7 +5,9 @@ import { readReplicaPlacedIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Store } from "../../store/store.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
 
 /** Time over which reads are counted. */
 export const EARNING_MS = 10 * 60_000;
@@ -25,17 +27,24 @@ interface Count {
   untilMs: number;
 }
 
+interface RegionReadsDeps {
+  readonly options: Pick<ShardReplicaOptions, "settings">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership">;
+  readonly driver: Driver;
+  readonly store: Store;
+}
+
 export class RegionReads {
-  readonly #context: ReplicaContext;
+  readonly #deps: RegionReadsDeps;
   readonly #counts = new Map<Region, Count>();
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+  constructor(deps: RegionReadsDeps) {
+    this.#deps = deps;
   }
 
   /** Counts reads of a region. Returns whether its edges should ask the region's read replica from now on. */
   note(region: Region, reads: number, nowMs: number): boolean {
-    const { driver, options, ports, store } = this.#context;
+    const { driver, options, ports, store } = this.#deps;
     const allowed = options.settings?.HALO_READ_REPLICAS ?? [];
     if (allowed !== "auto") return allowed.includes(region);
     // An edge that has just started does not know that its region has one. The leader does.

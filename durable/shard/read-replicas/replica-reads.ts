@@ -3,11 +3,14 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { Refusal } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
+import type { Leadership } from "../leadership/leadership.ts";
 import { SUBSCRIPTION_MS } from "../log-shipping/protocol.ts";
-import { type Answer, isOfNoTerm, type RoutedFreshness } from "../reads/answer.ts";
+import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "../reads/answer.ts";
 import { WAITING_READS_MAX } from "../reads/read-queue.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
 
 /**
  * Greatest age of the data in any answer, `eventual` ones included. At most SUBSCRIPTION_MS: a replica that is read then
@@ -46,8 +49,16 @@ interface WaitingRead {
   readonly settle: (isFresh: boolean) => void;
 }
 
+interface ReplicaReadsDeps {
+  readonly options: Pick<ShardReplicaOptions, "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly leadership: Leadership;
+}
+
 export class ReplicaReads {
-  readonly #context: ReplicaContext;
+  readonly #deps: ReplicaReadsDeps;
   #waiting: WaitingRead[] = [];
   /** The last `subscribe` that has no answer yet. `isRedirected`: another replica has named its receiver as the leader. */
   #asked: { readonly to: string; readonly atMs: number; readonly isRedirected: boolean } | undefined;
@@ -59,8 +70,8 @@ export class ReplicaReads {
   /** How old the data is when an append arrives, in milliseconds: about a round trip to the leader. */
   readonly #arrivalAgeMs = new RecentMinimum();
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+  constructor(deps: ReplicaReadsDeps) {
+    this.#deps = deps;
   }
 
   get waiting(): number {
@@ -69,9 +80,9 @@ export class ReplicaReads {
 
   /** Like `ReadPath.serve`. Refuses what only the leader can answer, and names the leader. */
   serve<T>(request: RoutedFreshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     const { level, after, epoch = 0, boundMs = 0 } = request;
-    if (epoch > ports.ownership.epoch) return this.#context.notLeader();
+    if (epoch > ports.ownership.epoch) return this.#deps.leadership.notLeader();
     const nowMs = ports.timers.now();
     const isStrong = level === "strong";
     driver.replication.receiver.noteRead(nowMs, isStrong);
@@ -85,29 +96,29 @@ export class ReplicaReads {
     if (this.#isRenewalDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
     // The replica knows the shard's term only while it is fresh. The leader has to judge a bookmark of an unlikely term.
     const fresh = (): T | Refusal | Promise<T> =>
-      isOfNoTerm(after, core.status) ? this.#context.notLeader() : answer(level, ports.timers.now());
+      hasImplausibleTerm(after, core.status) ? this.#deps.leadership.notLeader() : answer(level, ports.timers.now());
     if (ageMs <= ageMsMax && core.status.appliedIndex >= index) return fresh();
     // Data never arrives fresh enough for a bound below the round trip.
     const isTooStrict = !isStrong && Number.isFinite(this.#arrivalAgeMs.value) && ageMsMax < this.#arrivalAgeMs.value;
-    if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#context.notLeader();
+    if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#deps.leadership.notLeader();
     const waited = new Promise<boolean>((settle) => {
       const deadlineMs = nowMs + core.status.config.roundTripMsMax + LEADER_START_MS;
       this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, index, settle });
     });
     // The timer also makes the driver check the deadlines of waiting reads.
     ports.timers.after(ENTRY_DUE_MS, () => driver.backgroundTurn());
-    return waited.then((isFresh) => (isFresh ? fresh() : this.#context.notLeader()));
+    return waited.then((isFresh) => (isFresh ? fresh() : this.#deps.leadership.notLeader()));
   }
 
   /**
    * Age of the data in milliseconds. 0: a lease promises that the data is as new as what any other replica may show.
    */
   #ageAt(nowMs: number, isLeasable: boolean): number {
-    return isLeasable && nowMs < this.#leasedUntilMs ? 0 : nowMs - this.#context.core.status.freshAsOfMs;
+    return isLeasable && nowMs < this.#leasedUntilMs ? 0 : nowMs - this.#deps.core.status.freshAsOfMs;
   }
 
   get #leasedUntilMs(): number {
-    return this.#context.driver.replication.receiver.status.leasedUntilMs;
+    return this.#deps.driver.replication.receiver.status.leasedUntilMs;
   }
 
   /** Whether to renew the subscription now, so that later reads do not have to wait. */
@@ -120,7 +131,7 @@ export class ReplicaReads {
 
   /** Called at the end of a turn. Answers the reads for which the data is fresh enough now, and asks for the others. */
   turnEnded(nowMs: number): void {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     if (core.status.freshAsOfMs > this.#freshAsOfMs) {
       this.#freshAsOfMs = core.status.freshAsOfMs;
       this.#arrivalAgeMs.note(nowMs - core.status.freshAsOfMs);
@@ -138,7 +149,7 @@ export class ReplicaReads {
 
   #maybeSettle(read: WaitingRead, nowMs: number): boolean {
     const { sinceMs, deadlineMs, isStrong, ageMsMax, index, settle } = read;
-    const { appliedIndex, freshAsOfMs } = this.#context.core.status;
+    const { appliedIndex, freshAsOfMs } = this.#deps.core.status;
     // An append that left the leader after the read came has everything that the read must see.
     const isNew = isStrong && freshAsOfMs >= sinceMs;
     const isFresh = appliedIndex >= index && (isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax);
@@ -152,7 +163,7 @@ export class ReplicaReads {
 
   /** Whether no `subscribe` is under way, or the last one was answered with the name of another leader. */
   #mayAsk(nowMs: number): boolean {
-    const { config, leader } = this.#context.core.status;
+    const { config, leader } = this.#deps.core.status;
     const asked = this.#asked;
     if (asked === undefined) return true;
     if (nowMs - asked.atMs >= config.roundTripMsMax) {
@@ -164,7 +175,7 @@ export class ReplicaReads {
 
   /** Must run within a turn. Asks the leader. If it is silent or not known, asks the members in turn. */
   #ask(nowMs: number): void {
-    const { core, driver, options, ports } = this.#context;
+    const { core, driver, options, ports } = this.#deps;
     const leader = core.status.leader === this.#silentLeader ? undefined : core.status.leader;
     const { members } = ports.ownership.listed(options.shard);
     const to = leader ?? members[this.#guesses++ % members.length];

@@ -5,9 +5,11 @@
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { StandbyStatus } from "../../wire/status.ts";
+import type { Driver } from "../driver.ts";
 import type { StandbyBacklog } from "../ports.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
 
 /**
  * Share of HALO_STANDBY_SECONDS after which the alarm comes. The rest is for the way to the standby, and for a late
@@ -21,8 +23,16 @@ const SYNC_MS_MAX = 20_000;
 /** The same share for another attempt after a sync that has failed. */
 const RETRY_AT = 0.1;
 
+interface StandbySyncDeps {
+  readonly options: Pick<ShardReplicaOptions, "settings" | "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "scheduleStandbySync" | "timers">;
+  readonly isReadReplica: boolean;
+  readonly core: Replica;
+  readonly driver: Driver;
+}
+
 export class StandbySync {
-  readonly #context: ReplicaContext;
+  readonly #deps: StandbySyncDeps;
   /** Entries up to this one were committed before this instance started, so an earlier one has set an alarm. */
   readonly #openedAt: number;
   /** The oldest write that the standby may lack, as far as this instance knows. Undefined: there is none. */
@@ -32,9 +42,9 @@ export class StandbySync {
   #syncUpTo = 0;
   #syncEnded: (() => void) | undefined;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
-    this.#openedAt = context.core.status.commitIndex;
+  constructor(deps: StandbySyncDeps) {
+    this.#deps = deps;
+    this.#openedAt = deps.core.status.commitIndex;
   }
 
   /** What this replica reports. Undefined: the shard has no standby. */
@@ -43,13 +53,13 @@ export class StandbySync {
     if (standby === undefined) return undefined;
     // Without an alarm, the backlog is that of another replica, which leads.
     const sinceMs = this.#isScheduled ? this.#backlog?.sinceMs : undefined;
-    const behindMs = sinceMs === undefined ? 0 : Math.max(0, this.#context.ports.timers.now() - sinceMs);
+    const behindMs = sinceMs === undefined ? 0 : Math.max(0, this.#deps.ports.timers.now() - sinceMs);
     return { name: standby.name, region: standby.region, behindMs, behindMsMax: this.#behindMsMax };
   }
 
   /** Index of the first entry that the standby may lack. Infinite: this replica neither syncs it nor is about to. */
   get neededFrom(): number {
-    const { standbyIndex, isSyncing } = this.#context.driver.replication.shipper;
+    const { standbyIndex, isSyncing } = this.#deps.driver.replication.shipper;
     return this.#isScheduled || isSyncing ? standbyIndex + 1 : Number.POSITIVE_INFINITY;
   }
 
@@ -59,18 +69,18 @@ export class StandbySync {
     // covers them, so they need no alarm of their own.
     const coveredUpTo = Math.max(this.#openedAt, this.#syncUpTo);
     if (this.#backlog !== undefined || kind === "noop" || index <= coveredUpTo) return;
-    this.#backlog = { from: index, sinceMs: this.#context.ports.timers.now() };
+    this.#backlog = { from: index, sinceMs: this.#deps.ports.timers.now() };
   }
 
   /** Called at the end of a turn. */
   turnEnded(): void {
-    const { core, driver } = this.#context;
+    const { core, driver } = this.#deps;
     const { tenure } = core.status;
     if (!driver.replication.shipper.isSyncing) this.#syncEnded?.();
     if (this.#backlog === undefined || this.#isScheduled || tenure === undefined) return;
     // An earlier leader has probably shipped its own entries. If not, the standby says so.
     if (this.#backlog.from < tenure.startIndex) {
-      this.#backlog = { from: tenure.startIndex, sinceMs: this.#context.ports.timers.now() };
+      this.#backlog = { from: tenure.startIndex, sinceMs: this.#deps.ports.timers.now() };
     }
     this.#schedule(this.#backlog);
   }
@@ -80,7 +90,7 @@ export class StandbySync {
    * standby's reply says where its log ends.
    */
   syncSoon(sinceMs: number): void {
-    this.#backlog = olderOf({ from: this.#context.core.status.commitIndex + 1, sinceMs }, this.#backlog);
+    this.#backlog = olderOf({ from: this.#deps.core.status.commitIndex + 1, sinceMs }, this.#backlog);
     this.#schedule(this.#backlog, RETRY_AT);
   }
 
@@ -99,7 +109,7 @@ export class StandbySync {
   }
 
   async #hasShippedAll(standby: string, from: number): Promise<boolean> {
-    const { driver, ports } = this.#context;
+    const { driver, ports } = this.#deps;
     const { shipper } = driver.replication;
     let upTo = 0;
     const ended = new Promise<void>((resolve) => {
@@ -118,14 +128,14 @@ export class StandbySync {
   }
 
   #schedule(backlog: StandbyBacklog, share = SYNC_AT): void {
-    const { ports } = this.#context;
+    const { ports } = this.#deps;
     if (ports.scheduleStandbySync === undefined || this.#standby() === undefined) return;
     this.#isScheduled = true;
     ports.scheduleStandbySync(backlog, this.#behindMsMax * share);
   }
 
   get #isRemoved(): boolean {
-    const { core, options, ports } = this.#context;
+    const { core, options, ports } = this.#deps;
     return (
       core.status.role !== "leader" &&
       !ports.ownership.placed(options.shard).some((one) => memberId(one) === core.status.id)
@@ -133,11 +143,11 @@ export class StandbySync {
   }
 
   get #behindMsMax(): number {
-    return 1_000 * (this.#context.options.settings?.HALO_STANDBY_SECONDS ?? SECONDS_DEFAULT);
+    return 1_000 * (this.#deps.options.settings?.HALO_STANDBY_SECONDS ?? SECONDS_DEFAULT);
   }
 
   #standby(): ReplicaView | undefined {
-    const { isReadReplica, options, ports } = this.#context;
+    const { isReadReplica, options, ports } = this.#deps;
     if (isReadReplica || ports.scheduleStandbySync === undefined) return undefined;
     return ports.ownership.standby(options.shard, options.settings?.HALO_STANDBY ?? "auto");
   }

@@ -33,7 +33,7 @@ export interface StandbyPart {
  * Applies the log of a standby to its checkpoint, which is then the whole copy. That log is short, and all its entries
  * are committed. No replica may run on the storage.
  */
-export function completeCopy<Copy extends ReplicaStorage>(copy: Copy, options?: StoreOptions): Copy {
+export function completeStandby<Copy extends ReplicaStorage>(copy: Copy, options?: StoreOptions): Copy {
   const { checkpointIndex, commitIndex } = copy;
   if (commitIndex <= checkpointIndex) return copy;
   const store = new Store(copy, copy.checkpointState, options);

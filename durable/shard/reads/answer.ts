@@ -11,7 +11,7 @@ const TERMS_AHEAD_MAX = 1_000;
 
 export type Answer<T> = (level: ConsistencyLevel, nowMs: number) => T | Promise<T>;
 
-export function isOfNoTerm(after: LogPosition | undefined, { term }: { readonly term: number }): boolean {
+export function hasImplausibleTerm(after: LogPosition | undefined, { term }: { readonly term: number }): boolean {
   return after !== undefined && after.term > term + TERMS_AHEAD_MAX;
 }
 

@@ -1,9 +1,10 @@
-// What a replica knows of its leader's present, for reads that do not ask it. In a sleeping group no message comes, so a
-// replica could miss the newest write for ever, and its clock could fall behind. Platform-free.
+// Tracks the last contact with the leader, for reads that do not ask it. A quiescent group sends no messages, so a
+// replica could miss the newest write forever, and its clock could fall behind. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { voterOrder } from "../../raft/rounds.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 
 /** How long after the last contact a replica answers `eventual` reads without asking another replica. */
 export const EVENTUAL_AGE_MS_MAX = 60_000;
@@ -14,35 +15,40 @@ export const EVENTUAL_AGE_MS_MAX = 60_000;
  */
 export const TIME_KNOWN_MS = 10_000;
 
-/** How long an `eventual` read waits for the other replica. Without an answer, it gets what is here. */
+/** How long an `eventual` read waits for the other replica. Without an answer, it reads the local state. */
 const ANSWER_MS_MAX = 250;
 
+interface ContactDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers" | "transport">;
+  readonly core: Replica;
+}
+
 export class Contact {
-  readonly #context: ReplicaContext;
+  readonly #deps: ContactDeps;
   #checkedMs = Number.NEGATIVE_INFINITY;
   #check: Promise<boolean> | undefined;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+  constructor(deps: ContactDeps) {
+    this.#deps = deps;
   }
 
   /** Whether this replica knows what has expired by now. */
   knowsTime(nowMs: number): boolean {
-    const { leaderClock, role } = this.#context.core.status;
+    const { leaderClock, role } = this.#deps.core.status;
     return role === "leader" || (leaderClock !== undefined && nowMs - leaderClock.receivedMs < TIME_KNOWN_MS);
   }
 
   /** Whether this replica may have missed writes for longer than an `eventual` read allows. */
   isLost(nowMs: number): boolean {
-    const { core } = this.#context;
+    const { core } = this.#deps;
     const heardMs =
       core.leaderStatus(nowMs)?.quorumAckMs ?? core.status.leaderClock?.receivedMs ?? Number.NEGATIVE_INFINITY;
     return nowMs - Math.max(heardMs, this.#checkedMs) >= EVENTUAL_AGE_MS_MAX;
   }
 
   /**
-   * Asks the replica that most probably has the newest entry. Returns whether this replica lacks an entry, or does not know
-   * that it is committed. Reads that arrive meanwhile share the question.
+   * Asks the replica that most probably has the newest entry. Returns whether this replica lacks an entry, or does not
+   * know that it is committed. Reads that arrive meanwhile share the call.
    */
   isBehind(): Promise<boolean> {
     this.#check ??= this.#ask().finally(() => {
@@ -52,7 +58,7 @@ export class Contact {
   }
 
   async #ask(): Promise<boolean> {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     const startedMs = ports.timers.now();
     const { id, lastIndex, likelyLeader, membership } = core.status;
     const peer = likelyLeader ?? voterOrder(id, membership.voters, lastIndex)[0];

@@ -1,16 +1,17 @@
-// The rights to load missing or stale values. They are in the leader's memory only, so granting one costs no row and no
-// call. A new leader knows none of them, and grants new ones to those that ask again.
+// Fill leases: each allows one caller to load a missing or stale value. They are in the leader's memory only, so
+// granting one costs no row and no call. A new leader knows none of them, and grants new ones to callers that ask
+// again.
 //
-// This decides who loads a value, not which value is stored. Each loaded value carries the revision of its right into the
-// log, and every replica refuses it if the key has changed since (put.ts). So if two leaders have each granted a right for
-// one key, the first value is stored and the other is refused. Platform-free.
+// This decides who loads a value, not which value is stored. Each loaded value carries the revision of its lease into
+// the log, and every replica refuses it if the key has changed since (put.ts). So if two leaders have each granted a
+// lease for one key, the first value is stored and the other is refused. Platform-free.
 
 import type { KeyMutation, Outcome, ReleaseFillMutation } from "../../store/command.ts";
 import { fillRevision, fillToken, isOfTerm } from "../../store/fill-token.ts";
 import { Shares } from "../../store/shares.ts";
 import type { Store } from "../../store/store.ts";
 
-/** Maximum number of rights at once. FILL_NAMES_CHARS_MAX limits the characters in their keys, holders and tags. */
+/** Maximum number of fill leases. FILL_NAMES_CHARS_MAX limits the characters in their keys, holders and tags. */
 export const FILL_LEASES_MAX = 8_192;
 export const FILL_NAMES_CHARS_MAX = 1_000_000;
 
@@ -19,32 +20,32 @@ export interface FillLease {
   readonly key: string;
   /** Id of the caller that may load the value. */
   readonly holder: string;
-  /** Id of the caller's token, whose share of the rights this uses: see shares.ts. Absent: an administrator. */
+  /** Id of the caller's token, whose share of the fill leases this uses: see shares.ts. Absent: an administrator. */
   readonly owner?: string | undefined;
   /** Tags of the value that the loaded one replaces. */
   readonly tags: readonly string[];
   readonly token: number;
-  /** End of the right by the shard's clock. */
+  /** When the lease expires, by the shard's clock. */
   readonly untilMs: number;
 }
 
-interface LeaderState {
+interface FillLeasesDeps {
   readonly core: { readonly status: { readonly term: number } };
   readonly store: Store;
 }
 
 export class FillLeases {
-  readonly #leader: LeaderState;
+  readonly #deps: FillLeasesDeps;
   #fillLeases = new Map<string, FillLease>();
   #shares = new Shares(FILL_LEASES_MAX, FILL_NAMES_CHARS_MAX);
   #term = 0;
   #serial = 0;
 
-  constructor(leader: LeaderState) {
-    this.#leader = leader;
+  constructor(deps: FillLeasesDeps) {
+    this.#deps = deps;
   }
 
-  /** The right to load this key that is in force. A right whose value would be refused is not. */
+  /** The valid fill lease of this key. A lease is invalid once it has expired or its value would be refused. */
   find(key: string, clockMs: number): FillLease | undefined {
     this.#forgetOtherTerms();
     const lease = this.#fillLeases.get(key);
@@ -52,31 +53,31 @@ export class FillLeases {
   }
 
   /**
-   * Grants the right to load a key, which replaces an earlier one. Undefined: there is no room. The caller has made sure in
-   * this turn that this replica leads.
+   * Grants a fill lease for a key, replacing an earlier one. Undefined: there is no capacity. The caller has made sure
+   * in this turn that this replica leads.
    */
-  grant(wish: Omit<FillLease, "token">, clockMs: number): FillLease | undefined {
+  grant(request: Omit<FillLease, "token">, clockMs: number): FillLease | undefined {
     this.#forgetOtherTerms();
-    const before = this.#fillLeases.get(wish.key);
+    const before = this.#fillLeases.get(request.key);
     if (before !== undefined) this.#delete(before);
-    if (!this.#hasCapacity(wish, clockMs)) return undefined;
+    if (!this.#hasCapacity(request, clockMs)) return undefined;
     this.#serial += 1;
-    const { core, store } = this.#leader;
-    const lease = { ...wish, token: fillToken({ revision: store.revision, term: core.status.term }, this.#serial) };
+    const { core, store } = this.#deps;
+    const lease = { ...request, token: fillToken({ revision: store.revision, term: core.status.term }, this.#serial) };
     this.#fillLeases.set(lease.key, lease);
     this.#shares.take(lease.owner, charsOf(lease));
     return lease;
   }
 
   /**
-   * Decides what this leader knows about a mutation's right. Returns the outcome, or the mutation for the log. A right that
-   * another leader has granted is not known here: the log alone decides about its value.
+   * Checks a mutation's fill lease against this leader's leases. Returns the outcome, or the mutation for the log. A
+   * lease that another leader has granted is not known here: the log alone decides about its value.
    */
   admit(mutation: KeyMutation, clockMs: number): { readonly mutation: KeyMutation } | { readonly outcome: Outcome } {
     if (mutation.kind === "release_fill") return this.#release(mutation, clockMs);
     if (mutation.kind !== "put" || mutation.fillToken === undefined) return { mutation };
     const { slot, key, fillToken: token } = mutation;
-    const { core, store } = this.#leader;
+    const { core, store } = this.#deps;
     const lease = this.find(key, clockMs);
     if (lease?.token === token) return { mutation: { ...mutation, replacedTags: lease.tags } };
     const isForeign = lease === undefined && !isOfTerm(token, core.status.term);
@@ -86,7 +87,7 @@ export class FillLeases {
     return { outcome: { kind: "fill_refused", version: store.read(slot, key, clockMs)?.version } };
   }
 
-  /** Ends a right early. This goes into the log only if its outcome must be remembered. */
+  /** Releases a lease early. This goes into the log only if its outcome must be remembered. */
   #release(mutation: ReleaseFillMutation, clockMs: number): { mutation: KeyMutation } | { outcome: Outcome } {
     const lease = this.find(mutation.key, clockMs);
     const existed = lease?.token === mutation.token;
@@ -94,10 +95,10 @@ export class FillLeases {
     return mutation.idempotency === undefined ? { outcome: { kind: "fill_released", existed } } : { mutation };
   }
 
-  /** Revision of the oldest right in force. Purges since then should be remembered. */
+  /** Revision of the oldest valid lease. Purges since then should be remembered. */
   oldestRevision(clockMs: number): number {
     this.#forgetOtherTerms();
-    const { revision } = this.#leader.store;
+    const { revision } = this.#deps.store;
     let oldest = Number.POSITIVE_INFINITY;
     for (const lease of this.#fillLeases.values()) {
       if (this.#isInForce(lease, clockMs)) oldest = Math.min(oldest, fillRevision(lease.token, revision));
@@ -106,14 +107,14 @@ export class FillLeases {
   }
 
   #isInForce({ slot, key, tags, token, untilMs }: FillLease, clockMs: number): boolean {
-    const { shardMetadata, revision } = this.#leader.store;
+    const { shardMetadata, revision } = this.#deps.store;
     return clockMs < untilMs && shardMetadata.isFillValid({ slot, key }, tags, fillRevision(token, revision));
   }
 
-  #hasCapacity(wish: Omit<FillLease, "token">, clockMs: number): boolean {
-    if (this.#shares.hasCapacity(wish.owner, charsOf(wish))) return true;
+  #hasCapacity(request: Omit<FillLease, "token">, clockMs: number): boolean {
+    if (this.#shares.hasCapacity(request.owner, charsOf(request))) return true;
     for (const lease of this.#fillLeases.values()) if (!this.#isInForce(lease, clockMs)) this.#delete(lease);
-    return this.#shares.hasCapacity(wish.owner, charsOf(wish));
+    return this.#shares.hasCapacity(request.owner, charsOf(request));
   }
 
   #delete(lease: FillLease): void {
@@ -121,9 +122,9 @@ export class FillLeases {
     this.#shares.giveBack(lease.owner, charsOf(lease));
   }
 
-  /** Race: another leader may have granted rights since this replica led before. So the earlier ones do not count. */
+  /** Race: another leader may have granted leases since this replica led before. So the earlier ones do not count. */
   #forgetOtherTerms(): void {
-    const { term } = this.#leader.core.status;
+    const { term } = this.#deps.core.status;
     if (term === this.#term) return;
     this.#term = term;
     this.#fillLeases = new Map();

@@ -1,15 +1,21 @@
-// Fills at the leader: a caller that misses a value either gets the right to load the value, or waits for the caller
-// that has this right. The rights are in the leader's memory (fill-leases.ts). Platform-free.
+// Fills at the leader: a caller that misses a value either gets a fill lease or waits for the caller that holds it. The
+// leases are in the leader's memory (fill-leases.ts). Platform-free.
 
 import { parseKey } from "../../../common/keys/keyspace.ts";
 import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import { count, Row } from "../../store/codec/fields.ts";
 import { requestId, storedKeyField } from "../../store/codec/header.ts";
+import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { isStale } from "../../store/lifetime.ts";
+import type { Store } from "../../store/store.ts";
+import type { HitCounter } from "../../wire/hit-counts.ts";
 import type { FillOk, FillReply, FillRequest, ReadOk, Refusal } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import type { FillLease } from "./fill-leases.ts";
+import type { FillLease, FillLeases } from "./fill-leases.ts";
+import type { HotKeys } from "./hot-keys.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 
 /** Longest time that a caller may wait for another caller's value. */
@@ -37,65 +43,74 @@ interface FillLookup {
   readonly watched: number;
 }
 
-export class FillPath {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
-  readonly #writes: WritePath;
+interface FillPathDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly clock: ShardClock;
+  readonly eviction: EvictionPolicy;
+  readonly hotKeys: HotKeys;
+  readonly hits: HitCounter;
+  readonly fills: FillLeases;
+  readonly reads: Pick<ReadPath, "serve" | "unlocked">;
+  readonly writes: Pick<WritePath, "watch">;
+}
 
-  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath) {
-    this.#context = context;
-    this.#reads = reads;
-    this.#writes = writes;
+export class FillPath {
+  readonly #deps: FillPathDeps;
+
+  constructor(deps: FillPathDeps) {
+    this.#deps = deps;
   }
 
   async fill(request: FillRequest): Promise<FillReply> {
     const { slot, key, isEarly, waitMs, owner } = request;
-    const refusal = this.#context.headerRefusal(request, key) ?? invalid(request);
+    const refusal = this.#deps.guard.headerRefusal(request, key) ?? invalid(request);
     if (refusal !== undefined) return refusal;
-    const { timers } = this.#context.ports;
+    const { timers } = this.#deps.ports;
     const deadlineMs = timers.now() + waitMs;
     for (let isCounted = isEarly; ; isCounted = true) {
-      const seen = await this.#reads.serve(
+      const seen = await this.#deps.reads.serve(
         { level: "strong" },
-        this.#reads.unlocked({ keys: [key], mode: "stored" }, (_level, nowMs) => {
+        this.#deps.reads.unlocked({ keys: [key], mode: "stored" }, (_level, nowMs) => {
           // Race: the slot may have moved while the caller waited.
-          return this.#context.ownerRefusal(slot) ?? this.#look(request, nowMs);
+          return this.#deps.guard.ownerRefusal(slot) ?? this.#lookUp(request, nowMs);
         }),
       );
       if (seen.status !== "ok") return seen;
       const { reply, mustWait, watched } = seen;
       // Waiting for another caller's value counts as a miss, even if the value comes.
-      if (!isCounted) this.#context.hits.note(key, isHit(reply), timers.now());
+      if (!isCounted) this.#deps.hits.note(key, isHit(reply), timers.now());
       if (!mustWait || reply.fill === undefined) return reply;
       const heldMs = Math.max(1, reply.fill.untilMs - reply.clockMs);
       const remainingMs = Math.min(deadlineMs - timers.now(), heldMs);
-      if (!(await this.#writes.watch.wait(key, watched, remainingMs, timers, owner))) return reply;
+      if (!(await this.#deps.writes.watch.wait(key, watched, remainingMs, timers, owner))) return reply;
     }
   }
 
   /**
-   * Reads the key once, and grants the right to load its value if that is missing or stale and no other caller has the
-   * right. Both happen in the turn in which this replica is known to lead. So the right is newer than every change that
-   * was acknowledged before.
+   * Reads the key once, and grants a fill lease if the value is missing or stale and no other caller holds one. Both
+   * happen in the turn in which this replica is known to lead. So the lease is newer than every change acknowledged
+   * before.
    */
-  #look(request: FillRequest, nowMs: number): FillLookup | Refusal {
-    const { eviction, fills, hotKeys, store } = this.#context;
+  #lookUp(request: FillRequest, nowMs: number): FillLookup | Refusal {
+    const { eviction, fills, hotKeys, store } = this.#deps;
     const { epoch, slot, key, isEarly, holder, leaseMs, owner } = request;
-    const clockMs = this.#context.clockAt(nowMs);
+    const clockMs = this.#deps.clock.at(nowMs);
     const entry = store.read(slot, key, clockMs);
     eviction.noteRead(key, entry !== undefined, store.usage.keys);
     hotKeys.noteRead(key, nowMs);
     // The entry may be stale for any time: callers fall back on it if loading fails or takes too long.
     const found = entry === undefined ? undefined : shown(entry, false, Number.POSITIVE_INFINITY, clockMs);
-    const from = this.#context.provenance(epoch);
+    const from = this.#deps.guard.provenance(epoch);
     const reply: ReadOk = { status: "ok", entry: found, level: "strong", clockMs, from };
-    const watched = this.#writes.watch.seen;
+    const watched = this.#deps.writes.watch.seen;
     const done = (fill?: FillOk["fill"], mustWait = false): FillLookup => {
       return { status: "ok", reply: fill === undefined ? reply : { ...reply, fill }, mustWait, watched };
     };
     const isFresh = entry !== undefined && !isStale(entry, clockMs);
     const lease = fills.find(key, clockMs);
-    // The caller already has the right. It asks again because the reply was lost.
+    // The caller already holds the lease. It asks again because the reply was lost.
     if (lease?.holder === holder) return done(granted(lease));
     if (isFresh && !isEarly) return done();
     if (lease !== undefined) {

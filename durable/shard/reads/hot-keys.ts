@@ -46,7 +46,7 @@ class HotStream {
 
   constructor(perSecond: number, seed: number) {
     this.#perSecond = perSecond;
-    // With a state of 0, xorshift would return 0 for ever.
+    // With a state of 0, xorshift would return 0 forever.
     this.#random = seed | 0 || 1;
   }
 
@@ -122,7 +122,7 @@ export class HotKeys {
     this.#writes = new HotStream(perSecond, ~seed);
   }
 
-  /** Counts a read. `alsoFor`: number of further reads that an edge has answered from a copy. */
+  /** Counts a read. `alsoFor`: number of further reads that an edge has answered from its near cache. */
   noteRead(key: string, nowMs: number, alsoFor = 0): void {
     this.#reads.note(key, nowMs, alsoFor === 0 ? 1 : Math.min(1 + alsoFor, WEIGHT_MAX));
   }

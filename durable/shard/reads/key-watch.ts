@@ -1,5 +1,5 @@
-// Lets callers wait until a key changes. These callers have missed a value, and another caller has the right to load
-// it. Platform-free.
+// Lets callers wait until a key changes. These callers have missed a value, and another caller holds its fill lease.
+// Platform-free.
 
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import type { Mutation, Outcome } from "../../store/command.ts";
@@ -19,8 +19,8 @@ export class KeyWatch {
 
   /**
    * Resolves with true when the key may have changed since `seen`, and after `waitMs` at the latest. Resolves with
-   * false at once if `waitMs` is 0 or this `owner` has no room to wait (shares.ts). Race: a caller reads a key in one
-   * turn and waits in the next, and the key may change in between.
+   * false at once if `waitMs` is 0 or this `owner` has too many waiting callers (shares.ts). Race: a caller reads a key
+   * in one turn and waits in the next, and the key may change in between.
    */
   wait(key: string, seen: number, waitMs: number, timers: ReplicaTimers, owner?: string): Promise<boolean> {
     if (seen !== this.seen) return Promise.resolve(true);

@@ -4,10 +4,14 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { partKey } from "../../../common/keys/keyspace.ts";
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
+import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { isAccessDue } from "../../store/lifetime.ts";
+import type { Store } from "../../store/store.ts";
+import type { HitCounter } from "../../wire/hit-counts.ts";
 import type {
   Freshness,
   HotHint,
@@ -19,13 +23,22 @@ import type {
   ReadRequest,
   Refusal,
 } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
+import type { Leadership } from "../leadership/leadership.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
 import { RegionReads } from "../read-replicas/region-reads.ts";
 import { ReplicaReads } from "../read-replicas/replica-reads.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { LockQueue } from "../transactions/lock-queue.ts";
 import { type Claim, LOCKED_REASON, readClaim } from "../transactions/lock-queue.ts";
-import { type Answer, isOfNoTerm, type RoutedFreshness } from "./answer.ts";
+import type { ExpiryGuard } from "../writes/expiry-guard.ts";
+import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "./answer.ts";
 import { Contact } from "./contact.ts";
+import type { HotKeys } from "./hot-keys.ts";
 import { ReadQueue } from "./read-queue.ts";
 
 /** How long a session read waits for its bookmark. After that, the client is sent to the leader. */
@@ -41,19 +54,38 @@ const READ_INDEX_WAIT_MS = 1_000;
 const LOCK_WAIT_MS = 800;
 const NEVER = Number.POSITIVE_INFINITY;
 
+interface ReadPathDeps {
+  readonly options: Pick<ShardReplicaOptions, "settings" | "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "transport">;
+  readonly isReadReplica: boolean;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly clock: ShardClock;
+  readonly telemetry: ReplicaTelemetry;
+  readonly eviction: EvictionPolicy;
+  readonly hotKeys: HotKeys;
+  readonly hits: HitCounter;
+  readonly held: HeldReplies;
+  readonly locks: LockQueue;
+  readonly expiry: ExpiryGuard;
+}
+
 export class ReadPath {
-  readonly #context: ReplicaContext;
+  readonly #deps: ReadPathDeps;
   readonly #queue = new ReadQueue();
   readonly #regions: RegionReads;
   readonly #contact: Contact;
   /** Present if this is a read replica. */
   readonly #replicaReads: ReplicaReads | undefined;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
-    this.#regions = new RegionReads(context);
-    this.#contact = new Contact(context);
-    this.#replicaReads = context.isReadReplica ? new ReplicaReads(context) : undefined;
+  constructor(deps: ReadPathDeps) {
+    this.#deps = deps;
+    this.#regions = new RegionReads(deps);
+    this.#contact = new Contact(deps);
+    this.#replicaReads = deps.isReadReplica ? new ReplicaReads(deps) : undefined;
   }
 
   get waiting(): number {
@@ -62,9 +94,9 @@ export class ReadPath {
 
   /** Answers a read. The method is not async, so that a read without a wait needs no promise. */
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const refusal = this.#context.headerRefusal(request, request.key);
+    const refusal = this.#deps.guard.headerRefusal(request, request.key);
     if (refusal !== undefined) return refusal;
-    const { held, locks, store } = this.#context;
+    const { held, locks, store } = this.#deps;
     const answer = (level: ConsistencyLevel, nowMs: number) =>
       locks.isIdle && !this.#isUndecided([request.key], level, nowMs, request.maxStaleMs)
         ? this.#answer(request, level, nowMs)
@@ -76,11 +108,11 @@ export class ReadPath {
   }
 
   /**
-   * An `eventual` read passes an intent that is young, or cannot be resolved. Its reply may lack a committed write, so edges
-   * must not keep a copy.
+   * An `eventual` read ignores an intent that is recent or cannot be resolved. Its reply may lack a committed write, so
+   * edges must not cache it.
    */
   #amongLocks(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply | Promise<ReadReply> {
-    const { ports, store } = this.#context;
+    const { ports, store } = this.#deps;
     const intent = store.shardMetadata.transactions.locks.get(request.key);
     const claim = readClaim([request.key], request.level);
     const wait = this.unlocked(claim, (met, atMs) => this.#answer(request, met, atMs), request.maxStaleMs);
@@ -96,7 +128,7 @@ export class ReadPath {
    * until their expiry is decided (expiry-guard.ts). `maxStaleMs`: as in `ReadRequest`.
    */
   unlocked<T>(claim: Claim, answer: Answer<T>, maxStaleMs?: number): Answer<T | Refusal> {
-    const { core, driver, locks, ports } = this.#context;
+    const { core, driver, locks, ports } = this.#deps;
     const keys = typeof claim.keys === "function" ? [] : claim.keys;
     const whenDecided: Answer<T | Refusal> = (level, nowMs) =>
       this.#isUndecided(keys, level, nowMs, maxStaleMs)
@@ -107,7 +139,7 @@ export class ReadPath {
       if (core.status.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
-          resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#context.notApplied(LOCKED_REASON));
+          resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#deps.leadership.notApplied(LOCKED_REASON));
         locks.wait({ ...claim, deadlineMs: nowMs + LOCK_WAIT_MS, settle });
         driver.backgroundTurn();
       });
@@ -116,8 +148,8 @@ export class ReadPath {
   }
 
   #isUndecided(keys: readonly string[], level: ConsistencyLevel, nowMs: number, maxStaleMs?: number): boolean {
-    const time = { level, clockMs: this.#context.clockAt(nowMs), maxStaleMs };
-    return keys.some((key) => this.#context.expiry.isUndecided(key, time));
+    const time = { level, clockMs: this.#deps.clock.at(nowMs), maxStaleMs };
+    return keys.some((key) => this.#deps.expiry.isUndecided(key, time));
   }
 
   /**
@@ -125,7 +157,7 @@ export class ReadPath {
    * later writes cannot delay it again. Other replicas refer the read to the leader.
    */
   async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     const { tenure } = core.status;
     // The caller may be inside a turn, and turns do not nest.
     await Promise.resolve();
@@ -133,7 +165,7 @@ export class ReadPath {
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     let applied: Promise<boolean> | undefined;
     driver.turn((turnMs) => {
-      // A leader that was elected while its group slept has no entry of its term yet.
+      // A leader that was elected while its group was quiescent has no entry of its term yet.
       if (core.status.tenure === tenure && core.status.lastIndex < tenure.startIndex) {
         core.propose("batch", encodeBatch({ stampMs: turnMs, mutations: [] }), turnMs, { isClients: false });
       }
@@ -141,17 +173,19 @@ export class ReadPath {
       applied = this.#queue.waitFor(index, ports.timers.now() + READ_INDEX_WAIT_MS);
     });
     const isDecided = (await applied) === true && core.status.tenure === tenure;
-    return isDecided ? answer(level, nowMs) : this.#context.notApplied("no majority has stored the last write in time");
+    return isDecided
+      ? answer(level, nowMs)
+      : this.#deps.leadership.notApplied("no majority has stored the last write in time");
   }
 
   /** Returns one part of a large value. */
   part(request: PartRequest): PartReply | Promise<PartReply> {
     const { slot, key, upload, part, epoch } = request;
-    const refusal = this.#context.headerRefusal(request, key);
+    const refusal = this.#deps.guard.headerRefusal(request, key);
     if (refusal !== undefined) return refusal;
     const reply = (): Extract<PartReply, { status: "ok" }> => {
-      const bytes = this.#context.store.find(slot, partKey(key, upload, part))?.value;
-      return { status: "ok", bytes, from: this.#context.provenance(epoch) };
+      const bytes = this.#deps.store.find(slot, partKey(key, upload, part))?.value;
+      return { status: "ok", bytes, from: this.#deps.guard.provenance(epoch) };
     };
     const found = reply();
     // Race: the reader found the value at a replica that is ahead of this one, so the part may not have arrived here
@@ -159,7 +193,7 @@ export class ReadPath {
     // deleted.
     if (found.bytes !== undefined) return found;
     // Race: the slot may have moved while the reader waited, and the part may have been written at the new owner.
-    return this.serve({ level: "strong" }, () => this.#context.ownerRefusal(slot) ?? reply());
+    return this.serve({ level: "strong" }, () => this.#deps.guard.ownerRefusal(slot) ?? reply());
   }
 
   /**
@@ -173,15 +207,15 @@ export class ReadPath {
     isEverywhere?: () => boolean,
     isTimeless: () => boolean = () => false,
   ): T | Refusal | Promise<T | Refusal> {
-    const { core, counters, driver, ports } = this.#context;
+    const { core, driver, ports, telemetry } = this.#deps;
     const nowMs = ports.timers.now();
-    counters.reads++;
+    telemetry.count("reads");
     if (this.#replicaReads !== undefined) {
       if (request.level !== "strong") return this.#replicaReads.serve(request, answer);
-      if (isEverywhere === undefined) return this.#context.notLeader();
+      if (isEverywhere === undefined) return this.#deps.leadership.notLeader();
       // A new read replica learns only with its first append which namespaces it may serve.
       return this.#replicaReads.serve<T | Refusal>(request, (level, atMs) => {
-        return isEverywhere() ? answer(level, atMs) : this.#context.notLeader();
+        return isEverywhere() ? answer(level, atMs) : this.#deps.leadership.notLeader();
       });
     }
     if (driver.serveFromLease(nowMs)) {
@@ -203,9 +237,9 @@ export class ReadPath {
         // The client has seen a newer topology than this replica could get. In that topology, another shard may own the
         // slot, although the log applied here does not show it yet. The leader knows.
         if ((request.epoch ?? 0) > ports.ownership.epoch) return this.#fromLeader(request, answer);
-        if (isOfNoTerm(seen, core.status)) return this.#fromLeader(request, answer);
-        // Race: the session may have seen a value expire elsewhere. A follower that has restarted while its group sleeps
-        // does not know the time, and would show the value again.
+        if (hasImplausibleTerm(seen, core.status)) return this.#fromLeader(request, answer);
+        // Race: the session may have seen a value expire elsewhere. A follower that has restarted while its group is
+        // quiescent does not know the time, and would show the value again.
         if (!this.#contact.knowsTime(nowMs) && !isTimeless()) return this.#fromLeader(request, answer);
         if (core.status.appliedIndex >= after) return answer("session", nowMs);
         return core.status.role === "leader"
@@ -227,7 +261,7 @@ export class ReadPath {
   }
 
   turnEnded(nowMs: number): void {
-    this.#queue.settleApplied(this.#context.core.status.appliedIndex);
+    this.#queue.settleApplied(this.#deps.core.status.appliedIndex);
     this.#replicaReads?.turnEnded(nowMs);
   }
 
@@ -237,67 +271,64 @@ export class ReadPath {
 
   /** Answers an `eventual` read of a replica that has not heard of its leader for long. */
   async #afterContact<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     if (core.status.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(request, answer);
     return answer("eventual", ports.timers.now());
   }
 
   async #fromLeader<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     const { term } = core.status;
     if (core.status.role !== "leader") {
-      const elsewhere = await this.#context.awaitLeadership(ports.timers.now() + LEADER_WAIT_MS);
+      const elsewhere = await this.#deps.leadership.require(ports.timers.now() + LEADER_WAIT_MS);
       if (elsewhere !== undefined) return elsewhere;
     }
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     // Race: the leadership may end again before this line runs.
-    if (core.status.role !== "leader") return this.#context.notLeader();
+    if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
     const { id, applied } = this.#queue.waitForReadIndex(ports.timers.now() + READ_INDEX_WAIT_MS);
     driver.turn((nowMs) => core.readIndex(id, nowMs, term));
     if (!(await applied)) {
-      if (core.status.role !== "leader") return this.#context.notLeader();
-      return this.#context.unavailable("no majority confirmed the leadership in time");
+      if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
+      return this.#deps.leadership.unavailable("no majority confirmed the leadership in time");
     }
     if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
     return answer("strong", ports.timers.now());
   }
 
   async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     // A leader that skips this follower sends the entry only with the next one.
     if (core.status.mayBeSkipped || this.#queue.isFull || index - core.status.appliedIndex > SESSION_ENTRIES_MAX)
-      return core.status.likelyLeader === undefined ? this.#fromLeader(request, answer) : this.#context.notLeader();
+      return core.status.likelyLeader === undefined
+        ? this.#fromLeader(request, answer)
+        : this.#deps.leadership.notLeader();
     const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
     driver.turn();
     if (await waited) return answer("session", ports.timers.now());
-    return this.#context.unavailable(`this replica has applied ${core.status.appliedIndex}, not yet ${index}`);
+    return this.#deps.leadership.unavailable(`this replica has applied ${core.status.appliedIndex}, not yet ${index}`);
   }
 
   #answer(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply {
-    const { counters, eviction, hits, hotKeys, locks, store } = this.#context;
+    const { eviction, hits, hotKeys, locks, store, telemetry } = this.#deps;
     // Race: the slot may have moved while the read waited for its consistency level.
-    const elsewhere = this.#context.ownerRefusal(request.slot);
+    const elsewhere = this.#deps.guard.ownerRefusal(request.slot);
     if (elsewhere !== undefined) return elsewhere;
-    const clockMs = this.#context.clockAt(nowMs);
+    const clockMs = this.#deps.clock.at(nowMs);
     const entry = locks.read(request.slot, request.key, clockMs);
-    if (level === "strong" && this.#context.mayHaveChanged(entry, nowMs)) {
-      return this.#context.notLeader();
+    if (level === "strong" && this.#deps.clock.mayHaveChanged(entry, nowMs)) {
+      return this.#deps.leadership.notLeader();
     }
     eviction.noteRead(request.key, entry !== undefined, store.usage.keys);
     hotKeys.noteRead(request.key, nowMs, request.alsoFor);
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
     hits.note(request.key, found !== undefined, nowMs, request.alsoFor);
-    if (found === undefined) counters.reads_missed++;
-    else counters.reads_hit++;
-    if (request.alsoFor !== undefined) counters.reads_copied += request.alsoFor;
-    let reply: ReadOk = {
-      status: "ok",
-      entry: found,
-      level,
-      clockMs,
-      from: this.#context.provenance(request.epoch),
-    };
+    if (found === undefined) telemetry.count("reads_missed");
+    else telemetry.count("reads_hit");
+    if (request.alsoFor !== undefined) telemetry.count("reads_copied", request.alsoFor);
+    const from = this.#deps.guard.provenance(request.epoch);
+    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from };
     const { region, alsoFor = 0 } = request;
     if (region !== undefined && this.#regions.note(region, 1 + alsoFor, nowMs)) {
       reply = { ...reply, hasReadReplica: true };
@@ -307,7 +338,7 @@ export class ReadPath {
   }
 
   #hint({ entry, level, clockMs }: ReadOk, nowMs: number): HotHint {
-    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#context.core.status.freshAsOfMs);
+    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#deps.core.status.freshAsOfMs);
     const changesAtMs = Math.min(entry?.expiresMs ?? NEVER, entry?.extras?.staleMs ?? NEVER);
     return {
       staleMs: Number.isFinite(staleMs) ? staleMs : undefined,
@@ -316,10 +347,10 @@ export class ReadPath {
   }
 }
 
-type LogState = Pick<ReplicaContext["core"]["status"], "appliedIndex" | "term">;
+type LogState = Pick<Replica["status"], "appliedIndex" | "term">;
 
 function isBeyond({ level, after }: Freshness, log: LogState): boolean {
-  return level === "session" && ((after?.index ?? 0) > log.appliedIndex || isOfNoTerm(after, log));
+  return level === "session" && ((after?.index ?? 0) > log.appliedIndex || hasImplausibleTerm(after, log));
 }
 
 /**
@@ -361,7 +392,7 @@ export function shown(
   return staleForMs <= (maxStaleMs ?? -1) ? { ...plain, stale: "accepted" } : undefined;
 }
 
-export function readEntryOf(entry: Entry, isOmitted: boolean): ReadEntry {
+function readEntryOf(entry: Entry, isOmitted: boolean): ReadEntry {
   const { version, contentType, value, modifiedMs, expiresMs, extras } = entry;
   const size = bytesOf(entry);
   return { version, contentType, value: isOmitted ? undefined : value, size, modifiedMs, expiresMs, extras };

@@ -15,10 +15,7 @@ export const WAITING_READS_MAX = 8_192;
 export class ReadQueue {
   #waiting: WaitingRead[] = [];
   /** By id: reads that have requested a read index and have not received it yet. */
-  readonly #unconfirmed = new Map<
-    number,
-    { readonly deadlineMs: number; readonly settle: (applied: boolean) => void }
-  >();
+  readonly #unconfirmed = new Map<number, Omit<WaitingRead, "index">>();
   #nextId = 1;
 
   get size(): number {

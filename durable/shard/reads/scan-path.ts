@@ -10,8 +10,13 @@ import { scopeProblem } from "../../store/mutations.ts";
 import { scanRows } from "../../store/rows.ts";
 import { mayConcern } from "../../store/shard-metadata.ts";
 import { shownBytes } from "../../store/sizes.ts";
+import { hasSlot, isSlotBitmap } from "../../store/slots/slots.ts";
+import type { Store } from "../../store/store.ts";
 import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
+import type { ExpiryGuard } from "../writes/expiry-guard.ts";
 import type { Answer } from "./answer.ts";
 import type { ReadPath } from "./read-path.ts";
 
@@ -24,46 +29,53 @@ export const SCAN_ROWS_MAX = 10_000;
 
 const BEFORE_ALL: RowPosition = { slot: -1, key: "" };
 
-export class ScanPath {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
+interface ScanPathDeps {
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage">;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly clock: ShardClock;
+  readonly expiry: ExpiryGuard;
+  readonly reads: Pick<ReadPath, "afterOpenEntries" | "serve" | "unlocked">;
+}
 
-  constructor(context: ReplicaContext, reads: ReadPath) {
-    this.#context = context;
-    this.#reads = reads;
+export class ScanPath {
+  readonly #deps: ScanPathDeps;
+
+  constructor(deps: ScanPathDeps) {
+    this.#deps = deps;
   }
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
-    const refusal = this.#context.shardRefusal(request);
+    const refusal = this.#deps.guard.shardRefusal(request);
     if (refusal !== undefined) return refusal;
     const problem = problemOf(request);
     if (problem !== undefined) return { status: "invalid", reason: problem };
     const { namespace, prefix } = request;
     const isListed = (key: string) =>
       namespace === ALL_NAMESPACES || mayConcern({ kind: "prefix", namespace, prefix }, key);
-    const answer: Answer<ScanReply> = this.#reads.unlocked<ScanReply>(
+    const answer: Answer<ScanReply> = this.#deps.reads.unlocked<ScanReply>(
       { keys: isListed, mode: "stored" },
       (level, nowMs) => {
         // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
         // pages would miss or repeat rows.
         const slots = this.#slotsOf(request);
         if ("status" in slots) return slots;
-        return this.#page(request, slots, level, nowMs) ?? this.#reads.afterOpenEntries(level, nowMs, answer);
+        return this.#page(request, slots, level, nowMs) ?? this.#deps.reads.afterOpenEntries(level, nowMs, answer);
       },
     );
-    return this.#reads.serve(request, answer);
+    return this.#deps.reads.serve(request, answer);
   }
 
   /** The slots to list, in order. A refusal if this shard does not own what the caller expects. */
   #slotsOf(request: ScanRequest): readonly number[] | Refusal {
-    const { ownership } = this.#context.ports;
-    const { start = BEFORE_ALL, slots: wanted } = request;
-    if (wanted === undefined && request.epoch !== ownership.epoch) return ownership.wrongOwner();
+    const { ownership } = this.#deps.ports;
+    const { start = BEFORE_ALL, slots: requested } = request;
+    if (requested === undefined && request.epoch !== ownership.epoch) return ownership.wrongOwner();
     const slots: number[] = [];
     for (let slot = Math.max(0, start.slot); slot < SLOT_COUNT; slot++) {
-      const refusal = this.#context.ownerRefusal(slot);
-      const isWanted = wanted === undefined ? refusal === undefined : isIn(wanted, slot);
-      if (!isWanted) continue;
+      const refusal = this.#deps.guard.ownerRefusal(slot);
+      const isRequested = requested === undefined ? refusal === undefined : hasSlot(requested, slot);
+      if (!isRequested) continue;
       if (refusal !== undefined) return refusal;
       slots.push(slot);
     }
@@ -72,9 +84,9 @@ export class ScanPath {
 
   /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
   #page(request: ScanRequest, slots: readonly number[], level: ConsistencyLevel, nowMs: number): ScanOk | undefined {
-    const { expiry, ports, store } = this.#context;
+    const { expiry, ports, store } = this.#deps;
     const { epoch, namespace, prefix, start = BEFORE_ALL, limit, what } = request;
-    const clockMs = this.#context.clockAt(nowMs);
+    const clockMs = this.#deps.clock.at(nowMs);
     const items: ScanItem[] = [];
     let seen: RowPosition = start;
     let count = 0;
@@ -82,7 +94,7 @@ export class ScanPath {
     let valueBytes = 0;
     const valueBytesMax = Math.min(request.valueBytesMax ?? SCAN_VALUE_BYTES_MAX, SCAN_VALUE_BYTES_MAX);
     const finish = (next?: RowPosition): ScanOk => {
-      return { status: "ok", items, count, next, level, clockMs, from: this.#context.provenance(epoch) };
+      return { status: "ok", items, count, next, level, clockMs, from: this.#deps.guard.provenance(epoch) };
     };
     for (const head of scanRows({ store, reader: ports.storage, slots, namespace, prefix, start })) {
       if (items.length >= limit || rows >= SCAN_ROWS_MAX) return finish(seen);
@@ -105,16 +117,21 @@ export class ScanPath {
 
 function itemOf(head: EntryHead, value: Uint8Array | undefined): ScanItem {
   const { slot, key, version, contentType, modifiedMs, expiresMs, extras } = head;
-  const size = extras?.parts?.bytes ?? head.size;
-  return { slot, key, version, contentType, size, modifiedMs, expiresMs, extras, value };
-}
-
-function isIn(slots: Uint8Array, slot: number): boolean {
-  return ((slots[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0;
+  return {
+    slot,
+    key,
+    version,
+    contentType,
+    size: extras?.parts?.bytes ?? head.size,
+    modifiedMs,
+    expiresMs,
+    extras,
+    value,
+  };
 }
 
 function problemOf({ namespace, prefix, limit, start, slots }: ScanRequest): string | undefined {
-  if (slots !== undefined && slots.byteLength !== SLOT_COUNT / 8) return `slots: expected ${SLOT_COUNT} bits`;
+  if (slots !== undefined && !isSlotBitmap(slots)) return `slots: expected ${SLOT_COUNT} bits`;
   if (!Number.isSafeInteger(limit) || limit < 1 || limit > SCAN_LIMIT_MAX) {
     return `limit: expected a whole number from 1 to ${SCAN_LIMIT_MAX}`;
   }

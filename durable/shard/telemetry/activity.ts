@@ -54,7 +54,7 @@ export class ActivityMeter {
     return call;
   }
 
-  /** Returns a function that ends what begins now. Only its first call counts. */
+  /** Starts a billed interval, and returns the function that ends it. Only its first call counts. */
   #begin(): () => void {
     if (this.#pending === 0) this.#sinceMs = this.#timers.now();
     this.#pending += 1;

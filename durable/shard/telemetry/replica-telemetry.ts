@@ -1,4 +1,4 @@
-// What a replica measures besides its counters: histograms and slow requests. Runs on every platform. The
+// What a replica measures: counters, histograms and slow requests. Runs on every platform. The
 // platform's clock stands still while code runs. So a reply from memory takes 0 ms here, and only waiting is measured.
 
 import { Histogram, type HistogramReading } from "../../../common/telemetry/histogram.ts";
@@ -9,6 +9,44 @@ export const COMMIT_BOUNDS_MS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 20
 /** Bounds for the number of mutations in a batch. */
 export const BATCH_BOUNDS: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1_024];
 
+const NO_COUNTS = {
+  mutations: 0,
+  batches: 0,
+  /** Number of calls of any kind. The platform bills each of them. */
+  requests: 0,
+  reads: 0,
+  reads_hit: 0,
+  reads_missed: 0,
+  /** Number of reads that edges answered from their near caches, as far as edges have reported them. */
+  reads_copied: 0,
+  /** Number of calls that edges made for clients. The Workers got at least as many requests. */
+  client_requests: 0,
+  requests_shed: 0,
+  purges: 0,
+  lease_renewals: 0,
+  snapshot_parts_sent: 0,
+  elections: 0,
+  checkpoints: 0,
+  snapshots_sent: 0,
+  snapshots_installed: 0,
+  /** Number of received parts of snapshots whose checksum did not match. */
+  parts_damaged: 0,
+  /**
+   * Number of members' states that this leader has compared with its own. `divergences`: number of states that
+   * differed. `repairs`: number of members that were told to rebuild their state.
+   */
+  states_compared: 0,
+  divergences: 0,
+  repairs: 0,
+  rows_reclaimed: 0,
+  rows_evicted: 0,
+  slots_given: 0,
+  slots_taken: 0,
+  moves_broken_off: 0,
+};
+
+type Counter = keyof typeof NO_COUNTS;
+
 export class ReplicaTelemetry {
   readonly startedMs: number;
   /** Milliseconds from the proposal of a batch until this replica has applied it. */
@@ -16,10 +54,19 @@ export class ReplicaTelemetry {
   readonly batchSize = new Histogram(BATCH_BOUNDS);
   readonly slowLog: SlowLog;
   #lastQuorumAckMs = Number.NEGATIVE_INFINITY;
+  readonly #counters = { ...NO_COUNTS };
 
   constructor(nowMs: number, slowMs = Number.POSITIVE_INFINITY) {
     this.startedMs = nowMs;
     this.slowLog = new SlowLog(slowMs);
+  }
+
+  count(counter: Counter, by = 1): void {
+    this.#counters[counter] += by;
+  }
+
+  get counters(): Readonly<Record<Counter, number>> {
+    return this.#counters;
   }
 
   get histograms(): Readonly<Record<string, HistogramReading>> {

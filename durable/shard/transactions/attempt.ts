@@ -9,13 +9,16 @@ import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import { bytesReturned } from "../../store/sizes.ts";
+import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../store/transactions/records.ts";
 import type { DecideMutation, Votes } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { type Latch, latchPart } from "./claims.ts";
+import type { LockQueue } from "./lock-queue.ts";
 import { type Ballot, type Part, votesOf } from "./parts.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
@@ -37,9 +40,16 @@ export const TOO_LARGE: Refusal = {
     "the transaction writes and returns too many bytes; expected at most 1 MiB in both branches together; nothing was changed",
 };
 
+interface CommitAttemptDeps {
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly locks: LockQueue;
+  readonly writes: Pick<WritePath, "logStep">;
+}
+
 export class CommitAttempt {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: CommitAttemptDeps;
   readonly #calls: ShardCalls;
   readonly #plan: Plan;
   readonly #hasElse: boolean;
@@ -52,9 +62,8 @@ export class CommitAttempt {
   /** Number of bytes of the values in the votes so far, also in those that were withheld. */
   voteBytes = 0;
 
-  constructor(context: ReplicaContext, writes: WritePath, calls: ShardCalls, plan: Plan) {
-    this.#context = context;
-    this.#writes = writes;
+  constructor(deps: CommitAttemptDeps, calls: ShardCalls, plan: Plan) {
+    this.#deps = deps;
     this.#calls = calls;
     this.#plan = plan;
     this.#hasElse = plan.whole.onFailure.length > 0;
@@ -98,7 +107,7 @@ export class CommitAttempt {
   async #latchOwn(): Promise<boolean> {
     const { own, deadlineMs } = this.#plan;
     invariant(this.#latch === undefined, "an attempt latches its keys once");
-    this.#latch = await latchPart(this.#context, own.transaction, this.#hasElse, deadlineMs);
+    this.#latch = await latchPart(this.#deps, own.transaction, this.#hasElse, deadlineMs);
     return this.#latch?.isFutile === false;
   }
 
@@ -106,11 +115,11 @@ export class CommitAttempt {
   async #prepare(part: Part, mayWait: boolean, voteBytesMax: number): Promise<boolean> {
     const { attempt, deadlineMs, urgency } = this.#plan;
     const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
-    const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
+    const untilMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + STEP_MS_MAX);
     const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
-    // Race: whatever the answer, an earlier copy of the step may have made an intent.
+    // Race: whatever the answer, an earlier delivery of the step may have made an intent.
     this.#prepared.add(part);
-    // `shedFrom` would make the edge avoid this shard, which has room.
+    // `shedFrom` would make the edge avoid this shard, which is not overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     else if (answer?.status !== "ok") this.#refusal ??= answer;
     else if (answer.outcome.kind === "too_large") this.voteBytes += answer.outcome.bytes;
@@ -137,7 +146,7 @@ export class CommitAttempt {
     if (this.voteBytes > BATCH_BYTES_MAX) return TOO_LARGE;
     if (this.#latch === undefined || this.#ballots.length < others.length) return undefined;
     // A purge that waits here may have passed the other shards before their intents were made.
-    if (this.#context.locks.unwanted()(keysOf(own.transaction))) return undefined;
+    if (this.#deps.locks.abortRequested()(keysOf(own.transaction))) return undefined;
     return this.#log(own.transaction, votes);
   }
 
@@ -151,15 +160,15 @@ export class CommitAttempt {
     invariant(!mayCommit || this.#latch !== undefined, "a coordinator holds its latch until it has decided");
     const step: DecideMutation = { kind: "decide", attempt, transaction, votes };
     if (mutationBytes(step) > BATCH_BYTES_MAX) return TOO_LARGE;
-    if (this.#context.ports.timers.now() >= deadlineMs) return undefined;
-    const reply = await this.#writes.logStep(step, deadlineMs);
+    if (this.#deps.ports.timers.now() >= deadlineMs) return undefined;
+    const reply = await this.#deps.writes.logStep(step, deadlineMs);
     if (reply.status !== "ok") return reply.status === "unknown" ? reply : undefined;
     return ["conflict", "moving", "moved"].includes(reply.outcome.kind) ? undefined : reply;
   }
 
   /** Frees the participants' keys early. If a message is lost, the participant asks after a second. */
   #abortUnlessCommitted(): void {
-    const { ports, store } = this.#context;
+    const { ports, store } = this.#deps;
     const { id } = this.#plan.attempt;
     if (store.shardMetadata.transactions.records.has(id)) return;
     for (const { transaction } of this.#prepared) {

@@ -6,7 +6,8 @@ import { keysOf } from "../../store/commands/transaction.ts";
 import { conditionsHold } from "../../store/conditions.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import { mayConcern } from "../../store/shard-metadata.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 import type { PendingWrite, WriteResult } from "../writes/write-queue.ts";
 import { LOCKED_REASON, type LockQueue, type Waiter } from "./lock-queue.ts";
 
@@ -54,17 +55,23 @@ export interface Latch {
   release(): void;
 }
 
+interface ClaimsDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly driver: Driver;
+  readonly locks: LockQueue;
+}
+
 /** Latches the keys of a part. Undefined: they were not free by `untilMs`, or the leadership has ended. */
 export function latchPart(
-  context: ReplicaContext,
+  deps: ClaimsDeps,
   part: TransactionMutation,
   hasElse: boolean,
   untilMs: number,
 ): Promise<Latch | undefined> {
-  const { driver, locks, ports } = context;
+  const { driver, locks, ports } = deps;
   const claim = { keys: keysOf(part), mode: "latch" } as const;
   const take = (): Latch => {
-    const isFutile = !hasElse && failsNow(context, part, ports.timers.now());
+    const isFutile = !hasElse && failsNow(locks, part, ports.timers.now());
     const unlatch = locks.latch(isFutile ? [] : claim.keys);
     return {
       isFutile,
@@ -84,6 +91,6 @@ export function latchPart(
 }
 
 /** Whether a comparison of the part fails at `clockMs`, by what this replica knows. */
-export function failsNow({ locks }: ReplicaContext, { compare }: TransactionMutation, clockMs: number): boolean {
+export function failsNow(locks: LockQueue, { compare }: TransactionMutation, clockMs: number): boolean {
   return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, clockMs), (entry) => entry));
 }

@@ -5,16 +5,23 @@ import { COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX, TRANSACTION_SHARDS_MAX } from "
 import { pause } from "../../../common/time/in-time.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { isReadOnly, keysOf, placeOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { Shares } from "../../store/shares.ts";
+import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
+import type { Leadership } from "../leadership/leadership.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { Admission } from "../writes/admission.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { CommitAttempt, type Plan } from "./attempt.ts";
+import type { LockQueue } from "./lock-queue.ts";
 import type { PartReader } from "./part-reader.ts";
 import { type Part, partsOf } from "./parts.ts";
 import { ReadAttempt, replyOf } from "./read-attempt.ts";
@@ -27,7 +34,7 @@ const COORDINATED_BYTES_MAX = 4 * 1024 * 1024;
 const SMALL_VOTES_BYTES = 16 * 1024;
 const VOTES_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Number of attempts of a read-only transaction that writers must have spoiled before it may lock its keys. */
+/** Number of write conflicts after which a read-only transaction may lock its keys. */
 const CONFLICTS_BEFORE_LOCKING = 2;
 
 const OVERLOADED: Refusal = { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
@@ -39,9 +46,21 @@ interface Tried {
   readonly hasConflict?: boolean;
 }
 
+interface CoordinatorDeps {
+  readonly options: Pick<ShardReplicaOptions, "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly admission: Admission;
+  readonly locks: LockQueue;
+  readonly writes: Pick<WritePath, "firstAnswer" | "leadFor" | "logStep" | "write">;
+}
+
 export class Coordinator {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: CoordinatorDeps;
   readonly #reader: PartReader;
   readonly #calls: ShardCalls;
   readonly #shares = new Shares(COORDINATED_MAX, COORDINATED_BYTES_MAX);
@@ -51,10 +70,9 @@ export class Coordinator {
   #attempts = 0;
   running = 0;
 
-  constructor(context: ReplicaContext, writes: WritePath, reader: PartReader, calls: ShardCalls) {
+  constructor(deps: CoordinatorDeps, reader: PartReader, calls: ShardCalls) {
     this.#reader = reader;
-    this.#context = context;
-    this.#writes = writes;
+    this.#deps = deps;
     this.#calls = calls;
   }
 
@@ -63,41 +81,42 @@ export class Coordinator {
     const problem = mutationProblem(whole) ?? slotProblem(whole);
     if (problem !== undefined) return { status: "invalid", reason: problem };
     const isLocal = targetsOf(whole).every(
-      ({ slot }) => slot === whole.slot || this.#context.ownerRefusal(slot) === undefined,
+      ({ slot }) => slot === whole.slot || this.#deps.guard.ownerRefusal(slot) === undefined,
     );
-    if (isLocal && !needsNoEntry(whole)) return this.#writes.write(request);
-    if (isLocal) return this.#context.headerRefusal(request, whole.key) ?? this.#readLocally(request, whole);
-    const reply = this.#context.headerRefusal(request, whole.key) ?? (await this.#admit(request, whole));
-    return reply.status === "ok" ? reply : (this.#writes.firstAnswer(request) ?? reply);
+    if (isLocal && !needsNoEntry(whole)) return this.#deps.writes.write(request);
+    if (isLocal) return this.#deps.guard.headerRefusal(request, whole.key) ?? this.#readLocally(request, whole);
+    const reply = this.#deps.guard.headerRefusal(request, whole.key) ?? (await this.#admit(request, whole));
+    return reply.status === "ok" ? reply : (this.#deps.writes.firstAnswer(request) ?? reply);
   }
 
   async #readLocally({ epoch }: WriteRequest, transaction: TransactionMutation): Promise<WriteReply> {
     const reply = await this.#reader.read({ kind: "read", transaction, omitsResults: false });
     if (reply.status !== "ok" || reply.outcome.kind !== "vote") return reply;
-    const from = this.#context.provenance(epoch);
+    const from = this.#deps.guard.provenance(epoch);
     const ballot = { part: { shard: from.shard, transaction }, vote: reply.outcome, from };
-    return replyOf(this.#context, transaction, [ballot], { ...reply, from });
+    return replyOf(this.#deps.store, transaction, [ballot], { ...reply, from });
   }
 
   async #admit(request: WriteRequest, whole: TransactionMutation): Promise<WriteReply> {
-    const deadlineMs = this.#context.ports.timers.now() + Math.min(request.deadlineMs, TRANSACTION_MS_MAX);
+    const deadlineMs = this.#deps.ports.timers.now() + Math.min(request.deadlineMs, TRANSACTION_MS_MAX);
     const bytes = mutationBytes(whole);
-    const elsewhere = await this.#writes.leadFor(bytes, deadlineMs, request.urgency);
+    const elsewhere = await this.#deps.writes.leadFor(bytes, deadlineMs, request.urgency);
     if (elsewhere !== undefined) return elsewhere;
-    const { records } = this.#context.store.shardMetadata.transactions;
-    // A caller's readers have a share of their own, so they leave room for its writers, even those of an administrator.
+    const { records } = this.#deps.store.shardMetadata.transactions;
+    // A caller's readers have a share of their own, so they leave capacity for its writers, even those of an
+    // administrator.
     const owner = isReadOnly(whole) ? `${whole.owner} reads` : whole.owner;
     if (!this.#shares.hasCapacity(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
       return OVERLOADED;
     }
     this.#shares.take(owner, bytes);
-    this.#context.locks.bytes += bytes;
+    this.#deps.locks.bytes += bytes;
     this.running++;
     try {
       return await this.#commit(request, whole, deadlineMs);
     } finally {
       this.#shares.giveBack(owner, bytes);
-      this.#context.locks.bytes -= bytes;
+      this.#deps.locks.bytes -= bytes;
       this.running--;
     }
   }
@@ -107,23 +126,23 @@ export class Coordinator {
    * A read-only transaction takes no locks, unless writers keep changing its keys.
    */
   async #commit(request: WriteRequest, whole: TransactionMutation, deadlineMs: number): Promise<WriteReply> {
-    const { core, options, ports } = this.#context;
+    const { core, options, ports } = this.#deps;
     let voteBytesMax = SMALL_VOTES_BYTES;
     let conflicts = 0;
     let isParallel = true;
     for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
       // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
-      const known = this.#writes.firstAnswer(request) ?? this.#context.ownerRefusal(whole.slot);
+      const known = this.#deps.writes.firstAnswer(request) ?? this.#deps.guard.ownerRefusal(whole.slot);
       if (known !== undefined) return known;
-      if (core.status.role !== "leader") return this.#context.notLeader();
+      if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
       const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
       invariant(first?.shard === options.shard, "the shard of the first key coordinates");
       const refusal = shardsRefusal(whole, others);
       if (refusal !== undefined) return refusal;
       // A slot that is on its way here counts as this shard's, but cannot be used yet.
-      if (targetsOf(first.transaction).every(({ slot }) => this.#context.ownerRefusal(slot) === undefined)) {
+      if (targetsOf(first.transaction).every(({ slot }) => this.#deps.guard.ownerRefusal(slot) === undefined)) {
         const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
-        const attempt = { id, slot: whole.slot, since: this.#context.store.revision };
+        const attempt = { id, slot: whole.slot, since: this.#deps.store.revision };
         const plan = { attempt, whole, own: first, others, deadlineMs, urgency: request.urgency, voteBytesMax };
         // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.
         const mayLock =
@@ -140,21 +159,20 @@ export class Coordinator {
       }
       if (failed > 0) await pause(Math.min(RESEND_MS * failed, deadlineMs - ports.timers.now()), ports.timers);
     }
-    return this.#context.notApplied("the transaction did not get the keys of all its shards in time");
+    return this.#deps.leadership.notApplied("the transaction did not get the keys of all its shards in time");
   }
 
   async #tryReading(plan: Plan, isParallel: boolean): Promise<Tried> {
-    const attempt = new ReadAttempt(this.#context, this.#reader, this.#calls, plan);
+    const attempt = new ReadAttempt(this.#deps, this.#reader, this.#calls, plan);
     const reply = await attempt.run(isParallel);
     return { reply, voteBytes: attempt.voteBytes, hasConflict: attempt.hasConflict };
   }
 
   async #tryLocking(plan: Plan, isParallel: boolean): Promise<Tried> {
-    const admitted = this.#context.admission.admit(plan.own.transaction, plan.whole);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
+    const admitted = this.#deps.admission.admit(plan.own.transaction, plan.whole);
     if (admitted.status !== "admitted") return { reply: admitted };
     const own = { ...plan.own, transaction: admitted.mutation };
-    const attempt = new CommitAttempt(this.#context, this.#writes, this.#calls, { ...plan, own });
+    const attempt = new CommitAttempt(this.#deps, this.#calls, { ...plan, own });
     const read = needsNoEntry(plan.whole) ? keysOf(plan.whole) : [];
     invariant(!read.some((key) => this.#lockedForReading.has(key)), "one reader at a time locks a key");
     for (const key of read) this.#lockedForReading.add(key);

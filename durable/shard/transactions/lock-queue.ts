@@ -52,17 +52,17 @@ export interface Waiter extends Claim {
   settle(isFree: boolean): void;
 }
 
-interface LockContext {
+interface LockQueueDeps {
   readonly store: Store;
   readonly ports: { readonly timers: ReplicaTimers };
 }
 
 export class LockQueue {
-  readonly #context: LockContext;
+  readonly #deps: LockQueueDeps;
   /** By key: since when it is latched. */
   readonly #latched = new Map<string, number>();
   readonly #writers = new Shares(LOCK_WAITERS_MAX);
-  /** Readers have no owner, so one token could take all their places. It must not take those of the writers. */
+  /** Readers have no owner, so one token could use their whole table. Writers have a separate one. */
   readonly #readers = new Shares(LOCK_WAITERS_MAX);
   #waiting: Waiter[] = [];
   /**
@@ -79,8 +79,8 @@ export class LockQueue {
   /** Number of bytes of the waiting requests, and of the transactions that this replica coordinates. */
   bytes = 0;
 
-  constructor(context: LockContext) {
-    this.#context = context;
+  constructor(deps: LockQueueDeps) {
+    this.#deps = deps;
   }
 
   get waiting(): number {
@@ -98,7 +98,7 @@ export class LockQueue {
 
   /** Whether no key is locked. Requests check this first, so that they pay nothing without transactions. */
   get isIdle(): boolean {
-    return this.#latched.size === 0 && this.#context.store.shardMetadata.transactions.locks.size === 0;
+    return this.#latched.size === 0 && this.#deps.store.shardMetadata.transactions.locks.size === 0;
   }
 
   /** Whether a request that arrives now need not wait. */
@@ -112,7 +112,7 @@ export class LockQueue {
 
   /** Like `Store.read`, but with the changes of decided intents. They are committed, whatever becomes of this leader. */
   read(slot: number, key: string, nowMs: number): Entry | undefined {
-    const { store } = this.#context;
+    const { store } = this.#deps;
     const intent = this.ending.size === 0 ? undefined : store.shardMetadata.transactions.locks.get(key);
     const changes = intent && this.ending.get(intent);
     if (changes?.removed.includes(key) === true) return undefined;
@@ -121,9 +121,9 @@ export class LockQueue {
   }
 
   /** Returns a test for keys of a transaction: whether a waiting request wants that transaction aborted. */
-  unwanted(): (keys: readonly string[]) => boolean {
-    const wanted = new RequestedKeys(this.#waiting.filter(({ aborts }) => aborts === true));
-    return (keys) => wanted.overlaps(keys);
+  abortRequested(): (keys: readonly string[]) => boolean {
+    const requested = new RequestedKeys(this.#waiting.filter(({ aborts }) => aborts === true));
+    return (keys) => requested.overlaps(keys);
   }
 
   wait(waiter: Waiter): void {
@@ -139,7 +139,7 @@ export class LockQueue {
   /** Latches free keys. Returns the function that releases them. */
   latch(keys: readonly string[]): () => void {
     invariant(!keys.some((key) => this.#latched.has(key)), "a key has at most one latch");
-    for (const key of keys) this.#latched.set(key, this.#context.ports.timers.now());
+    for (const key of keys) this.#latched.set(key, this.#deps.ports.timers.now());
     return () => {
       for (const key of keys) invariant(this.#latched.delete(key), "a latch is released only once");
     };
@@ -186,7 +186,7 @@ export class LockQueue {
   }
 
   #isLocked({ keys, mode }: Claim): boolean {
-    const { locks } = this.#context.store.shardMetadata.transactions;
+    const { locks } = this.#deps.store.shardMetadata.transactions;
     const isReader = mode === "read" || mode === "fresh";
     const isLocked = (key: string): boolean => {
       const intent = locks.get(key);
@@ -195,7 +195,7 @@ export class LockQueue {
       if (intent !== undefined && isReader && this.ending.get(intent) === undefined) return true;
       const sinceMs = this.#latched.get(key);
       if (sinceMs === undefined || mode === "read") return false;
-      return mode !== "fresh" || this.#context.ports.timers.now() - sinceMs < YOUNG_LATCH_MS;
+      return mode !== "fresh" || this.#deps.ports.timers.now() - sinceMs < YOUNG_LATCH_MS;
     };
     return (typeof keys === "function" ? [...locks.keys(), ...this.#latched.keys()].filter(keys) : keys).some(isLocked);
   }

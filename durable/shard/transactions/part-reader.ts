@@ -6,41 +6,52 @@ import type { Outcome, TransactionMutation } from "../../store/command.ts";
 import { returnedValue } from "../../store/commands/target.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import type { RowPosition } from "../../store/entry.ts";
+import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import type { ReadStep } from "../../wire/transaction-step.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
 import type { ReadPath } from "../reads/read-path.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
 import { failsNow } from "./claims.ts";
+import type { LockQueue } from "./lock-queue.ts";
 
 export type PartReply = Extract<WriteReply, { status: "ok" }> | Refusal;
 
-export class PartReader {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
+interface PartReaderDeps {
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly clock: ShardClock;
+  readonly held: HeldReplies;
+  readonly locks: LockQueue;
+  readonly reads: Pick<ReadPath, "serve" | "unlocked">;
+}
 
-  constructor(context: ReplicaContext, reads: ReadPath) {
-    this.#context = context;
-    this.#reads = reads;
+export class PartReader {
+  readonly #deps: PartReaderDeps;
+
+  constructor(deps: PartReaderDeps) {
+    this.#deps = deps;
   }
 
   /** Waits for intents of the keys, and for read replicas that may still show older values. */
   async read(step: ReadStep): Promise<PartReply> {
-    const { held } = this.#context;
+    const { held } = this.#deps;
     const claim = { keys: keysOf(step.transaction), mode: "read" } as const;
-    const answer = this.#reads.unlocked(claim, (_, nowMs) => this.#answer(step, nowMs));
-    const reply = await this.#reads.serve({ level: "strong" }, answer);
+    const answer = this.#deps.reads.unlocked(claim, (_, nowMs) => this.#answer(step, nowMs));
+    const reply = await this.#deps.reads.serve({ level: "strong" }, answer);
     return held.hold(reply, () => held.slotsServed(targetsOf(step.transaction)));
   }
 
   #answer({ transaction, omitsResults }: ReadStep, nowMs: number): PartReply {
     const targets = [...new Map(targetsOf(transaction).map((one) => [one.key, one])).values()];
     // Race: a slot may have moved while the read waited.
-    const elsewhere = targets.map(({ slot }) => this.#context.ownerRefusal(slot)).find((one) => one !== undefined);
+    const elsewhere = targets.map(({ slot }) => this.#deps.guard.ownerRefusal(slot)).find((one) => one !== undefined);
     if (elsewhere !== undefined) return elsewhere;
-    const clockMs = this.#context.clockAt(nowMs);
+    const clockMs = this.#deps.clock.at(nowMs);
     const versions = JSON.stringify(targets.map((target) => this.#versionOf(target, clockMs)));
     const outcome = omitsResults ? NO_RESULTS : this.#vote(transaction, clockMs);
-    return { status: "ok", outcome, versions, from: this.#context.provenance(0), clockMs };
+    return { status: "ok", outcome, versions, from: this.#deps.guard.provenance(0), clockMs };
   }
 
   /**
@@ -48,13 +59,13 @@ export class PartReader {
    * owner of its slot. So it is identified by everything that such a write would change.
    */
   #versionOf({ slot, key }: RowPosition, clockMs: number): unknown {
-    const { changes, slots, transactions } = this.#context.store.shardMetadata;
-    const entry = this.#context.locks.read(slot, key, clockMs);
+    const { changes, slots, transactions } = this.#deps.store.shardMetadata;
+    const entry = this.#deps.locks.read(slot, key, clockMs);
     return entry?.version ?? [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
   }
 
   #vote(transaction: TransactionMutation, clockMs: number): Outcome {
-    const holds = !failsNow(this.#context, transaction, clockMs);
+    const holds = !failsNow(this.#deps.locks, transaction, clockMs);
     const onSuccess = holds ? this.#results(transaction.onSuccess, clockMs) : [];
     return { kind: "vote", holds, onSuccess, onFailure: this.#results(transaction.onFailure, clockMs) };
   }
@@ -64,7 +75,7 @@ export class PartReader {
     const results: Outcome[] = [];
     let bytes = 0;
     for (const { slot, key } of gets) {
-      const entry = this.#context.locks.read(slot, key, clockMs);
+      const entry = this.#deps.locks.read(slot, key, clockMs);
       bytes += entry?.value.byteLength ?? 0;
       const tooLarge = entry?.extras?.parts?.bytes ?? (bytes > VALUE_BYTES_MAX ? bytes : undefined);
       if (tooLarge !== undefined) return [...results, { kind: "too_large", bytes: tooLarge }];

@@ -1,17 +1,26 @@
 // Takes the steps that the leaders of other shards send, and writes them into this shard's log. Platform-free.
 
+import type { Replica } from "../../raft/replica.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import type { Outcome } from "../../store/outcomes.ts";
 import { bytesReturned } from "../../store/sizes.ts";
+import type { Store } from "../../store/store.ts";
 import { CONFLICT, VOTE_NO } from "../../store/transactions/apply.ts";
 import type { PrepareMutation } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
+import type { Driver } from "../driver.ts";
+import type { Leadership } from "../leadership/leadership.ts";
 import type { ReadPath } from "../reads/read-path.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
+import type { Admission } from "../writes/admission.ts";
+import type { ExpiryGuard } from "../writes/expiry-guard.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { failsNow, latchPart } from "./claims.ts";
+import type { LockQueue } from "./lock-queue.ts";
 import type { PartReader } from "./part-reader.ts";
 import type { Resolver } from "./resolver.ts";
 
@@ -21,42 +30,53 @@ interface Preparing {
   isCancelled: boolean;
 }
 
+interface ParticipantDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly clock: ShardClock;
+  readonly admission: Admission;
+  readonly locks: LockQueue;
+  readonly expiry: ExpiryGuard;
+  readonly reads: Pick<ReadPath, "serve">;
+  readonly writes: Pick<WritePath, "leadFor" | "logStep">;
+}
+
 export class Participant {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
-  readonly #writes: WritePath;
+  readonly #deps: ParticipantDeps;
   readonly #reader: PartReader;
   readonly #resolver: Resolver;
   /** By id of the attempt. */
   readonly #preparing = new Map<string, Preparing>();
 
-  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath, reader: PartReader, resolver: Resolver) {
+  constructor(deps: ParticipantDeps, reader: PartReader, resolver: Resolver) {
     this.#reader = reader;
-    this.#context = context;
-    this.#reads = reads;
-    this.#writes = writes;
+    this.#deps = deps;
     this.#resolver = resolver;
   }
 
   async take(request: StepRequest): Promise<WriteReply> {
     const { step, urgency } = request;
-    const refusal = this.#context.shardRefusal(request) ?? this.#stepRefusal(step);
+    const refusal = this.#deps.guard.shardRefusal(request) ?? this.#stepRefusal(step);
     if (refusal !== undefined) return refusal;
     if (step.kind === "read") return withinBytes(await this.#reader.read(step), request.voteBytesMax);
-    const deadlineMs = this.#context.ports.timers.now() + request.deadlineMs;
+    const deadlineMs = this.#deps.ports.timers.now() + request.deadlineMs;
     // The other steps free keys, so a full queue must not refuse them.
     const elsewhere = await (step.kind === "prepare"
-      ? this.#writes.leadFor(mutationBytes(step), deadlineMs, urgency)
-      : this.#context.awaitLeadership(deadlineMs));
+      ? this.#deps.writes.leadFor(mutationBytes(step), deadlineMs, urgency)
+      : this.#deps.leadership.require(deadlineMs));
     if (elsewhere !== undefined) return elsewhere;
-    if (step.kind === "abort") return this.#writes.logStep(step, deadlineMs);
+    if (step.kind === "abort") return this.#deps.writes.logStep(step, deadlineMs);
     if (step.kind === "prepare") {
       return withinBytes(await this.#prepareOnce(step, request.mayWait === true, deadlineMs), request.voteBytesMax);
     }
     const preparing = this.#preparing.get(step.id);
     if (preparing !== undefined) preparing.isCancelled = true;
     // An abort is only a hint. If no intent exists or is on its way, it needs no log entry.
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     const mayHaveIntent =
       preparing !== undefined ||
       core.status.appliedIndex < core.status.lastIndex ||
@@ -68,16 +88,16 @@ export class Participant {
   #stepRefusal(step: StepRequest["step"]): Refusal | undefined {
     const problem = mutationProblem(step.kind === "read" ? step.transaction : step);
     if (problem !== undefined) return { status: "invalid", reason: problem };
-    if (!("transaction" in step)) return this.#context.ownerRefusal(slotOfStep(step));
+    if (!("transaction" in step)) return this.#deps.guard.ownerRefusal(slotOfStep(step));
     return targetsOf(step.transaction)
-      .map(({ slot, key }) => this.#context.slotRefusal(slot, key))
+      .map(({ slot, key }) => this.#deps.guard.slotRefusal(slot, key))
       .find((refusal) => refusal !== undefined);
   }
 
-  /** Race: a second copy of the step must not wait for the locks of the first. */
+  /** Race: a duplicate of the step must not wait for the locks of the first. */
   async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const { id } = step.attempt;
-    if (this.#context.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);
+    if (this.#deps.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);
     const first = this.#preparing.get(id);
     if (first !== undefined) return first.reply;
     const reply = this.#prepare(step, mayWait, deadlineMs);
@@ -86,21 +106,20 @@ export class Participant {
   }
 
   async #prepare(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
-    const admitted = this.#context.admission.admit(step.transaction);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
+    const admitted = this.#deps.admission.admit(step.transaction);
     if (admitted.status !== "admitted") return admitted;
-    const latch = await latchPart(this.#context, step.transaction, step.hasElse, mayWait ? deadlineMs : 0);
+    const latch = await latchPart(this.#deps, step.transaction, step.hasElse, mayWait ? deadlineMs : 0);
     if (latch === undefined) return this.#answer(CONFLICT);
     try {
       if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#answer(CONFLICT);
       if (latch.isFutile) return await this.#voteNo(step);
-      // An estimate. Race: steps that are not applied yet may take the room, so the store checks again.
-      if (!this.#context.store.shardMetadata.transactions.hasCapacity(step.transaction.owner, mutationBytes(step))) {
+      // An estimate. Race: steps that are not applied yet may take the space, so the store checks again.
+      if (!this.#deps.store.shardMetadata.transactions.hasCapacity(step.transaction.owner, mutationBytes(step))) {
         // Abandoned intents are recovered only in turns.
-        this.#context.driver.backgroundTurn();
+        this.#deps.driver.backgroundTurn();
         return this.#answer(CONFLICT);
       }
-      return await this.#writes.logStep({ ...step, transaction: admitted.mutation }, deadlineMs);
+      return await this.#deps.writes.logStep({ ...step, transaction: admitted.mutation }, deadlineMs);
     } finally {
       latch.release();
     }
@@ -108,25 +127,25 @@ export class Participant {
 
   /** A failed comparison promises nothing, so a strong read proves it, without a log entry. */
   async #voteNo(step: PrepareMutation): Promise<WriteReply> {
-    const { expiry, locks } = this.#context;
+    const { expiry, locks } = this.#deps;
     const keys = keysOf(step.transaction);
-    return this.#reads.serve({ level: "strong" }, (level, nowMs) => {
+    return this.#deps.reads.serve({ level: "strong" }, (level, nowMs) => {
       // Race: while the leadership was confirmed, keys may have been changed or locked, and slots may have moved.
-      const clockMs = this.#context.clockAt(nowMs);
+      const clockMs = this.#deps.clock.at(nowMs);
       const isKnown =
         locks.isFree({ keys, mode: "read" }) && !keys.some((key) => expiry.isUndecided(key, { level, clockMs }));
-      const fails = isKnown && failsNow(this.#context, step.transaction, clockMs);
+      const fails = isKnown && failsNow(this.#deps.locks, step.transaction, clockMs);
       return this.#stepRefusal(step) ?? this.#answer(fails ? VOTE_NO : CONFLICT);
     });
   }
 
   #answer(outcome: Outcome): WriteReply {
-    const { clockMs } = this.#context.store;
-    return { status: "ok", outcome, from: this.#context.provenance(0), clockMs };
+    const { clockMs } = this.#deps.store;
+    return { status: "ok", outcome, from: this.#deps.guard.provenance(0), clockMs };
   }
 }
 
-/** Replaces a vote for which the coordinator has no room by its size. The coordinator then aborts the attempt. */
+/** Replaces a vote for which the coordinator has no capacity by its size. The coordinator then aborts the attempt. */
 function withinBytes(reply: WriteReply, bytesMax = Number.POSITIVE_INFINITY): WriteReply {
   if (reply.status !== "ok") return reply;
   const bytes = bytesReturned(reply.outcome);

@@ -70,7 +70,7 @@ function placed(
 }
 
 /** Adds the positions of a transaction's intents, so that its session finds either these or the new values. */
-export function withPlaces(from: Provenance, outcome: Outcome): Provenance {
+export function withIntentPositions(from: Provenance, outcome: Outcome): Provenance {
   if (outcome.kind !== "transaction" || outcome.places === undefined) return from;
   return { ...from, past: [...(from.past ?? []), ...outcome.places] };
 }

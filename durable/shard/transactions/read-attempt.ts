@@ -9,18 +9,24 @@ import { invariant } from "../../raft/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { commitBranch } from "../../store/commands/transaction.ts";
 import { bytesReturned } from "../../store/sizes.ts";
+import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { type Plan, TOO_LARGE } from "./attempt.ts";
 import type { PartReader } from "./part-reader.ts";
-import { type Ballot, type Part, votesOf, withPlaces } from "./parts.ts";
+import { type Ballot, type Part, votesOf, withIntentPositions } from "./parts.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
 type Answered = Extract<WriteReply, { status: "ok" }>;
 
+interface ReadAttemptDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly store: Store;
+}
+
 export class ReadAttempt {
-  readonly #context: ReplicaContext;
+  readonly #deps: ReadAttemptDeps;
   readonly #reader: PartReader;
   readonly #calls: ShardCalls;
   readonly #plan: Plan;
@@ -34,8 +40,8 @@ export class ReadAttempt {
   /** Whether a key has changed between its two reads. */
   hasConflict = false;
 
-  constructor(context: ReplicaContext, reader: PartReader, calls: ShardCalls, plan: Plan) {
-    this.#context = context;
+  constructor(deps: ReadAttemptDeps, reader: PartReader, calls: ShardCalls, plan: Plan) {
+    this.#deps = deps;
     this.#reader = reader;
     this.#calls = calls;
     this.#plan = plan;
@@ -51,7 +57,7 @@ export class ReadAttempt {
     const versions = await Promise.all(first.map((part) => this.#read(part, true)));
     const last = versions.every(Boolean) && (await this.#readOthers(isParallel)) && (await this.#read(own, false));
     invariant(!last || this.#ballots.length === others.length + 1, "a snapshot has one result from each shard");
-    if (last) return replyOf(this.#context, whole, this.#ballots, last);
+    if (last) return replyOf(this.#deps.store, whole, this.#ballots, last);
     return this.#refusal ?? (this.voteBytes > BATCH_BYTES_MAX ? TOO_LARGE : undefined);
   }
 
@@ -69,11 +75,11 @@ export class ReadAttempt {
   async #read(part: Part, omitsResults: boolean, voteBytesMax?: number): Promise<Answered | undefined> {
     const { own, deadlineMs, urgency } = this.#plan;
     const step = { kind: "read", transaction: part.transaction, omitsResults } as const;
-    const untilMs = Math.min(deadlineMs, this.#context.ports.timers.now() + STEP_MS_MAX);
+    const untilMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + STEP_MS_MAX);
     const answer = await (part === own
       ? this.#reader.read(step)
       : this.#calls.ask(part.shard, { step, voteBytesMax, urgency }, untilMs));
-    // `shedFrom` would make the edge avoid this shard, which may have room.
+    // `shedFrom` would make the edge avoid this shard, which may not be overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     if (answer?.status === "invalid") this.#refusal = answer;
     if (answer?.status !== "ok") return undefined;
@@ -90,7 +96,7 @@ export class ReadAttempt {
 
 /** The reply to a read-only transaction, from the votes of all its parts. `own`: the last reply for this shard's part. */
 export function replyOf(
-  { store }: ReplicaContext,
+  store: Store,
   whole: TransactionMutation,
   ballots: readonly Ballot[],
   { from, clockMs }: Answered,
@@ -100,5 +106,5 @@ export function replyOf(
   const branch = commitBranch(store, { ...whole, onSuccess: [], onFailure: [] }, holds, holds ? onSuccess : onFailure);
   const others = places.filter(({ shard }) => shard !== from.shard);
   const outcome = branch.kind === "transaction" && ballots.length > 1 ? { ...branch, places: others } : branch;
-  return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs };
+  return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs };
 }

@@ -1,15 +1,20 @@
-// Brings transactions to their end. For a commit record, the leader tells the participants, and then deletes it. For an
-// intent whose coordinator is silent, it asks the shard of the record. All that it needs is in the store, so a new
-// leader simply continues. It works in turns that have other causes, and keeps no group awake. Platform-free.
+// Finishes transactions. For a commit record, the leader tells the participants, and then deletes it. For an intent
+// whose coordinator is silent, it asks the shard of the record. All that it needs is in the store, so a new leader
+// simply continues. It works in turns that have other causes, and keeps no group awake. Platform-free.
 
 import { COMMIT_RECORDS_MAX, INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
+import type { Replica } from "../../raft/replica.ts";
+import type { Store } from "../../store/store.ts";
 import { changesOf } from "../../store/transactions/apply.ts";
 import type { CommitRecord, Intent } from "../../store/transactions/records.ts";
 import type { FinishMutation } from "../../store/transactions/steps.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
 import type { WritePath } from "../writes/write-path.ts";
+import type { LockQueue } from "./lock-queue.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
 /** How long finished records wait for others, so that one log entry deletes them all. */
@@ -21,9 +26,18 @@ const TIMEOUT_ROUND_TRIPS = 6;
 
 type Open = Intent | CommitRecord;
 
+interface ResolverDeps {
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly held: HeldReplies;
+  readonly locks: LockQueue;
+  readonly writes: Pick<WritePath, "logStep">;
+}
+
 export class Resolver {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: ResolverDeps;
   readonly #calls: ShardCalls;
   readonly #running = new Set<Open>();
   readonly #notBeforeMs = new WeakMap<Open, number>();
@@ -32,9 +46,8 @@ export class Resolver {
   /** The records that the next `forget` deletes. */
   #finished: { readonly ids: string[]; readonly logged: Promise<unknown> } | undefined;
 
-  constructor(context: ReplicaContext, writes: WritePath, calls: ShardCalls) {
-    this.#context = context;
-    this.#writes = writes;
+  constructor(deps: ResolverDeps, calls: ShardCalls) {
+    this.#deps = deps;
     this.#calls = calls;
   }
 
@@ -43,13 +56,13 @@ export class Resolver {
   }
 
   turnEnded(nowMs: number): void {
-    const { core, locks, store } = this.#context;
+    const { core, locks, store } = this.#deps;
     const { transactions } = store.shardMetadata;
     locks.isStuck = false;
     if (transactions.isEmpty || core.status.role !== "leader") return;
     for (const record of transactions.records.values()) this.#start(record, nowMs);
     const timeoutMs = Math.max(INTENT_TIMEOUT_MS, TIMEOUT_ROUND_TRIPS * core.status.config.roundTripMsMax);
-    const isUnwanted = locks.unwanted();
+    const isAbortRequested = locks.abortRequested();
     for (const intent of transactions.intents.values()) {
       // The clock of the leader that made the intent may be ahead of this one.
       const sinceMs = this.#seenMs.get(intent) ?? Math.min(nowMs, intent.preparedMs);
@@ -57,15 +70,15 @@ export class Resolver {
       if (locks.ending.has(intent)) continue;
       const isOverdue = nowMs - sinceMs >= timeoutMs;
       locks.isStuck ||= isOverdue;
-      if (isOverdue || isUnwanted(intent.keys)) this.#start(intent, nowMs);
+      if (isOverdue || isAbortRequested(intent.keys)) this.#start(intent, nowMs);
     }
   }
 
   /** Logs the end of an intent. */
   async finish(step: FinishMutation, deadlineMs: number): Promise<WriteReply> {
-    const { driver, locks, store } = this.#context;
+    const { driver, locks, store } = this.#deps;
     const intent = store.shardMetadata.transactions.intents.get(step.id);
-    const logged = this.#writes.logStep(step, deadlineMs);
+    const logged = this.#deps.writes.logStep(step, deadlineMs);
     if (intent?.slot !== step.slot) return logged;
     locks.ending.set(intent, changesOf(intent, step.commit));
     if (locks.waiting > 0) driver.backgroundTurn();
@@ -74,7 +87,7 @@ export class Resolver {
 
   #start(open: Open, nowMs: number): void {
     if (this.#running.has(open) || nowMs < (this.#notBeforeMs.get(open) ?? nowMs)) return;
-    const { restart, timers } = this.#context.ports;
+    const { restart, timers } = this.#deps.ports;
     this.#running.add(open);
     // Starts after this turn, because turns do not nest.
     Promise.resolve()
@@ -88,7 +101,7 @@ export class Resolver {
 
   async #announce({ name: id, slot: own, succeeded, participants }: CommitRecord): Promise<void> {
     // A participant must not show its part while a read replica of this shard may still show the state before.
-    await this.#context.held.hold(undefined, () => [own]);
+    await this.#deps.held.hold(undefined, () => [own]);
     const outcomes = await Promise.all(
       participants.map(({ slot, stamp }) =>
         this.#calls.tell({ kind: "finish", id, slot, commit: { stamp, succeeded } }),
@@ -98,12 +111,12 @@ export class Resolver {
   }
 
   #forget(id: string): Promise<unknown> {
-    const { timers } = this.#context.ports;
+    const { timers } = this.#deps.ports;
     if (this.#finished === undefined) {
       const ids: string[] = [];
       const logged = pause(FORGET_AFTER_MS, timers).then(() => {
         this.#finished = undefined;
-        return this.#writes.logStep({ kind: "forget", ids }, timers.now() + STEP_MS_MAX);
+        return this.#deps.writes.logStep({ kind: "forget", ids }, timers.now() + STEP_MS_MAX);
       });
       this.#finished = { ids, logged };
     }
@@ -117,6 +130,6 @@ export class Resolver {
     const { record } = outcome;
     const voted = record?.participants.find((participant) => participant.slot === slot);
     const commit = record && voted && { stamp: voted.stamp, succeeded: record.succeeded };
-    await this.finish({ kind: "finish", id: attempt.id, slot, commit }, this.#context.ports.timers.now() + STEP_MS_MAX);
+    await this.finish({ kind: "finish", id: attempt.id, slot, commit }, this.#deps.ports.timers.now() + STEP_MS_MAX);
   }
 }

@@ -2,10 +2,13 @@
 
 import { inTime, pause } from "../../../common/time/in-time.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
+import type { Driver } from "../driver.ts";
 import { ANSWER_MS_MIN } from "../leadership/leader-probe.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
 
 /** Longest time for one step. It may have to wait for an abandoned intent, or for the lease of a read replica. */
 export const STEP_MS_MAX = 2_500;
@@ -25,32 +28,40 @@ interface Heard {
   readonly reply: WriteReply | undefined;
 }
 
+interface ShardCallsDeps {
+  readonly options: Pick<ShardReplicaOptions, "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "shards" | "timers" | "topologySuspected">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly guard: RequestGuard;
+}
+
 export class ShardCalls {
-  readonly #context: ReplicaContext;
+  readonly #deps: ShardCallsDeps;
   /** By shard: name of the replica that led when it last answered. */
   readonly #leaders = new Map<number, string>();
   /** By slot: where its former owner says that it went. The topology records a move some time later. */
   readonly #moved = new Map<number, MovedSlot>();
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+  constructor(deps: ShardCallsDeps) {
+    this.#deps = deps;
   }
 
   /** The shard that owns the slot, as far as this replica knows. */
   ownerOf(slot: number): number {
-    const { options, ports } = this.#context;
-    if (this.#context.ownerRefusal(slot) === undefined) return options.shard;
+    const { options, ports } = this.#deps;
+    if (this.#deps.guard.ownerRefusal(slot) === undefined) return options.shard;
     const { view } = ports.ownership;
     let newest = { shard: view.ownerOf(slot).shard, epoch: view.movedAt(slot) };
-    for (const moved of [this.#context.movedSlot(slot), this.#moved.get(slot)]) {
+    for (const moved of [this.#deps.guard.movedSlot(slot), this.#moved.get(slot)]) {
       if (moved !== undefined && moved.epoch > newest.epoch) newest = moved;
     }
     return newest.shard;
   }
 
-  /** Sends a step that ends something, and follows its slot. Undefined: the step may not be logged. */
+  /** Sends a `finish` or `abort` step to the current owner of its slot. Undefined: the step may not be logged. */
   async tell(step: StepRequest["step"]): Promise<Extract<StepAnswer, { status: "ok" }>["outcome"] | undefined> {
-    const untilMs = this.#context.ports.timers.now() + STEP_MS_MAX;
+    const untilMs = this.#deps.ports.timers.now() + STEP_MS_MAX;
     const slot = slotOfStep(step);
     const asked = new Set<number>();
     for (let shard = this.ownerOf(slot); !asked.has(shard); shard = this.ownerOf(slot)) {
@@ -66,7 +77,7 @@ export class ShardCalls {
    * Undefined: no leader has answered by `untilMs`, or the shard does not own the slots.
    */
   async ask(shard: number, asked: Asked, untilMs: number): Promise<StepAnswer | undefined> {
-    const { core, ports } = this.#context;
+    const { core, ports } = this.#deps;
     const { ownership, timers } = ports;
     const timeoutMs = ANSWER_MS_MIN + 2 * core.status.config.roundTripMsMax;
     // A replica is in `idle` or in `open`. The first idle one is asked next.
@@ -109,16 +120,16 @@ export class ShardCalls {
   }
 
   async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspect">, untilMs: number): Promise<Heard> {
-    const { driver, ports } = this.#context;
+    const { driver, ports } = this.#deps;
     const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
     driver.callsSent++;
     const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() });
     return { from: to, reply: await sent?.catch(() => undefined) };
   }
 
-  /** Returns whether the refusal says more than that its sender has left the shard. */
+  /** Learns from a `wrong_owner` reply. Returns whether it contained a newer topology or a slot move. */
   #maybeLearn({ topology, moved }: Extract<WriteReply, { status: "wrong_owner" }>): boolean {
-    const { ownership, shards } = this.#context.ports;
+    const { ownership, shards } = this.#deps.ports;
     const isNewer = topology.epoch > ownership.epoch;
     if (isNewer) shards?.learned(topology);
     if (moved !== undefined && moved.epoch > (this.#moved.get(moved.slot)?.epoch ?? 0))

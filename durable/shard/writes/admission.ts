@@ -1,6 +1,6 @@
-// Decides whether there is room for a write: in the shard's storage budget and in its namespace's quota. The leader
-// asks before it proposes the write. Only writes that add bytes are refused. Rows of all kinds and idempotency
-// records count. Values make room by eviction, and records by being forgotten. Locks and rate limits never do.
+// Decides whether there is capacity for a write: in the shard's storage budget and in its namespace's quota. The leader
+// asks before it proposes the write. Only writes that add bytes are refused. Rows of all kinds and idempotency records
+// count. Values can be evicted and records dropped to free space. Locks and rate limits cannot.
 //
 // Writes in flight count only where nothing can be evicted for them. So the shard can exceed its budget by what the queues
 // hold, which is limited. Platform-free.
@@ -36,27 +36,8 @@ import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize, Refusal } from "../../wire/protocol.ts";
-import type { Ownership } from "../ownership.ts";
-import { LEADER_WAIT_MS, type ReplicaStorage } from "../ports.ts";
-
-export interface StorageOptions {
-  /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
-  readonly storageBytesMax: number;
-  readonly namespaces: Namespaces;
-  /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget, and at least what a namespace keeps. */
-  readonly outcomeBytesMax?: number | undefined;
-}
-
-/** What admission needs of its replica's context. */
-interface AdmissionContext {
-  readonly options: { readonly shard: number; readonly storage?: StorageOptions | undefined };
-  readonly ports: {
-    readonly ownership: Ownership;
-    readonly storage: Pick<ReplicaStorage, "checkpointIndex" | "storedBytes">;
-  };
-  readonly eviction: EvictionPolicy;
-  readonly store: Store;
-}
+import { LEADER_WAIT_MS } from "../ports.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts, StorageOptions } from "../replica-options.ts";
 
 export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
@@ -71,8 +52,16 @@ export interface Excess {
   readonly bytes: number;
 }
 
+interface AdmissionDeps {
+  readonly options: Pick<ShardReplicaOptions, "shard" | "storage">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage">;
+  readonly store: Store;
+  readonly eviction: EvictionPolicy;
+  readonly onShortage: () => void;
+}
+
 export class Admission {
-  readonly #context: AdmissionContext;
+  readonly #deps: AdmissionDeps;
   readonly #bytesMax: number;
   readonly #outcomeBytesMax: number;
   readonly #namespaces: Namespaces;
@@ -83,24 +72,28 @@ export class Admission {
    */
   isExhausted = false;
   /**
-   * By namespace: the size in bytes of a write that was refused for want of room. Eviction starts a little below the
-   * quota, so it leaves room for small values only. Without this, a large value would be refused for ever, because
+   * By namespace: the size in bytes of a write that was refused for lack of space. Eviction starts a little below the
+   * quota, so it frees enough for small values only. Without this, a large value would be refused forever, because
    * nothing would be evicted for it.
    */
-  readonly #wanted = new Map<string, number>();
-  /** Whether parts of large values may have been written since housekeeping last looked for parts without a value. */
+  readonly #refusedBytes = new Map<string, number>();
+  /**
+   * Whether parts of large values may have been written since the garbage collector last searched for parts without a
+   * value.
+   */
   mayHaveParts = true;
   /**
-   * Whether a write was refused for want of room, in the shard or in its namespace, since the last whole pass of
-   * housekeeping.
+   * Whether a write was refused for lack of space, in the shard or in its namespace, since the last whole pass of
+   * garbage collection.
    */
-  hasRefusedForSpace = false;
-  /** Index of the checkpoint with which the database was last found to have room. */
-  #roomyIndex: number | undefined;
+  #hasRefusedForSpace = false;
+  #isCapacityAwaited = false;
+  /** Index of the checkpoint with which the database was last found to have capacity. */
+  #notFullAtIndex: number | undefined;
 
-  constructor(context: AdmissionContext) {
-    const { storageBytesMax, namespaces, outcomeBytesMax } = context.options.storage ?? DEFAULT_STORAGE_OPTIONS;
-    this.#context = context;
+  constructor(deps: AdmissionDeps) {
+    const { storageBytesMax, namespaces, outcomeBytesMax } = deps.options.storage ?? DEFAULT_STORAGE_OPTIONS;
+    this.#deps = deps;
     this.#bytesMax = storageBytesMax;
     this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
     this.#namespaces = namespaces;
@@ -111,7 +104,7 @@ export class Admission {
    * `whole`: the transaction whose outcome this shard remembers, if `mutation` is only a part of it.
    */
   admit<M extends KeyMutation>(mutation: M, whole: KeyMutation = mutation): Admitted<M> {
-    this.#context.eviction.noteWrite(mutation.key);
+    this.#deps.eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
     if (
       this.#isDatabaseFull() &&
@@ -119,6 +112,7 @@ export class Admission {
         remembersReads(whole)) &&
       !this.#isRepeated(mutation)
     ) {
+      this.requestCapacity();
       return { status: "full", reason: "the shard's Durable Object is full: delete values, or add a shard" };
     }
     const isNearlyFull = this.#usedBytes >= this.#bytesMax * EVICTION_START_SHARE;
@@ -129,21 +123,44 @@ export class Admission {
       if (limit !== undefined) return limit;
       const noCapacity = this.#capacityRefusal(growthsOf(mutation));
       if (noCapacity !== undefined) {
-        this.hasRefusedForSpace = true;
+        this.#hasRefusedForSpace = true;
+        this.requestCapacity();
         return noCapacity;
       }
     }
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
   }
 
-  /** Whether the mutation has no room yet, but eviction may make some. */
+  /** Called between turns, when the leader refuses a request for lack of space. Gives garbage collection a turn. */
+  requestCapacity(): void {
+    this.#isCapacityAwaited = true;
+    this.#deps.onShortage();
+  }
+
+  /** Whether `requestCapacity` was called since the last full pass of garbage collection. */
+  get isCapacityAwaited(): boolean {
+    return this.#isCapacityAwaited;
+  }
+
+  get hasRefusedForSpace(): boolean {
+    return this.#hasRefusedForSpace;
+  }
+
+  /** Called after a full pass of garbage collection. `isExhausted`: it found nothing to evict. */
+  passEnded(isExhausted: boolean): void {
+    this.isExhausted = isExhausted;
+    this.#hasRefusedForSpace = false;
+    this.#isCapacityAwaited = false;
+  }
+
+  /** Whether the mutation has no capacity yet, but eviction may free some. */
   awaitsEviction(mutation: KeyMutation): boolean {
     return this.#capacityRefusal(growthsOf(mutation))?.status === "overloaded";
   }
 
-  /** Whether a write has found no room in the namespace's quota, and there is still none for it. */
+  /** Whether a write has found no space in the namespace's quota, and there is still none for it. */
   isQuotaAwaited(namespace: string): boolean {
-    return this.#wanted.has(namespace);
+    return this.#refusedBytes.has(namespace);
   }
 
   /**
@@ -167,12 +184,15 @@ export class Admission {
     return () => count(-1);
   }
 
-  /** Asks once for each checkpoint while there is room: between two, the database grows by a few megabytes. */
+  /**
+   * Checks the size once per checkpoint while the database is not full. Between two checkpoints, the database grows by
+   * a few megabytes.
+   */
   #isDatabaseFull(): boolean {
-    const { storage } = this.#context.ports;
-    if (this.#roomyIndex === storage.checkpointIndex) return false;
+    const { storage } = this.#deps.ports;
+    if (this.#notFullAtIndex === storage.checkpointIndex) return false;
     if ((storage.storedBytes ?? 0) >= DATABASE_BYTES_MAX) return true;
-    this.#roomyIndex = storage.checkpointIndex;
+    this.#notFullAtIndex = storage.checkpointIndex;
     return false;
   }
 
@@ -189,20 +209,20 @@ export class Admission {
     const found: Excess[] = [];
     for (const [namespace, settings] of this.#namespaces) {
       const quota = this.#rowQuota(namespace);
-      const { bytes, pinnedBytes } = this.#context.store.usage.of(namespace);
+      const { bytes, pinnedBytes } = this.#deps.store.usage.of(namespace);
       const start = quota * (isUnderWay ? EVICTION_STOP_SHARE : EVICTION_START_SHARE);
-      const roomy = quota - (this.#wanted.get(namespace) ?? 0);
-      if (bytes <= roomy) this.#wanted.delete(namespace);
+      const bytesMax = quota - (this.#refusedBytes.get(namespace) ?? 0);
+      if (bytes <= bytesMax) this.#refusedBytes.delete(namespace);
       // A pass that finds nothing to evict would pause eviction in all namespaces.
-      if (settings.evict === false || bytes === pinnedBytes || bytes <= Math.min(start, roomy)) continue;
-      found.push({ namespace, bytes: bytes - Math.max(pinnedBytes, Math.min(quota * EVICTION_STOP_SHARE, roomy)) });
+      if (settings.evict === false || bytes === pinnedBytes || bytes <= Math.min(start, bytesMax)) continue;
+      found.push({ namespace, bytes: bytes - Math.max(pinnedBytes, Math.min(quota * EVICTION_STOP_SHARE, bytesMax)) });
     }
     return found;
   }
 
   /** The mutations that bring idempotency records back within their shares of quotas and of the budget. */
   outcomeExcesses(): readonly ForgetOutcomesMutation[] {
-    const { outcomeQueues } = this.#context.store;
+    const { outcomeQueues } = this.#deps.store;
     const found: ForgetOutcomesMutation[] = [];
     const check = (bytes: number, limit: number, namespace?: string): void => {
       if (bytes > limit)
@@ -221,13 +241,13 @@ export class Admission {
 
   /** What counts towards the budget. Records above their limit do not: they are about to be forgotten. */
   get #usedBytes(): number {
-    const { outcomeQueues, usage } = this.#context.store;
+    const { outcomeQueues, usage } = this.#deps.store;
     return usage.bytes + Math.min(outcomeQueues.bytes, this.#outcomeBytesMax, this.#bytesMax * OUTCOMES_SHARE);
   }
 
   /** This shard's part of the namespace's quota; infinite if there is no quota. */
   #quota(namespace: string): number {
-    const { options, ports, store } = this.#context;
+    const { options, ports, store } = this.#deps;
     const settings = this.#namespaces.get(namespace);
     const quota = shardQuotaBytes(settings, ports.ownership.slotsOf(options.shard) / SLOT_COUNT);
     if (settings?.spareBytesMax === undefined) return quota;
@@ -238,17 +258,17 @@ export class Admission {
   /** The part of `#quota` that the namespace's idempotency records leave for rows. */
   #rowQuota(namespace: string): number {
     const quota = this.#quota(namespace);
-    return quota - Math.min(this.#context.store.outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
+    return quota - Math.min(this.#deps.store.outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
   }
 
   /**
-   * Why this shard has no room for a slot, beside the slots that it has `promised` to take. Undefined: there is room.
-   * Rows that may be evicted do not count, here or in the slot. A shard that evicts is always nearly full, and could
-   * otherwise never take a slot. Quotas do not count either: they limit what clients add to the cluster, and a move
-   * adds nothing.
+   * Why this shard has no space for a slot, in addition to the reserved imports in `promised`. Undefined: the slot
+   * fits. Rows that may be evicted do not count, here or in the slot. A shard that evicts is always nearly full, and
+   * could otherwise never take a slot. Quotas do not count either: they limit what clients add to the cluster, and a
+   * move adds nothing.
    */
   arrivalProblem(size: ArrivalSize, promised: readonly ArrivalSize[]): string | undefined {
-    const { usage } = this.#context.store;
+    const { usage } = this.#deps.store;
     const coming = [size, ...promised];
     const kept = [...this.#namespaces.keys()].filter((name) => !isEvictableNamespace(this.#namespaces, name));
     const keptBytes = kept
@@ -276,7 +296,7 @@ export class Admission {
    */
   #isRepeated(mutation: KeyMutation): boolean {
     const { slot, key, kind } = mutation;
-    const { store } = this.#context;
+    const { store } = this.#deps;
     // A part never changes, and edges send it again without an idempotency key.
     if (kind === "stage" && store.sizeOf(slot, partKey(key, mutation.upload, mutation.part)) !== undefined) return true;
     return store.answerBefore(mutation) !== undefined;
@@ -309,7 +329,7 @@ export class Admission {
   }
 
   #capacityRefusal(growths: readonly Growth[]): Refusal | undefined {
-    const { usage } = this.#context.store;
+    const { usage } = this.#deps.store;
     const added = new Map<string, number>();
     let addedInAll = 0;
     for (const growth of growths) {
@@ -326,7 +346,7 @@ export class Admission {
       const used = usage.of(namespace);
       if (bytes === 0 || used.bytes <= freeBytes) continue;
       if (used.pinnedBytes <= freeBytes && isEvictableNamespace(this.#namespaces, namespace)) {
-        this.#wanted.set(namespace, Math.max(bytes, this.#wanted.get(namespace) ?? 0));
+        this.#refusedBytes.set(namespace, Math.max(bytes, this.#refusedBytes.get(namespace) ?? 0));
         return this.#evictionIsBehind();
       }
       return { status: "full", reason: `the quota of the namespace "${namespace}" is used up in this shard` };
@@ -338,7 +358,7 @@ export class Admission {
 
   /** Refuses a new lock or rate limit if the namespace would hold more of PINNED_SHARE than stays free (as in shares.ts). */
   #pinnedRefusal(namespace: string, bytes: number): Refusal | undefined {
-    const { usage } = this.#context.store;
+    const { usage } = this.#deps.store;
     const freeBytes = this.#bytesMax * PINNED_SHARE - usage.pinnedBytes - bytes;
     if (usage.of(namespace).pinnedBytes + bytes <= freeBytes) return undefined;
     return {
@@ -347,30 +367,30 @@ export class Admission {
     };
   }
 
-  /** The refusal while eviction makes room: the client should repeat the write a little later. */
+  /** The refusal while eviction frees space: the client should repeat the write a little later. */
   #evictionIsBehind(): Refusal {
     return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
   }
 
   /** Size of the value that an append would extend. */
   #valueBytes(slot: number, key: string): number {
-    return this.#context.store.read(slot, key, 0)?.value.byteLength ?? 0;
+    return this.#deps.store.read(slot, key, 0)?.value.byteLength ?? 0;
   }
 
   #addedBytes({ slot, key, rowKey = key, rowBytes, valueBytes, isAppended }: Growth): number {
-    const present = this.#context.store.peek(slot, rowKey);
+    const present = this.#deps.store.peek(slot, rowKey);
     if (present === undefined) return rowBytes;
     return isAppended === true ? valueBytes : Math.max(0, rowBytes - accountedBytes(present));
   }
 
   #withDefaults<M extends KeyMutation>(mutation: M): M {
-    if (mutation.kind !== "transaction") return this.#lasting(mutation);
+    if (mutation.kind !== "transaction") return this.#withLifetime(mutation);
     const { onSuccess, onFailure } = mutation;
-    const lasting = (operation: TransactionOperation) => this.#lasting(operation);
-    return { ...mutation, onSuccess: onSuccess.map(lasting), onFailure: onFailure.map(lasting) };
+    const withLifetime = (operation: TransactionOperation) => this.#withLifetime(operation);
+    return { ...mutation, onSuccess: onSuccess.map(withLifetime), onFailure: onFailure.map(withLifetime) };
   }
 
-  #lasting<T extends KeyMutation | TransactionOperation>(written: T): T {
+  #withLifetime<T extends KeyMutation | TransactionOperation>(written: T): T {
     const settings = this.#namespaces.get(valueNamespaceOf(written.key) ?? "");
     if (settings?.ttlSeconds === undefined || !isOperation(written)) return written;
     // Only operations that add bytes can create an entry, which then needs the default lifetime. Other operations keep

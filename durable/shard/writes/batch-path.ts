@@ -1,9 +1,14 @@
 // Runs many operations on one shard in one call. The mutations go into the log together, and the reads are answered
 // after them. Platform-free.
 
+import { invariant } from "../../raft/invariant.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { GetOperation, KeyMutation } from "../../store/command.ts";
+import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { bytesReturned, shownBytes } from "../../store/sizes.ts";
+import type { Store } from "../../store/store.ts";
+import type { HitCounter } from "../../wire/hit-counts.ts";
 import {
   BATCH_OPERATIONS_MAX,
   type BatchItem,
@@ -13,9 +18,17 @@ import {
   type BatchRequest,
   type Refusal,
 } from "../../wire/protocol.ts";
+import type { Leadership } from "../leadership/leadership.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
+import type { FillLeases } from "../reads/fill-leases.ts";
+import type { HotKeys } from "../reads/hot-keys.ts";
 import { type ReadPath, shown } from "../reads/read-path.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
+import type { LockQueue } from "../transactions/lock-queue.ts";
 import { readClaim } from "../transactions/lock-queue.ts";
+import type { Admission } from "./admission.ts";
 import { mayReturnValues } from "./read-estimates.ts";
 import type { WritePath } from "./write-path.ts";
 import type { WriteResult } from "./write-queue.ts";
@@ -34,16 +47,34 @@ const SHED: BatchItem = { kind: "not_done", reason: "the shard is too busy; try 
 const NOT_DONE_KINDS: ReadonlySet<BatchItem["kind"]> = new Set(["unknown", "full", "invalid", "not_done"]);
 
 type Operation = GetOperation | BatchMutation;
+/** A mutation with its position in the batch. */
+type Indexed<M = BatchMutation> = { readonly mutation: M; readonly at: number };
+/** The results by position. Undefined: not known yet. */
+type Items = (BatchItem | undefined)[];
+
+interface BatchPathDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly core: Replica;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly clock: ShardClock;
+  readonly admission: Admission;
+  readonly eviction: EvictionPolicy;
+  readonly hotKeys: HotKeys;
+  readonly hits: HitCounter;
+  readonly fills: FillLeases;
+  readonly held: HeldReplies;
+  readonly locks: LockQueue;
+  readonly reads: Pick<ReadPath, "serve" | "unlocked">;
+  readonly writes: Pick<WritePath, "estimates" | "evictionWait" | "leadFor" | "movedReply" | "submit">;
+}
 
 export class BatchPath {
-  readonly #context: ReplicaContext;
-  readonly #reads: ReadPath;
-  readonly #writes: WritePath;
+  readonly #deps: BatchPathDeps;
 
-  constructor(context: ReplicaContext, reads: ReadPath, writes: WritePath) {
-    this.#context = context;
-    this.#reads = reads;
-    this.#writes = writes;
+  constructor(deps: BatchPathDeps) {
+    this.#deps = deps;
   }
 
   async run(request: BatchRequest): Promise<BatchReply> {
@@ -61,7 +92,7 @@ export class BatchPath {
     const isDone = (item: BatchItem | undefined) => item !== undefined && !NOT_DONE_KINDS.has(item.kind);
     if (reply.status === "ok" && reply.items.every(isDone)) return reply;
     if (this.#refusalOf(request) !== undefined) return reply;
-    const { store } = this.#context;
+    const { store } = this.#deps;
     const items = reply.status === "ok" ? reply.items : operations.map(() => SHED);
     let found = 0;
     let bytes = returnedBytesOf(items);
@@ -78,7 +109,7 @@ export class BatchPath {
     if (reply.status === "ok") return found === 0 ? reply : { ...reply, items: answered };
     const isEnough = reply.status === "overloaded" ? found > 0 : found === operations.length;
     if (!isEnough) return reply;
-    const from = this.#context.provenance(epoch);
+    const from = this.#deps.guard.provenance(epoch);
     return { status: "ok", items: answered, level: "strong", clockMs: store.clockMs, from };
   }
 
@@ -91,15 +122,16 @@ export class BatchPath {
     const mutations = this.#valid(operations, items);
     const read = operations.filter(({ kind }) => kind === "get").map(({ key }) => key);
     if (mutations.length === 0) {
-      const { held, store } = this.#context;
-      return this.#reads.serve(
+      const { held, store } = this.#deps;
+      return this.#deps.reads.serve(
         request,
-        this.#reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
+        this.#deps.reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
           const refusal = this.#ownerRefusal(operations);
           if (refusal !== undefined) return refusal;
-          const isForLeader = ({ slot, key }: Operation) => this.#context.mayHaveChanged(store.find(slot, key), nowMs);
-          if (level === "strong" && operations.some(isForLeader)) return this.#context.notLeader();
+          const isForLeader = ({ slot, key }: Operation) =>
+            this.#deps.clock.mayHaveChanged(store.find(slot, key), nowMs);
+          if (level === "strong" && operations.some(isForLeader)) return this.#deps.leadership.notLeader();
           return this.#finish(request, items, level, nowMs);
         }),
         () => operations.every(({ key }) => held.isServedEverywhere(key)),
@@ -107,12 +139,14 @@ export class BatchPath {
     }
     const early = await this.#write(request, mutations, items, hasWaited);
     if (early !== undefined) return early;
-    const { timers } = this.#context.ports;
+    const { timers } = this.#deps.ports;
     if (read.length === 0) return this.#finish(request, items, "strong", timers.now());
     // This replica leads, so its reads see what it has just applied.
-    const reply = await this.#reads.serve(
+    const reply = await this.#deps.reads.serve(
       { level: "strong" },
-      this.#reads.unlocked(readClaim(read, request.level), (_, nowMs) => this.#finish(request, items, "strong", nowMs)),
+      this.#deps.reads.unlocked(readClaim(read, request.level), (_, nowMs) =>
+        this.#finish(request, items, "strong", nowMs),
+      ),
     );
     if (reply.status === "ok") return reply;
     // Race: the leadership was lost after the writes. If the whole batch were refused, the edge would send it again,
@@ -123,7 +157,7 @@ export class BatchPath {
 
   #refusalOf(request: BatchRequest): Refusal | undefined {
     const { operations } = request;
-    const refusal = this.#context.shardRefusal(request);
+    const refusal = this.#deps.guard.shardRefusal(request);
     if (refusal !== undefined) return refusal;
     if (operations.length === 0 || operations.length > BATCH_OPERATIONS_MAX) {
       return {
@@ -132,7 +166,7 @@ export class BatchPath {
       };
     }
     for (const { slot, key } of operations) {
-      const elsewhere = this.#context.slotRefusal(slot, key);
+      const elsewhere = this.#deps.guard.slotRefusal(slot, key);
       if (elsewhere !== undefined) return elsewhere;
     }
     return undefined;
@@ -140,18 +174,15 @@ export class BatchPath {
 
   #ownerRefusal(operations: readonly Operation[]): Refusal | undefined {
     for (const { slot } of operations) {
-      const elsewhere = this.#context.ownerRefusal(slot);
+      const elsewhere = this.#deps.guard.ownerRefusal(slot);
       if (elsewhere !== undefined) return elsewhere;
     }
     return undefined;
   }
 
   /** Returns the valid mutations. For each invalid one, writes into `items` what is wrong. */
-  #valid(
-    operations: readonly Operation[],
-    items: (BatchItem | undefined)[],
-  ): { mutation: BatchMutation; at: number }[] {
-    const mutations: { mutation: BatchMutation; at: number }[] = [];
+  #valid(operations: readonly Operation[], items: Items): Indexed[] {
+    const mutations: Indexed[] = [];
     for (const [at, operation] of operations.entries()) {
       if (operation.kind === "get") continue;
       const problem = mutationProblem(operation);
@@ -164,51 +195,45 @@ export class BatchPath {
   /** Writes the mutations' results into `items`. Returns the reply instead if the batch was refused, or has run again. */
   async #write(
     request: BatchRequest,
-    mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
-    items: (BatchItem | undefined)[],
+    mutations: readonly Indexed[],
+    items: Items,
     hasWaited: boolean,
   ): Promise<BatchReply | undefined> {
     const { operations } = request;
-    const { timers } = this.#context.ports;
+    const { timers } = this.#deps.ports;
     const deadlineMs = timers.now() + request.deadlineMs;
     const bytes = mutations.reduce((sum, { mutation }) => sum + mutationBytes(mutation), 0);
-    const lead = this.#writes.leadFor(bytes, deadlineMs, request.urgency);
+    const lead = this.#deps.writes.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
     const admitted = this.#admitted(mutations, items, replyLimit(request.replyBytesMax));
     const waiting = mutations.filter(({ at }) => items[at] === AWAITS_EVICTION).map(({ mutation }) => mutation);
     if (waiting.length > 0 && !hasWaited) {
       // All mutations wait, so that they stay in order.
-      await this.#writes.evictionWait.wait(waiting, bytes, deadlineMs);
+      await this.#deps.writes.evictionWait.wait(waiting, bytes, deadlineMs);
       // Race: the leader, the slots' owners and the free space may have changed meanwhile, so all checks run again.
       return this.#run({ ...request, deadlineMs: Math.max(0, deadlineMs - timers.now()) }, true);
     }
-    const results = await Promise.all(
-      this.#writes.submit(
-        admitted.map(({ mutation }) => mutation),
-        deadlineMs,
-      ),
-    );
+    const accepted = admitted.map(({ mutation }) => mutation);
+    const results = await Promise.all(this.#deps.writes.submit(accepted, deadlineMs));
     // If no mutation was applied and this replica does not lead any more, the edge can send the whole batch to the next
     // leader.
-    if (
-      results.length > 0 &&
-      results.every(({ status }) => status === "not_applied") &&
-      this.#context.core.status.role !== "leader"
-    ) {
-      return this.#context.notLeader();
+    const isUnchanged = results.length > 0 && results.every(({ status }) => status === "not_applied");
+    if (isUnchanged && this.#deps.core.status.role !== "leader") {
+      return this.#deps.leadership.notLeader();
     }
     // If all slots of the batch have moved, the edge can send the whole batch to their new owner.
     const [first] = results;
     if (first?.status === "moved" && results.length === operations.length && results.every(isMoved)) {
-      return this.#writes.movedReply(first.slot);
+      return this.#deps.writes.movedReply(first.slot);
     }
     for (const [position, { at }] of admitted.entries()) items[at] = this.#itemOf(results[position]);
     return undefined;
   }
 
   #itemOf(result: WriteResult | undefined): BatchItem {
-    switch (result?.status) {
+    invariant(result !== undefined, "every mutation gets a result");
+    switch (result.status) {
       case "applied":
         return { kind: "outcome", outcome: result.outcome };
       case "unknown":
@@ -217,71 +242,62 @@ export class BatchPath {
         return { kind: "not_done", reason: result.reason };
       case "moved":
         return this.#movedItem(result.slot);
-      case undefined:
-        throw new Error("halo: a mutation got no result");
     }
   }
 
   #movedItem(slot: number): BatchItem {
     const reason = "the key has moved to another shard just now";
-    return { kind: "not_done", reason, moved: this.#context.movedSlot(slot) ?? "elsewhere" };
+    return { kind: "not_done", reason, moved: this.#deps.guard.movedSlot(slot) ?? "elsewhere" };
   }
 
-  /**
-   * Returns the mutations for which there is room. For each other one, writes into `items` why there is none.
-   */
-  #admitted(
-    mutations: readonly { readonly mutation: BatchMutation; readonly at: number }[],
-    items: (BatchItem | undefined)[],
-    replyBytesMax: number,
-  ): { mutation: KeyMutation; at: number }[] {
-    const admitted: { mutation: KeyMutation; at: number }[] = [];
-    const nowMs = this.#context.ports.timers.now();
-    const clockMs = this.#context.clockAt(nowMs);
+  /** Returns the mutations that fit. For each other one, writes the refusal into `items`. */
+  #admitted(mutations: readonly Indexed[], items: Items, replyBytesMax: number): Indexed<KeyMutation>[] {
+    const admitted: Indexed<KeyMutation>[] = [];
+    const nowMs = this.#deps.ports.timers.now();
+    const clockMs = this.#deps.clock.at(nowMs);
     const releases: (() => void)[] = [];
     let returnedBytes = 0;
     for (const { mutation, at } of mutations) {
       // The leader holds all outcomes of the batch until it replies. The first value always fits, so that a retry of
       // the refused operations makes progress.
-      const bytes = mayReturnValues(mutation) ? this.#writes.estimates.of(mutation) : 0;
+      const bytes = mayReturnValues(mutation) ? this.#deps.writes.estimates.of(mutation) : 0;
       if (bytes > 0 && returnedBytes > 0 && returnedBytes + bytes > replyBytesMax) {
         items[at] = NO_CAPACITY_IN_REPLY;
         continue;
       }
       returnedBytes += bytes;
-      this.#context.hotKeys.noteWrite(mutation.key, nowMs);
-      const filled = this.#context.fills.admit(mutation, clockMs);
+      this.#deps.hotKeys.noteWrite(mutation.key, nowMs);
+      const filled = this.#deps.fills.admit(mutation, clockMs);
       if ("outcome" in filled) {
         items[at] = { kind: "outcome", outcome: filled.outcome };
         continue;
       }
-      const answer = this.#context.admission.admit(filled.mutation);
-      if (answer.status === "full" || answer.status === "overloaded") this.#context.askForCapacity();
-      if (answer.status === "admitted") releases.push(this.#context.admission.reserve(answer.mutation));
+      const answer = this.#deps.admission.admit(filled.mutation);
+      if (answer.status === "admitted") releases.push(this.#deps.admission.reserve(answer.mutation));
       if (answer.status === "admitted") admitted.push({ mutation: answer.mutation, at });
       else if (answer.status === "full") items[at] = { kind: "full", reason: answer.reason };
       else if (answer.status === "invalid") items[at] = { kind: "invalid", reason: answer.reason, code: answer.code };
       else items[at] = AWAITS_EVICTION;
     }
-    // The write path reserves the room again, in this turn.
+    // The write path reserves the space again, in this turn.
     for (const release of releases) release();
     return admitted;
   }
 
   #finish(
     { epoch, operations, replyBytesMax, omitValues }: BatchRequest,
-    done: readonly (BatchItem | undefined)[],
+    done: Readonly<Items>,
     level: BatchOk["level"],
     nowMs: number,
   ): BatchOk {
-    const { eviction, hits, hotKeys, locks, store } = this.#context;
-    const clockMs = this.#context.clockAt(nowMs);
+    const { eviction, hits, hotKeys, locks, store } = this.#deps;
+    const clockMs = this.#deps.clock.at(nowMs);
     const bytesMax = replyLimit(replyBytesMax);
     let bytes = returnedBytesOf(done);
     const items = operations.map((operation, at): BatchItem => {
       const item = done[at];
       if (item !== undefined) return item;
-      if (this.#context.ownerRefusal(operation.slot) !== undefined) return this.#movedItem(operation.slot);
+      if (this.#deps.guard.ownerRefusal(operation.slot) !== undefined) return this.#movedItem(operation.slot);
       const stored = locks.read(operation.slot, operation.key, clockMs);
       eviction.noteRead(operation.key, stored !== undefined, store.usage.keys);
       hotKeys.noteRead(operation.key, nowMs);
@@ -294,11 +310,11 @@ export class BatchPath {
       bytes += size;
       return { kind: "entry", entry };
     });
-    return { status: "ok", items, level, clockMs, from: this.#context.provenance(epoch) };
+    return { status: "ok", items, level, clockMs, from: this.#deps.guard.provenance(epoch) };
   }
 }
 
-function returnedBytesOf(items: readonly (BatchItem | undefined)[]): number {
+function returnedBytesOf(items: Readonly<Items>): number {
   return items.reduce((sum, item) => sum + (item?.kind === "outcome" ? bytesReturned(item.outcome) : 0), 0);
 }
 

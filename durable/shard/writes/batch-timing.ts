@@ -1,9 +1,12 @@
 // Says when the writes in the queue may leave as a batch, and sets the timer for that. CommitPace has the rules for
 // clients' writes. Platform-free.
 
+import type { Replica } from "../../raft/replica.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { TransactionStep } from "../../store/transactions/steps.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
 import { CommitPace } from "./commit-pace.ts";
 import type { WriteQueue } from "./write-queue.ts";
 
@@ -13,8 +16,16 @@ const BATCHES_IN_FLIGHT_MAX = 8;
 /** How long the end of a transaction waits for a log entry to share. An entry of its own would delay the next write. */
 const LAZY_MS = 20;
 
+interface BatchTimingDeps {
+  readonly options: Pick<ShardReplicaOptions, "gathersWrites">;
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly telemetry: ReplicaTelemetry;
+}
+
 export class BatchTiming {
-  readonly #context: ReplicaContext;
+  readonly #deps: BatchTimingDeps;
   readonly #queue: WriteQueue;
   readonly #pace = new CommitPace();
   #lastProposedMs = Number.NEGATIVE_INFINITY;
@@ -24,8 +35,8 @@ export class BatchTiming {
   /** Whether the queue contains a step of a move or transaction for which other requests wait. */
   hasUrgent = false;
 
-  constructor(context: ReplicaContext, queue: WriteQueue) {
-    this.#context = context;
+  constructor(deps: BatchTimingDeps, queue: WriteQueue) {
+    this.#deps = deps;
     this.#queue = queue;
   }
 
@@ -40,7 +51,7 @@ export class BatchTiming {
   }
 
   noteCommit({ mutations }: Batch, proposedMs: number): void {
-    const { core, ports, telemetry } = this.#context;
+    const { core, ports, telemetry } = this.#deps;
     const nowMs = ports.timers.now();
     const roundTripMs = core.leaderStatus(ports.timers.now())?.roundTripMs ?? Number.POSITIVE_INFINITY;
     const writes = mutations.filter((one) => !isLazy(one)).length;
@@ -56,7 +67,7 @@ export class BatchTiming {
     const { inFlight, waiting } = this.#queue;
     if (this.hasUrgent) return inFlight < BATCHES_IN_FLIGHT_MAX;
     if (inFlight > 0) return inFlight < BATCHES_IN_FLIGHT_MAX && nowMs - this.#lastProposedMs >= this.#pace.intervalMs;
-    const { gathersWrites = true } = this.#context.options;
+    const { gathersWrites = true } = this.#deps.options;
     const lingerMs = gathersWrites ? this.#lingerMs(nowMs) : 0;
     if (lingerMs <= 0) return true;
     if (waiting > 0) this.#turnAfter(lingerMs, nowMs);
@@ -72,7 +83,7 @@ export class BatchTiming {
 
   /** The earliest timer is enough: a write that comes later completes the batch or leaves with it. */
   #turnAfter(ms: number, nowMs: number): void {
-    const { driver, ports } = this.#context;
+    const { driver, ports } = this.#deps;
     if (this.#timer !== undefined && this.#timer.atMs <= nowMs + ms) return;
     this.#timer?.cancel();
     const cancel = ports.timers.after(ms, () => {

@@ -16,8 +16,8 @@ import { FAR_ROUND_TRIP_MS } from "../../raft/config.ts";
  * it forwards the first.
  */
 const RETURN_MS = 32;
-/** Time between a commit and the next batch that no wait for more writes explains. */
-const LEFT_MS = 2 * RETURN_MS;
+/** A longer gap between a commit and the next batch means that the writers were idle. */
+const IDLE_MS = 2 * RETURN_MS;
 
 /**
  * How long a batch waits for more writes, counted from the last commit and again from each new write. It waits because
@@ -31,7 +31,7 @@ const LINGER_MAX_MS = 12;
 
 /**
  * After this many commits, a batch waits for all writers. Writers that miss a batch wait while it is committed. They
- * can become a second group that takes turns with the first for ever, with two small batches instead of a large one. So
+ * can become a second group that takes turns with the first forever, with two small batches instead of a large one. So
  * this batch waits for both groups: the writes that already wait, and those that return. The number is odd, so that
  * these commits belong to the two groups in turn. If there is only one group, this changes nothing.
  */
@@ -40,19 +40,19 @@ const COMMITS_PER_MERGE = 5;
 /**
  * How long a small batch waits on a busy machine, as a multiple of the mean excess. The excess is the time that a
  * commit takes beyond the network round trip. It shows that the machine is busy, with batches of this group or of other
- * groups on the same thread and disk. A small batch costs as much as a large one. So a batch of fewer than THICK_WRITES
+ * groups on the same thread and disk. A small batch costs as much as a large one. So a batch of fewer than LARGE_BATCH_WRITES
  * writes leaves no earlier than this after the last commit (at most RETURN_MS). With no queue, that wait is short. A
  * larger batch does not wait: its cost per write is already low.
  */
 const PACE_PER_EXCESS = 3;
-const THICK_WRITES = 8;
+const LARGE_BATCH_WRITES = 8;
 /** Weight of the newest commit in the mean excess. */
 const EXCESS_WEIGHT = 1 / 8;
 /**
  * Share of the remembered number of writers that remains after each commit. Without it, batches would keep waiting for
  * writers who have left.
  */
-const FORGETTING = 0.9;
+const WRITERS_DECAY = 0.9;
 
 /** How many batches leave during one round trip to far replicas. */
 const BATCHES_PER_ROUND_TRIP = 4;
@@ -79,7 +79,7 @@ export class CommitPace {
   #isSteady = false;
   #lastCommitMs = Number.NEGATIVE_INFINITY;
   /** Time until which a batch waits for more writes. */
-  #companyUntilMs = Number.NEGATIVE_INFINITY;
+  #lingerUntilMs = Number.NEGATIVE_INFINITY;
   /** When the current wait for more writes began. */
   #waitingSinceMs = Number.NEGATIVE_INFINITY;
 
@@ -87,17 +87,17 @@ export class CommitPace {
     this.#excessMs += (Math.max(0, tookMs - roundTripMs) - this.#excessMs) * EXCESS_WEIGHT;
     this.#isSteady = nowMs <= this.#lastCommitMs + RETURN_MS;
     // After such a pause the earlier writers have left, and no batch should wait for them.
-    if (nowMs - tookMs > this.#lastCommitMs + LEFT_MS) {
+    if (nowMs - tookMs > this.#lastCommitMs + IDLE_MS) {
       this.#lastWrites = 0;
       this.#writersMax = 0;
     }
     const expected = Math.max(writes, this.#lastWrites);
     this.#expectedWrites = this.#commits === 0 ? Math.max(expected, writes + waiting) : expected;
-    this.#writersMax = Math.max(this.#expectedWrites, this.#writersMax * FORGETTING);
+    this.#writersMax = Math.max(this.#expectedWrites, this.#writersMax * WRITERS_DECAY);
     this.#lastWrites = writes;
     this.#lastCommitMs = nowMs;
     this.#waitingSinceMs = nowMs;
-    this.#companyUntilMs = nowMs + LINGER_MS;
+    this.#lingerUntilMs = nowMs + LINGER_MS;
     this.#roundTripMs = roundTripMs;
     this.#commits = (this.#commits + 1) % COMMITS_PER_MERGE;
   }
@@ -107,7 +107,7 @@ export class CommitPace {
     if (waiting === 1) this.#waitingSinceMs = nowMs;
     if (nowMs > this.#lastCommitMs + RETURN_MS) return;
     const untilMs = Math.min(nowMs + LINGER_MS, this.#waitingSinceMs + LINGER_MAX_MS);
-    this.#companyUntilMs = Math.max(this.#companyUntilMs, untilMs);
+    this.#lingerUntilMs = Math.max(this.#lingerUntilMs, untilMs);
   }
 
   /**
@@ -122,9 +122,9 @@ export class CommitPace {
   /** How much longer a batch of `waiting` writes should wait for more, if no batch is in flight. 0: it may leave. */
   lingerMs(waiting: number, nowMs: number): number {
     if (waiting >= this.#writersMax) return 0;
-    const paceMs = waiting >= THICK_WRITES ? 0 : Math.min(PACE_PER_EXCESS * this.#excessMs, RETURN_MS);
-    const companyMs = waiting >= this.#expectedWrites ? 0 : this.#companyUntilMs - nowMs;
-    return Math.max(0, this.#lastCommitMs + paceMs - nowMs, companyMs);
+    const paceMs = waiting >= LARGE_BATCH_WRITES ? 0 : Math.min(PACE_PER_EXCESS * this.#excessMs, RETURN_MS);
+    const lingerMs = waiting >= this.#expectedWrites ? 0 : this.#lingerUntilMs - nowMs;
+    return Math.max(0, this.#lastCommitMs + paceMs - nowMs, lingerMs);
   }
 
   /** Minimum time between two batches if the first one is not committed yet. Infinite for near replicas. */

@@ -4,8 +4,11 @@
 
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { KeyMutation } from "../../store/command.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Driver } from "../driver.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Admission } from "./admission.ts";
 
 /** Longest wait. An edge would take a longer silence (250 ms) for a dead replica. */
 const EVICTION_WAIT_MS = 150;
@@ -15,13 +18,20 @@ const CHECK_INTERVAL_MS = 25;
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 
+interface EvictionWaitDeps {
+  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly admission: Admission;
+}
+
 export class EvictionWait {
-  readonly #context: ReplicaContext;
+  readonly #deps: EvictionWaitDeps;
   #waiting = 0;
   #bytes = 0;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+  constructor(deps: EvictionWaitDeps) {
+    this.#deps = deps;
   }
 
   get waiting(): number {
@@ -33,14 +43,14 @@ export class EvictionWait {
    * of their whole request, which stays in memory meanwhile.
    */
   async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
-    const { admission, core, driver, ports } = this.#context;
+    const { admission, core, driver, ports } = this.#deps;
     if (this.#waiting >= EVICTION_WAITERS_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
     const endMs = Math.min(deadlineMs, ports.timers.now() + EVICTION_WAIT_MS);
     this.#waiting += 1;
     this.#bytes += bytes;
     try {
       while (ports.timers.now() + CHECK_INTERVAL_MS < endMs) {
-        // Housekeeping runs at the end of turns, and has no timer of its own.
+        // Garbage collection runs at the end of turns, and has no timer of its own.
         driver.backgroundTurn();
         await pause(CHECK_INTERVAL_MS, ports.timers);
         if (core.status.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;

@@ -32,18 +32,18 @@ export interface ReadTime {
   readonly maxStaleMs?: number | undefined;
 }
 
-interface GuardContext {
+interface ExpiryGuardDeps {
   readonly core: Replica;
   readonly store: Store;
 }
 
 export class ExpiryGuard {
-  readonly #context: GuardContext;
+  readonly #deps: ExpiryGuardDeps;
   /** Batches of clients' writes that this replica has proposed and not applied, oldest first. */
   #proposed: Proposed[] = [];
 
-  constructor(context: GuardContext) {
-    this.#context = context;
+  constructor(deps: ExpiryGuardDeps) {
+    this.#deps = deps;
   }
 
   proposed(index: number, batch: Batch): void {
@@ -58,19 +58,19 @@ export class ExpiryGuard {
   /** Whether the read of a key must wait for the leader's log. */
   isUndecided(key: string, time: ReadTime): boolean {
     if (this.#finalUntilMs(key, time) >= time.clockMs) return false;
-    const row = this.#context.store.peek(slotOf(key), key);
+    const row = this.#deps.store.peek(slotOf(key), key);
     return row !== undefined && this.isRowUndecided(row, time);
   }
 
   /** The same for a stored row that the caller has found. */
   isRowUndecided(row: Omit<Entry, "value">, time: ReadTime): boolean {
     const finalMs = this.#finalUntilMs(row.key, time);
-    return finalMs < time.clockMs && changesAfter(finalMs, aliveAt(this.#context.store, row, finalMs), time);
+    return finalMs < time.clockMs && changesAfter(finalMs, aliveAt(this.#deps.store, row, finalMs), time);
   }
 
   /** The earliest time at which an entry that is not applied here may change the key. Infinite: the read need not care. */
   #finalUntilMs(key: string, { level }: ReadTime): number {
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     // The weaker levels promise no order between reads.
     if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry

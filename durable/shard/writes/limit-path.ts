@@ -4,17 +4,21 @@
 // Invariants:
 // - The leader takes nothing from an allowance once it has sent the entry that settles it. So no take is lost.
 // - Every entry of a limit settles its allowance, and no entry follows one that may open an allowance before that is
-//   applied. So no allowance counts as taken in whole while its leader lives.
+//   applied. So an allowance counts as fully used only if its leader has died.
 // - The leader settles an allowance before its memory becomes unreachable: before it can hibernate, before it transfers
 //   leadership, and before the slot moves.
 
 import { LRUCache } from "lru-cache";
 import { limitKey } from "../../../common/keys/keyspace.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { LimitMutation, Outcome } from "../../store/command.ts";
 import { ALLOWANCE_MS, add, decideLimit, encodeTakes, hasAllowance, type Take } from "../../store/commands/limit.ts";
+import type { Store } from "../../store/store.ts";
 import type { Refusal } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { ShardClock } from "../shard-clock.ts";
 import type { WriteResult } from "./write-queue.ts";
 
 /**
@@ -62,8 +66,16 @@ export interface Known {
 /** Queues a mutation for the log. `isBackground`: no client waits for it, and the call runs no turn. */
 type Submit = (mutation: LimitMutation, deadlineMs: number, isBackground: boolean) => Promise<WriteResult>;
 
+interface LimitPathDeps {
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly clock: ShardClock;
+}
+
 export class LimitPath {
-  readonly #context: ReplicaContext;
+  readonly #deps: LimitPathDeps;
   readonly #submit: Submit;
   // These maps use the key of the limit's row.
   readonly #allowances = new Map<string, Allowance>();
@@ -73,20 +85,20 @@ export class LimitPath {
   #closedUntilMs = Number.NEGATIVE_INFINITY;
   waiting = 0;
 
-  constructor(context: ReplicaContext, submit: Submit) {
-    this.#context = context;
+  constructor(deps: LimitPathDeps, submit: Submit) {
+    this.#deps = deps;
     this.#submit = submit;
   }
 
   /** Whether this leader has allowances to settle. It needs turns then, so its object does not hibernate. */
   get isBusy(): boolean {
-    return this.#allowances.size > 0 && this.#context.core.status.role === "leader";
+    return this.#allowances.size > 0 && this.#deps.core.status.role === "leader";
   }
 
   /** Answers a request from memory, or through the log. */
   async take(mutation: LimitMutation, deadlineMs: number): Promise<Known | WriteResult | Overloaded> {
-    const { driver } = this.#context;
-    const { timers } = this.#context.ports;
+    const { driver } = this.#deps;
+    const { timers } = this.#deps.ports;
     const key = limitKey(mutation);
     // The log must remember the outcome of a request with an idempotency key, so no allowance can serve it.
     const needsEntry = mutation.idempotency !== undefined;
@@ -95,7 +107,7 @@ export class LimitPath {
     let waits = 0;
     // Without a lease, another replica may lead, and may have counted the allowance as used up.
     const holdsLease = () => !needsEntry && driver.serveFromLease(timers.now());
-    // The check may run a turn that sends a settlement, so it comes before the look at `#logging`.
+    // The check may run a turn that sends a settlement, so it comes before the lookup in `#logging`.
     let isLeased = holdsLease();
     // Race: another request may have woken first, and be on its way into the log by now.
     for (let other = this.#logging.get(key); other !== undefined; other = this.#logging.get(key)) {
@@ -117,7 +129,7 @@ export class LimitPath {
     const ahead = this.#demandOf(key).inLastSecond(timers.now()) - mutation.cost;
     const isWorthwhile = ahead >= ALLOWANCE_REQUESTS_MIN * mutation.cost;
     const logged = isWorthwhile ? { ...mutation, ahead: Math.min(ahead, mutation.limit) } : mutation;
-    // Also without an allowance, the others wait: the first of them then knows the size of the burst.
+    // Other requests wait even if no allowance is opened, so that the first of them knows the size of the burst.
     return this.#log(logged, key, deadlineMs, false);
   }
 
@@ -143,29 +155,29 @@ export class LimitPath {
       const isDue = Math.abs(nowMs - openedMs) >= SETTLE_AFTER_MS || this.#mustClose(mutation.slot, nowMs);
       if (!isDue || this.#logging.has(key) || Math.abs(nowMs - closedMs) < SETTLE_RETRY_MS) continue;
       const settlement = { ...mutation, cost: 0, ahead: undefined };
-      this.#log(settlement, key, nowMs + SETTLE_DEADLINE_MS, true).catch(this.#context.ports.restart);
+      this.#log(settlement, key, nowMs + SETTLE_DEADLINE_MS, true).catch(this.#deps.ports.restart);
     }
   }
 
   #mustClose(slot: number, nowMs: number): boolean {
-    const state = this.#context.store.shardMetadata.slots.stateOf(slot);
+    const state = this.#deps.store.shardMetadata.slots.stateOf(slot);
     return nowMs < this.#closedUntilMs || (state !== undefined && state !== "owned");
   }
 
   #mayOpen({ slot, cost }: LimitMutation): boolean {
     const hasCapacity = this.#allowances.size + this.#logging.size < ALLOWANCES_MAX;
-    return cost > 0 && hasCapacity && !this.#mustClose(slot, this.#context.ports.timers.now());
+    return cost > 0 && hasCapacity && !this.#mustClose(slot, this.#deps.ports.timers.now());
   }
 
   /**
-   * The outcome, if the allowance has room for the request, or the request takes nothing. Undefined: the request must go
-   * into the log.
+   * The outcome, if the allowance covers the request, or the request takes nothing. Undefined: the request must go into
+   * the log.
    */
   #fromMemory(mutation: LimitMutation, key: string): Known | undefined {
-    const { ports, store } = this.#context;
+    const { ports, store } = this.#deps;
     // Race: the slot may have moved while the request waited.
     if (!store.shardMetadata.slots.owns(mutation.slot)) return undefined;
-    const clockMs = this.#context.clockAt(ports.timers.now());
+    const clockMs = this.#deps.clock.at(ports.timers.now());
     const row = store.read(mutation.slot, key, clockMs);
     const allowance = this.#allowances.get(key);
     const own = allowance?.version === row?.version ? allowance : undefined;
@@ -180,7 +192,7 @@ export class LimitPath {
   /** Logs a mutation that settles the limit's allowance, if there is one. */
   async #log(mutation: LimitMutation, key: string, deadlineMs: number, isBackground: boolean): Promise<WriteResult> {
     const allowance = this.#allowances.get(key);
-    if (allowance !== undefined) allowance.closedMs = this.#context.ports.timers.now();
+    if (allowance !== undefined) allowance.closedMs = this.#deps.ports.timers.now();
     const spent = allowance && { version: allowance.version, takes: encodeTakes(allowance.spent) };
     // Registers the entry first. Race: submitting may run a turn, which would send a second settlement.
     const { promise: ended, resolve } = Promise.withResolvers<void>();
@@ -196,7 +208,7 @@ export class LimitPath {
   }
 
   #noteResult(mutation: LimitMutation, key: string, result: WriteResult): void {
-    const { core, driver, ports, store } = this.#context;
+    const { core, driver, ports, store } = this.#deps;
     const row = store.read(mutation.slot, key, store.clockMs);
     // If the row is unchanged, the next entry settles the allowance: this one was lost, or repeated an earlier request.
     if (row?.version !== this.#allowances.get(key)?.version) this.#allowances.delete(key);
@@ -206,7 +218,7 @@ export class LimitPath {
     if (!hasTaken || result.term !== core.status.term || row === undefined || !hasAllowance(row)) return;
     const openedMs = ports.timers.now();
     this.#allowances.set(key, { mutation, version: row.version, openedMs, spent: [] });
-    // The turn sets the driver's timer, if the group sleeps.
+    // The turn sets the driver's timer, if the group is quiescent.
     if (core.status.quiescent) driver.backgroundTurn();
   }
 

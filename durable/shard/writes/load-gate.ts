@@ -1,5 +1,5 @@
 // Pure. Decides whether a replica accepts a request, by its load and the request's urgency. Less urgent requests are
-// refused first, long before the replica is full. So there is still room for urgent ones.
+// refused first, long before the replica is full. So there is still capacity for urgent ones.
 //
 // There are two measures of load. One is how full the queues are. The other is requests per second, if the deployment
 // sets a limit. The platform itself refuses requests above about 1,000 per second and object, whatever their urgency,

@@ -1,10 +1,17 @@
 // Purges: removes or makes stale what is in given scopes of the shard. Platform-free.
 
 import { PURGE_SCOPES_MAX } from "../../../common/keys/limits.ts";
+import { invariant } from "../../raft/invariant.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { Mutation, Outcome } from "../../store/command.ts";
 import { mutationProblem } from "../../store/mutations.ts";
+import type { Store } from "../../store/store.ts";
 import type { PurgeReply, PurgeRequest, Refusal } from "../../wire/protocol.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Leadership } from "../leadership/leadership.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Admission } from "./admission.ts";
 import type { WritePath } from "./write-path.ts";
 
 const NO_MORE_PURGES: Refusal = {
@@ -13,18 +20,28 @@ const NO_MORE_PURGES: Refusal = {
   isTable: true,
 };
 
-export class PurgePath {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+interface PurgePathDeps {
+  readonly options: Pick<ShardReplicaOptions, "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers">;
+  readonly core: Replica;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly telemetry: ReplicaTelemetry;
+  readonly admission: Admission;
+  readonly writes: Pick<WritePath, "leadFor" | "submit">;
+}
 
-  constructor(context: ReplicaContext, writes: WritePath) {
-    this.#context = context;
-    this.#writes = writes;
+export class PurgePath {
+  readonly #deps: PurgePathDeps;
+
+  constructor(deps: PurgePathDeps) {
+    this.#deps = deps;
   }
 
   /** Removes what is in the scopes and was written before the purge. Each scope is one mutation. */
   async purge(request: PurgeRequest): Promise<PurgeReply> {
-    const { core, options, ports } = this.#context;
+    const { core, options, ports } = this.#deps;
     const { isSoft, scopes, owner } = request;
     const isCountable = scopes.length >= 1 && scopes.length <= PURGE_SCOPES_MAX;
     const mutations = scopes.map((scope, at): Mutation => {
@@ -35,38 +52,35 @@ export class PurgePath {
     const problem = isCountable
       ? mutations.map(mutationProblem).find((found) => found !== undefined)
       : `scopes: expected 1 to ${PURGE_SCOPES_MAX}`;
-    const refusal = this.#context.shardRefusal(request) ?? invalid(problem);
+    const refusal = this.#deps.guard.shardRefusal(request);
     if (refusal !== undefined) return refusal;
+    if (problem !== undefined) return { status: "invalid", reason: problem };
     const deadlineMs = ports.timers.now() + request.deadlineMs;
-    const lead = this.#writes.leadFor(0, deadlineMs);
+    const lead = this.#deps.writes.leadFor(0, deadlineMs);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
     // Checks the epoch in the turn in which the purge is proposed. Race: a caller that does not know of a move purges
     // the source, but not the target. If the slot has already left the source, the purge would miss its rows. If the
     // move begins after this purge, it comes later in the log and finds the rows purged.
     const { ownership } = ports;
-    const { shardMetadata } = this.#context.store;
+    const { shardMetadata } = this.#deps.store;
     const { slots } = shardMetadata;
     const isOutdated = slots.isBootstrapped ? request.epoch < slots.newestMove : request.epoch !== ownership.epoch;
     if (isOutdated) return ownership.wrongOwner();
-    // Checks the room for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
-    // may still use up the room. A refusal here needs no log entry.
+    // Checks the space for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
+    // may still use up the space. A refusal here needs no log entry.
     if (!shardMetadata.hasCapacityForPurges(scopes, owner)) {
-      this.#context.askForCapacity();
+      this.#deps.admission.requestCapacity();
       return NO_MORE_PURGES;
     }
     const outcomes: Outcome[] = [];
-    for (const result of await Promise.all(this.#writes.submit(mutations, deadlineMs))) {
+    for (const result of await Promise.all(this.#deps.writes.submit(mutations, deadlineMs))) {
       if (result.status === "unknown") return { status: "unknown", reason: result.reason, term: core.status.term };
-      if (result.status === "not_applied") return this.#context.notApplied(result.reason);
-      if (result.status === "moved") throw new Error("halo: a purge has no slot that could move");
+      if (result.status === "not_applied") return this.#deps.leadership.notApplied(result.reason);
+      invariant(result.status !== "moved", "a purge has no slot that could move");
       outcomes.push(result.outcome);
     }
-    this.#context.counters.purges += scopes.length;
-    return { status: "ok", outcomes, from: this.#context.provenance(request.epoch) };
+    this.#deps.telemetry.count("purges", scopes.length);
+    return { status: "ok", outcomes, from: this.#deps.guard.provenance(request.epoch) };
   }
-}
-
-function invalid(reason: string | undefined): Refusal | undefined {
-  return reason === undefined ? undefined : { status: "invalid", reason };
 }

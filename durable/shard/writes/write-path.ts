@@ -1,33 +1,48 @@
 // Writes of one replica. The leader queues them, proposes them in batches, and answers them when they are applied.
 // Every replica applies the committed entries here. Platform-free.
 
+import { invariant } from "../../raft/invariant.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
+import type { Replica } from "../../raft/replica.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
+import type { Store } from "../../store/store.ts";
 import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
+import type { Driver } from "../driver.ts";
+import type { Leadership } from "../leadership/leadership.ts";
 import { MoveWaiters } from "../migration/move-waiters.ts";
+import { replicaOf } from "../ownership.ts";
+import type { PendingWork } from "../pending-work.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
+import type { HeldReplies } from "../read-replicas/held-replies.ts";
+import type { FillLeases } from "../reads/fill-leases.ts";
+import type { HotKeys } from "../reads/hot-keys.ts";
 import { KeyWatch } from "../reads/key-watch.ts";
-import { type ReplicaContext, replicaOf } from "../replica-context.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { RequestGuard } from "../request-guard.ts";
+import type { ShardClock } from "../shard-clock.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
 import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
-import { withPlaces } from "../transactions/parts.ts";
-import type { WaitingWork } from "../waiting-work.ts";
+import type { LockQueue } from "../transactions/lock-queue.ts";
+import { withIntentPositions } from "../transactions/parts.ts";
+import type { Admission } from "./admission.ts";
 import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { EvictionWait } from "./eviction-wait.ts";
+import type { ExpiryGuard } from "./expiry-guard.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
 import { mayReturnValues, ReadEstimates } from "./read-estimates.ts";
 import { type PendingWrite, WriteQueue, type WriteResult } from "./write-queue.ts";
 
 /**
- * How long a write waits for the news that this shard owns its slot. A write may arrive before that news, which usually
- * takes a call and a log entry. An edge would take a longer silence (250 ms) for a dead replica. The end of the wait is
- * noticed in the next turn.
+ * How long a write waits for this shard to take ownership of its slot. A write may arrive before the `own` step, which
+ * usually takes a call and a log entry. An edge would take a longer silence (250 ms) for a dead replica. The end of the
+ * wait is noticed in the next turn.
  */
 export const OWNER_WAIT_MS = 150;
 
@@ -35,8 +50,8 @@ interface Proposed {
   readonly term: number;
   readonly batch: Batch;
   /**
-   * When the batch was proposed. Undefined for batches of housekeeping: no client waits for them, so they do not count
-   * for the pace of writes.
+   * When the batch was proposed. Undefined for batches of garbage collection: no client waits for them, so they do not
+   * count for the pace of writes.
    */
   readonly proposedMs: number | undefined;
 }
@@ -50,8 +65,26 @@ export interface SubmitOptions {
   readonly step?: "bulk" | "urgent" | undefined;
 }
 
+interface WritePathDeps {
+  readonly options: Pick<ShardReplicaOptions, "gathersWrites" | "queue">;
+  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
+  readonly core: Replica;
+  readonly driver: Driver;
+  readonly store: Store;
+  readonly guard: RequestGuard;
+  readonly leadership: Leadership;
+  readonly clock: ShardClock;
+  readonly telemetry: ReplicaTelemetry;
+  readonly admission: Admission;
+  readonly hotKeys: HotKeys;
+  readonly fills: FillLeases;
+  readonly held: HeldReplies;
+  readonly locks: LockQueue;
+  readonly expiry: ExpiryGuard;
+}
+
 export class WritePath {
-  readonly #context: ReplicaContext;
+  readonly #deps: WritePathDeps;
   readonly #queue: WriteQueue;
   readonly #moving = new MoveWaiters();
   readonly evictionWait: EvictionWait;
@@ -73,23 +106,23 @@ export class WritePath {
   /** Number of bytes of writes that wait for a leader. They use memory like those in the queue. */
   #parkedBytes = 0;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
-    this.#queue = new WriteQueue(context.options.queue);
-    this.evictionWait = new EvictionWait(context);
-    this.estimates = new ReadEstimates(context);
-    this.#timing = new BatchTiming(context, this.#queue);
-    this.limits = new LimitPath(context, (mutation, deadlineMs, isBackground) =>
+  constructor(deps: WritePathDeps) {
+    this.#deps = deps;
+    this.#queue = new WriteQueue(deps.options.queue);
+    this.evictionWait = new EvictionWait(deps);
+    this.estimates = new ReadEstimates(deps);
+    this.#timing = new BatchTiming(deps, this.#queue);
+    this.limits = new LimitPath(deps, (mutation, deadlineMs, isBackground) =>
       this.#submitOne(mutation, deadlineMs, isBackground ? { step: "bulk" } : {}),
     );
   }
 
   get isBusy(): boolean {
-    const waiting = this.#queue.waiting + this.#moving.size + this.#context.locks.waiting;
+    const waiting = this.#queue.waiting + this.#moving.size + this.#deps.locks.waiting;
     return waiting > 0 || this.#queue.inFlight > 0 || this.limits.isBusy;
   }
 
-  get waitingWork(): WaitingWork {
+  get pendingWork(): PendingWork {
     return {
       "queued writes": this.#queue.waiting,
       "bytes of queued writes": this.#queue.waitingBytes,
@@ -109,13 +142,12 @@ export class WritePath {
 
   /** `hasWaited`: the write has waited for eviction, which it does only once. */
   async write(request: WriteRequest, hasWaited = false): Promise<WriteReply> {
-    const { ports } = this.#context;
+    const { ports } = this.#deps;
     const { mutation } = request;
-    const refusal = this.#context.headerRefusal(request, mutation.key);
+    const refusal = this.#deps.guard.headerRefusal(request, mutation.key);
     // The shard that gives a slot away sends its writers here as soon as the move is decided. This shard may learn of
     // the decision a moment later. So the write waits for that.
-    const isAwaited =
-      refusal?.status === "unavailable" && this.#context.store.shardMetadata.slots.isSealed(mutation.slot);
+    const isAwaited = refusal?.status === "unavailable" && this.#deps.store.shardMetadata.slots.isSealed(mutation.slot);
     if (refusal !== undefined && !isAwaited) return refusal;
     const problem = !isKeyMutation(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
     if (problem !== undefined) return { status: "invalid", reason: problem };
@@ -125,14 +157,13 @@ export class WritePath {
     const lead = this.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return this.firstAnswer(request) ?? elsewhere;
-    const clockMs = this.#context.clockAt(ports.timers.now());
-    const filled = this.#context.fills.admit(mutation, clockMs);
-    // One of the callers that wait for the value may get the right now.
+    const clockMs = this.#deps.clock.at(ports.timers.now());
+    const filled = this.#deps.fills.admit(mutation, clockMs);
+    // One of the callers that wait for the value may get the fill lease now.
     if (mutation.kind === "release_fill") this.watch.wake(mutation.key);
     if ("outcome" in filled) return this.#replyOf({ status: "known", clockMs, ...filled }, request.epoch);
-    this.#context.hotKeys.noteWrite(mutation.key, ports.timers.now());
-    const admitted = this.#context.admission.admit(filled.mutation);
-    if (admitted.status === "full" || admitted.status === "overloaded") this.#context.askForCapacity();
+    this.#deps.hotKeys.noteWrite(mutation.key, ports.timers.now());
+    const admitted = this.#deps.admission.admit(filled.mutation);
     const mayWait = admitted.status === "overloaded" && !hasWaited;
     if (mayWait && (await this.evictionWait.wait([mutation], bytes, deadlineMs))) {
       // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
@@ -140,10 +171,10 @@ export class WritePath {
     }
     if (admitted.status !== "admitted") return admitted;
     if (request.trace !== undefined) this.#waitingTrace = request.trace;
-    const { mutation: wanted } = admitted;
-    const result = await (wanted.kind === "limit"
-      ? this.limits.take(wanted, deadlineMs)
-      : this.#submitOne(wanted, deadlineMs));
+    const { mutation: accepted } = admitted;
+    const result = await (accepted.kind === "limit"
+      ? this.limits.take(accepted, deadlineMs)
+      : this.#submitOne(accepted, deadlineMs));
     if (result.status === "overloaded") return result;
     const reply = this.#replyOf(result, request.epoch);
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
@@ -164,14 +195,15 @@ export class WritePath {
   firstAnswer(request: WriteRequest): Extract<WriteReply, { status: "ok" }> | undefined {
     const { epoch, mutation } = request;
     // Only the slot's owner remembers outcomes.
-    if (mutation.idempotency === undefined || this.#context.headerRefusal(request, mutation.key) !== undefined) return;
-    const { store } = this.#context;
+    if (mutation.idempotency === undefined || this.#deps.guard.headerRefusal(request, mutation.key) !== undefined)
+      return;
+    const { guard, store } = this.#deps;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
     return {
       status: "ok",
       outcome,
-      from: withPlaces(this.#context.provenance(epoch), outcome),
+      from: withIntentPositions(guard.provenance(epoch), outcome),
       clockMs: store.clockMs,
     };
   }
@@ -181,35 +213,35 @@ export class WritePath {
    * leads.
    */
   leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
-    const { locks, store } = this.#context;
+    const { locks, store } = this.#deps;
     const bytesElsewhere =
       this.#parkedBytes + this.#moving.bytes + locks.bytes + store.shardMetadata.transactions.bytes;
     const fill = this.#queue.fillFor(bytes, bytesElsewhere);
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
-    // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find room before
-    // the first of them is in the queue.
-    return this.#context.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
+    // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find capacity
+    // before the first of them is in the queue.
+    return this.#deps.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
   }
 
   async #park(bytes: number, deadlineMs: number): Promise<Refusal | undefined> {
     this.#parkedBytes += bytes;
-    const elsewhere = await this.#context.awaitLeadership(deadlineMs);
+    const elsewhere = await this.#deps.leadership.require(deadlineMs);
     this.#parkedBytes -= bytes;
     return elsewhere;
   }
 
   #replyOf(result: WriteResult | Known, epoch: number): WriteReply {
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     switch (result.status) {
       case "known": {
         const { outcome, clockMs } = result;
-        return { status: "ok", outcome, clockMs, from: this.#context.provenance(epoch) };
+        return { status: "ok", outcome, clockMs, from: this.#deps.guard.provenance(epoch) };
       }
       case "applied": {
         const { outcome, term, index } = result;
-        const from = { ...this.#context.provenance(epoch), term, index };
-        return { status: "ok", outcome, from: withPlaces(from, outcome), clockMs: store.clockMs };
+        const from = { ...this.#deps.guard.provenance(epoch), term, index };
+        return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
         return {
@@ -219,7 +251,7 @@ export class WritePath {
           leader: replicaOf(core.status.leader),
         };
       case "not_applied":
-        return this.#context.notApplied(result.reason);
+        return this.#deps.leadership.notApplied(result.reason);
       case "moved":
         return this.movedReply(result.slot);
     }
@@ -227,15 +259,15 @@ export class WritePath {
 
   /** The reply for a write whose slot has moved. The slot may have come back since. */
   movedReply(slot: number): Refusal {
-    return this.#context.ownerRefusal(slot) ?? this.#context.unavailable("a slot has moved just now");
+    return this.#deps.guard.ownerRefusal(slot) ?? this.#deps.leadership.unavailable("a slot has moved just now");
   }
 
   /** Applies one committed entry to the store, and answers the writes that were proposed here. */
   apply(entry: LogEntry): void {
-    const { counters, store } = this.#context;
+    const { store, telemetry } = this.#deps;
     const own = this.#proposed.get(entry.index);
     this.#proposed.delete(entry.index);
-    this.#context.expiry.applied(entry.index);
+    this.#deps.expiry.applied(entry.index);
     if (entry.kind !== "batch") {
       this.#queue.settleApplied(entry.index, entry.term, []);
       return;
@@ -244,8 +276,8 @@ export class WritePath {
     if (isOwn && own.proposedMs !== undefined) this.#timing.noteCommit(own.batch, own.proposedMs);
     const batch = isOwn ? own.batch : decodeBatch(entry.data);
     const outcomes = store.apply(batch);
-    counters.mutations += outcomes.length;
-    this.#context.held.applied(entry, batch.mutations);
+    telemetry.count("mutations", outcomes.length);
+    this.#deps.held.applied(entry, batch.mutations);
     this.#queue.settleApplied(entry.index, entry.term, outcomes);
     this.watch.applied(batch.mutations, outcomes);
     this.onApplied(batch.mutations);
@@ -258,11 +290,11 @@ export class WritePath {
   replacedBySnapshot(index: number): void {
     this.#queue.settleReplaced(index);
     this.#proposed.clear();
-    this.#context.expiry.applied(index);
+    this.#deps.expiry.applied(index);
   }
 
   leadershipWon(): void {
-    this.#queue.settleCutOff(this.#context.core.status.lastIndex);
+    this.#queue.settleCutOff(this.#deps.core.status.lastIndex);
   }
 
   leadershipLost(): void {
@@ -282,7 +314,7 @@ export class WritePath {
    */
   settleMoved(): void {
     if (this.#moving.size === 0) return;
-    const { slots } = this.#context.store.shardMetadata;
+    const { slots } = this.#deps.store.shardMetadata;
     for (const write of this.#moving.take(({ mutation }) => !this.#mustWait(mutation))) {
       const { mutation } = write;
       if (isKeyMutation(mutation) && !slots.owns(mutation.slot)) write.settle({ status: "moved", slot: mutation.slot });
@@ -291,21 +323,21 @@ export class WritePath {
   }
 
   #mustWait(mutation: Mutation): boolean {
-    const { slots } = this.#context.store.shardMetadata;
+    const { slots } = this.#deps.store.shardMetadata;
     if (mutation.kind === "purge") return slots.hasFrozen;
     if (!isKeyMutation(mutation)) return false;
-    const refusal = slotsRefusal(this.#context.store.shardMetadata, mutation);
+    const refusal = slotsRefusal(this.#deps.store.shardMetadata, mutation);
     return refusal === "moving" || (refusal === "moved" && slots.isSealed(mutation.slot));
   }
 
-  /** Remembers a batch that housekeeping has proposed. */
-  noteHousekeeping(index: number, term: number, batch: Batch): void {
+  /** Remembers a batch that garbage collection has proposed. */
+  noteCollection(index: number, term: number, batch: Batch): void {
     this.#proposed.set(index, { term, batch, proposedMs: undefined });
   }
 
   /** Whether a mutation that is queued, proposed or committed, but not applied yet, may change rows of the slot. */
   mayChange(slot: number): boolean {
-    const { core, locks } = this.#context;
+    const { core, locks } = this.#deps;
     if (!locks.isIdle || locks.waiting > 0) return true;
     for (let index = core.status.appliedIndex + 1; index <= core.status.lastIndex; index++) {
       const own = this.#proposed.get(index);
@@ -319,22 +351,22 @@ export class WritePath {
 
   /** Called at the end of a turn. Proposes the queued writes that may leave. */
   proposeBatches(nowMs: number): void {
-    const { core, counters, driver, store } = this.#context;
+    const { core, driver, store, telemetry } = this.#deps;
     while (this.#queue.waiting > 0 && core.status.canPropose) {
       if (!this.#timing.mayPropose(nowMs)) return;
       const writes = this.#queue.takeBatch();
       const batch: Batch = {
         // Race: a read of this turn may have seen a later time than `nowMs`, and found a value expired.
-        stampMs: Math.max(this.#context.ports.timers.now(), store.clockMs),
+        stampMs: Math.max(this.#deps.ports.timers.now(), store.clockMs),
         mutations: writes.map(({ mutation }) => mutation),
       };
       const proposal = core.propose("batch", encodeBatch(batch), nowMs);
-      if (proposal === undefined) throw new Error("halo: the core refused a proposal that it had room for");
+      invariant(proposal !== undefined, "the core accepts a proposal while it can propose");
       this.#queue.noteProposed(proposal.index, proposal.term, writes);
       this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
-      this.#context.expiry.proposed(proposal.index, batch);
+      this.#deps.expiry.proposed(proposal.index, batch);
       this.#timing.noteProposal(nowMs);
-      counters.batches++;
+      telemetry.count("batches");
       if (this.#waitingTrace !== undefined) {
         driver.trace = this.#waitingTrace;
         this.#waitingTrace = undefined;
@@ -348,7 +380,7 @@ export class WritePath {
     deadlineMs: number,
     { step }: SubmitOptions = {},
   ): readonly Promise<WriteResult>[] {
-    const { core, driver, ports } = this.#context;
+    const { core, driver, ports } = this.#deps;
     if (core.status.role !== "leader") {
       const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
       return mutations.map(() => Promise.resolve(lost));
@@ -359,7 +391,7 @@ export class WritePath {
       this.estimates.begin(mutation);
       const readBytes = this.estimates.of(mutation);
       const bytes = mutationBytes(mutation) + (mayReturnValues(mutation) ? readBytes : 0);
-      return { mutation, readBytes, bytes, release: this.#context.admission.reserve(mutation) };
+      return { mutation, readBytes, bytes, release: this.#deps.admission.reserve(mutation) };
     });
     const writes: PendingWrite[] = [];
     const results = sized.map(
@@ -378,8 +410,8 @@ export class WritePath {
     if (step === "urgent") this.#timing.hasUrgent = true;
     // While a batch is in flight, the next turn comes with its commit. A turn for each write would find nothing to do.
     if (!this.#timing.mayPropose(nowMs)) return results;
-    // The end of this turn calls `proposeBatches`. Housekeeping and membership changes propose entries there too, so
-    // that one append to each follower carries all of them.
+    // The end of this turn calls `proposeBatches`. Garbage collection and membership changes propose entries there too,
+    // so that one append to each follower carries all of them.
     if (step !== undefined) this.#turnSoon();
     else driver.turn();
     return results;
@@ -387,7 +419,7 @@ export class WritePath {
 
   #submitOne(mutation: Mutation, deadlineMs: number, options?: SubmitOptions): Promise<WriteResult> {
     const [result] = this.submit([mutation], deadlineMs, options);
-    if (result === undefined) throw new Error("halo: a mutation got no result");
+    invariant(result !== undefined, "every mutation gets a result");
     return result;
   }
 
@@ -397,9 +429,9 @@ export class WritePath {
     Promise.resolve()
       .then(() => {
         this.#isTurnDue = false;
-        this.#context.driver.backgroundTurn();
+        this.#deps.driver.backgroundTurn();
       })
-      .catch(this.#context.ports.restart);
+      .catch(this.#deps.ports.restart);
   }
 
   #enqueue(write: PendingWrite): void {
@@ -410,7 +442,7 @@ export class WritePath {
   }
 
   #enqueueUnlocked(writes: readonly PendingWrite[]): void {
-    const isWaiting = whenUnlocked(this.#context.locks, writes, (write) => this.#enqueue(write));
+    const isWaiting = whenUnlocked(this.#deps.locks, writes, (write) => this.#enqueue(write));
     if (isWaiting) this.#turnSoon();
   }
 
@@ -429,7 +461,7 @@ export class WritePath {
    * write must not be done later.
    */
   #waitForMove(write: PendingWrite): void {
-    const isLate = write.deadlineMs <= this.#context.ports.timers.now();
+    const isLate = write.deadlineMs <= this.#deps.ports.timers.now();
     if (isLate || !this.#moving.add(write)) {
       write.settle({ status: "not_applied", reason: "the slot is about to move to another shard" });
     }

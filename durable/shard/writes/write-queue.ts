@@ -177,12 +177,10 @@ export class WriteQueue {
 
   expire(nowMs: number): void {
     const expired = this.#waiting.filter((write) => write.deadlineMs <= nowMs);
-    if (expired.length > 0) {
-      this.#waiting = this.#waiting.filter((write) => write.deadlineMs > nowMs);
-      for (const write of expired) {
-        this.#waitingBytes -= write.bytes;
-        write.settle({ status: "not_applied", reason: "the deadline passed before the write was proposed" });
-      }
+    if (expired.length > 0) this.#waiting = this.#waiting.filter((write) => write.deadlineMs > nowMs);
+    for (const write of expired) {
+      this.#waitingBytes -= write.bytes;
+      write.settle({ status: "not_applied", reason: "the deadline passed before the write was proposed" });
     }
     for (const batch of this.#proposed.values()) {
       const late = batch.writes.filter((write) => write.deadlineMs <= nowMs);

@@ -28,7 +28,7 @@ export class LogModel {
   /** By what a command can be told from all others: its place in the log. */
   readonly #logged = new Map<string, number>();
   readonly #report: Report;
-  /** What the housekeeper has done. */
+  /** What the collector has done. */
   reclaimed = 0;
   evicted = 0;
   forgotten = 0;

@@ -12,7 +12,7 @@ import type { Report } from "./report.ts";
 /** Bytes of a batch without mutations: its version, its stamp and two lengths. */
 const FRAME_BYTES_MAX = 16;
 
-/** Whether the mutation was in the write queue. The housekeeper proposes its own entries, with limits of their own. */
+/** Whether the mutation was in the write queue. The collector proposes its own entries, with limits of their own. */
 function isQueued({ kind }: Mutation): boolean {
   return kind !== "reclaim" && kind !== "forget_purges" && kind !== "forget_outcomes";
 }

@@ -73,9 +73,9 @@ export const LEASES: readonly Mutant[] = [
   {
     name: "bookmark-of-uncommitted-index",
     mistake: "a bookmark holds the last index of the log instead of the applied index",
-    file: "durable/shard/replica-context.ts",
-    find: "term: this.core.status.term, index: this.core.status.appliedIndex };",
-    replace: "term: this.core.status.term, index: this.core.status.lastIndex };",
+    file: "durable/shard/request-guard.ts",
+    find: "term, index: appliedIndex };",
+    replace: "term, index: core.status.lastIndex };",
   },
   {
     name: "session-ignores-bookmark",
@@ -109,8 +109,9 @@ export const LEASES: readonly Mutant[] = [
   {
     name: "expiry-by-own-clock",
     mistake: "a follower expires entries by its own clock",
-    file: "durable/shard/replica-context.ts",
-    find: "if (leaderClock === undefined) return this.store.clockMs;",
-    replace: "if (nowMs > 0) return Math.max(nowMs, this.store.clockMs);\n    if (leaderClock === undefined) return 0;",
+    file: "durable/shard/shard-clock.ts",
+    find: "if (leaderClock === undefined) return this.#deps.store.clockMs;",
+    replace:
+      "if (nowMs > 0) return Math.max(nowMs, this.#deps.store.clockMs);\n    if (leaderClock === undefined) return 0;",
   },
 ];

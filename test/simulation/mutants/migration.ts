@@ -15,7 +15,7 @@ export const MIGRATION: readonly Mutant[] = [
   {
     name: "lost-tail",
     mistake: "writes during a slot's transfer are not sent again, and the target does not notice",
-    file: "durable/shard/migration/slot-copy.ts",
+    file: "durable/shard/migration/slot-migration.ts",
     find: "if (slot === this.slot) this.#changed.add(key);",
     replace: 'if (slot === this.slot && this.#nextKey === "") this.#changed.add(key);',
     workload: "reshard",
@@ -54,7 +54,7 @@ export const MIGRATION: readonly Mutant[] = [
   {
     name: "tag-generation-not-moved",
     mistake: "rows move to the target without the purges that apply to them",
-    file: "durable/shard/migration/slot-copy.ts",
+    file: "durable/shard/migration/slot-migration.ts",
     find: "const shown = row === undefined ? undefined : this.#store.shardMetadata.survivor(row);",
     replace: "const shown = row;",
     workload: "reshard",
@@ -80,7 +80,7 @@ export const MIGRATION: readonly Mutant[] = [
     replace: 'if (refusal === "moving") return { kind: refusal };',
     workload: "reshard",
     also: {
-      file: "durable/shard/replica-context.ts",
+      file: "durable/shard/request-guard.ts",
       find: "const isOwned = slots.isBootstrapped ? slots.owns(slot) : isListed;",
       replace: "const isOwned = slots.isBootstrapped || isListed;",
     },
@@ -88,7 +88,7 @@ export const MIGRATION: readonly Mutant[] = [
   {
     name: "answers-while-copying",
     mistake: "the target serves reads of a slot that it has not fully received",
-    file: "durable/shard/replica-context.ts",
+    file: "durable/shard/request-guard.ts",
     find: "const isOwned = slots.isBootstrapped ? slots.owns(slot) : isListed;",
     replace: "const isOwned = slots.isBootstrapped ? slots.owns(slot) || slots.isArriving(slot) : isListed;",
     workload: "reshard",
@@ -104,7 +104,7 @@ export const MIGRATION: readonly Mutant[] = [
   {
     name: "former-owner-answers",
     mistake: "a follower serves a slot that has returned to its shard from the state before it left",
-    file: "durable/shard/replica-context.ts",
+    file: "durable/shard/request-guard.ts",
     find: "if (isOwned && slots.ownedSince(slot) >= movedAt) return undefined;",
     replace: "if (isOwned) return undefined;",
     workload: "handover",

@@ -6,10 +6,9 @@ export const RECOVERY: readonly Mutant[] = [
   {
     name: "applies-twice-after-restart",
     mistake: "the last entry of the checkpoint is applied again after a restart",
-    file: "durable/shard/shard-replica.ts",
-    find: "new Replica(config, storage, storage.checkpointIndex, timers.now())",
-    replace:
-      "new Replica(config, storage, Math.max(storage.snapshot.index, storage.checkpointIndex - 1), timers.now())",
+    file: "durable/shard/assemble.ts",
+    find: "storage.checkpointIndex, timers.now())",
+    replace: "Math.max(storage.snapshot.index, storage.checkpointIndex - 1), timers.now())",
   },
   {
     name: "last-slice-of-a-checkpoint",
@@ -63,7 +62,7 @@ export const RECOVERY: readonly Mutant[] = [
     name: "standby-acknowledges-from-memory",
     mistake: "the standby acknowledges entries that it has not persisted",
     file: "durable/shard/shard-replica.ts",
-    find: "this.#checkpoints.storeShipped(message.entries);",
+    find: "checkpoints.storeShipped(message.entries);",
     replace: "{}",
     workload: "lost_home",
   },

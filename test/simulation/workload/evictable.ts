@@ -1,8 +1,8 @@
-// A namespace that has a quota and more values than fit: the housekeeper evicts some of them all the time.
+// A namespace that has a quota and more values than fit: the collector evicts some of them all the time.
 
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { storedKey } from "../../../common/keys/keyspace.ts";
-import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";

@@ -3,11 +3,11 @@
 import { expect, test } from "vitest";
 import { DATABASE_BYTES_MAX } from "../../../common/keys/budget.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
-import { range } from "./housekeeping.ts";
+import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { range } from "./collected-shard.ts";
 import { ShardGroup, T, textIn } from "./shard-group.ts";
 
-const LIMITS = { ...DEFAULT_CHECKPOINT_LIMITS, entriesAtRest: 10, entriesKept: 0 };
+const LIMITS = { ...DEFAULT_CHECKPOINT_LIMITS, quiescentEntriesMax: 10, entriesKept: 0 };
 
 async function sleeping() {
   const group = new ShardGroup(3, LIMITS, undefined, 1, undefined, new Array(3).fill("weur"));

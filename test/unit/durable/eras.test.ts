@@ -1,7 +1,7 @@
 // A shard after recoveries: versions, fill tokens, log positions and epochs at the largest values that they can have.
 
 import { expect, test } from "vitest";
-import { completeCopy, standbyPart, takeOver } from "../../../durable/shard/read-replicas/takeover.ts";
+import { completeStandby, standbyPart, takeOver } from "../../../durable/shard/read-replicas/takeover.ts";
 import { fillRevision, fillToken } from "../../../durable/store/fill-token.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -18,7 +18,7 @@ const groupIn = (incarnation: number) => new ShardGroup(1, undefined, undefined,
 /** The shard's state as a standby would have it now. */
 function copyOf(host: Host) {
   host.replica.storeAll();
-  return completeCopy(restarted(host).storage);
+  return completeStandby(restarted(host).storage);
 }
 
 /** Starts `incarnation` with the copy, and returns the leader. Default: the copy of a shard that never reached its standby. */

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
-import { range } from "./housekeeping.ts";
+import { range } from "./collected-shard.ts";
 import { put, SqlReplica } from "./sql-replica.ts";
 
 const KEYS = range(12).map((number) => `k${number}`);

@@ -2,13 +2,13 @@
 
 import { describe, expect, test } from "vitest";
 import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
-import { SLICE_ROWS } from "../../../durable/shard/maintenance/housekeeper.ts";
-import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import { SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { StatusDeps } from "../../../worker/admin/routes/status.ts";
 import { verifyShard } from "../../../worker/admin/routes/verify.ts";
-import { range } from "./housekeeping.ts";
+import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
 async function home(storage?: StorageOptions) {

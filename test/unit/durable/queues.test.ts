@@ -2,6 +2,7 @@
 // snapshots.
 
 import { describe, expect, test } from "vitest";
+import type { Replica } from "../../../durable/raft/replica.ts";
 import { Leadership } from "../../../durable/shard/leadership/leadership.ts";
 import {
   PART_DEADLINE_MS,
@@ -25,6 +26,11 @@ import { append, CoreGroup, T } from "../raft/core-group.ts";
 async function stateOf<R>(promise: Promise<R>): Promise<R | "pending"> {
   await settle();
   return Promise.race([promise, Promise.resolve("pending" as const)]);
+}
+
+/** These tests use only what follows from the core's status. */
+function leadershipOf(core: Replica): Leadership {
+  return new Leadership({ core } as ConstructorParameters<typeof Leadership>[0]);
 }
 
 describe("waiting reads", () => {
@@ -86,7 +92,7 @@ describe("leadership", () => {
   test("is reported once when it begins and once when it ends", () => {
     const group = new CoreGroup();
     const { core } = group.node("a");
-    const leadership = new Leadership(core);
+    const leadership = leadershipOf(core);
     expect(leadership.changed()).toBe(false);
     group.elect("a");
     expect([leadership.changed(), leadership.changed()]).toEqual([true, false]);
@@ -98,7 +104,7 @@ describe("leadership", () => {
     const group = new CoreGroup();
     group.elect("a");
     const { core } = group.node("b");
-    const leadership = new Leadership(core);
+    const leadership = leadershipOf(core);
     core.suspect("a", group.nowMs);
     const known = leadership.await(group.nowMs + 1_000);
     leadership.settle();
@@ -107,11 +113,11 @@ describe("leadership", () => {
     group.pass(T.leaseMs);
     leadership.settle();
     expect(await stateOf(known)).toBe(true);
-    expect(leadership.isAwaited).toBe(false);
+    expect(leadership.waiting > 0).toBe(false);
   });
 
   test("is awaited no longer than the deadline", async () => {
-    const leadership = new Leadership(new CoreGroup().node("a").core);
+    const leadership = leadershipOf(new CoreGroup().node("a").core);
     const known = leadership.await(50);
     leadership.expire(49);
     expect(await stateOf(known)).toBe("pending");
@@ -120,7 +126,7 @@ describe("leadership", () => {
   });
 
   test("can be awaited by a limited number of requests", async () => {
-    const leadership = new Leadership(new CoreGroup().node("a").core);
+    const leadership = leadershipOf(new CoreGroup().node("a").core);
     for (let at = 0; at < 8_192; at++) void leadership.await(1_000);
     expect(await stateOf(leadership.await(1_000))).toBe(false);
   });
@@ -291,7 +297,7 @@ describe("snapshot streams", () => {
         ping: () => Promise.resolve({ term: 0, lastIndex: 0 }),
       },
       timers: { now: () => clock.nowMs, after: (ms, run) => clock.after(ms, run) },
-      mayGoOn: () => true,
+      mayContinue: () => true,
     });
   }
 

@@ -133,7 +133,7 @@ test("a weaker read does not wait for holders, even at a replica that has just s
   follower.replica.storeAll();
   follower.restart();
   const reply = follower.read("key", "session");
-  expect(follower.replica.waitingWork["replies that wait for read replicas"]).toBe(0);
+  expect(follower.replica.pendingWork["replies that wait for read replicas"]).toBe(0);
   expect(reply).not.toBeInstanceOf(Promise);
 });
 

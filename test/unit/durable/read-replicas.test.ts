@@ -6,7 +6,7 @@ import { EARNING_MS, READS_MIN } from "../../../durable/shard/read-replicas/regi
 import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/read-replicas/replica-reads.ts";
 import type { LogPosition, ReadReply, WriteReply } from "../../../durable/wire/protocol.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
-import { range } from "./housekeeping.ts";
+import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
 interface Scene {

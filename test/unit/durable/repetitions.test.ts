@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { systemKey } from "../../../common/keys/keyspace.ts";
 import type { MovePort } from "../../../durable/shard/ports.ts";
-import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import type { KeyMutation, Outcome } from "../../../durable/store/command.ts";
 import { fillToken } from "../../../durable/store/fill-token.ts";
 import { slotBitmap } from "../../../durable/store/slots/slots.ts";

@@ -6,7 +6,7 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { Ownership } from "../../../durable/shard/ownership.ts";
 import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/shard/ports.ts";
-import { memberId, type ShardReplicaOptions } from "../../../durable/shard/replica-context.ts";
+import type { ShardReplicaOptions } from "../../../durable/shard/replica-options.ts";
 import { ShardReplica } from "../../../durable/shard/shard-replica.ts";
 import type { DeleteMutation, PutMutation } from "../../../durable/store/command.ts";
 import {
@@ -19,7 +19,7 @@ import {
 import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { replicaName } from "../../../routing/topology/replica-name.ts";
+import { memberId, replicaName } from "../../../routing/topology/replica-name.ts";
 import { buildTopology, generationIn } from "../../../routing/topology/topology.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
 import { DEFAULT_TIMING } from "../../../settings/timing.ts";

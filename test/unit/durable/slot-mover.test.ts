@@ -2,7 +2,7 @@
 // simulator tests two whole shards and their failures.
 
 import { describe, expect, test } from "vitest";
-import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { TIMEOUT_MS } from "../../../durable/shard/migration/move-calls.ts";
 import {
   FREEZE_MS_FIRST,
@@ -11,8 +11,8 @@ import {
   RETRY_MS,
 } from "../../../durable/shard/migration/slot-mover.ts";
 import type { MovePort } from "../../../durable/shard/ports.ts";
-import { WAKE_EVERY_MS } from "../../../durable/shard/replica-context.ts";
-import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
+import { WAKE_EVERY_MS } from "../../../durable/shard/request-guard.ts";
 import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
 import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/slots/slots.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { completeCopy } from "../../../durable/shard/read-replicas/takeover.ts";
+import { completeStandby } from "../../../durable/shard/read-replicas/takeover.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -25,7 +25,7 @@ function callsOf({ group, standby }: Scene): number {
 
 /** What the standby would still have if it lost its memory now. */
 function stored(standby: Host, key = "key"): string | undefined {
-  const entry = completeCopy(standby.disk.open()).entry(slotOf(key), key);
+  const entry = completeStandby(standby.disk.open()).entry(slotOf(key), key);
   restarted(standby);
   return entry === undefined ? undefined : new TextDecoder().decode(entry.value);
 }

@@ -3,14 +3,14 @@
 import { describe, expect, test } from "vitest";
 import { LOG_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
 import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
-import { PURGES_PASS_PAUSE_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
-import type { StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import { PURGES_PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { EVICTION_WAITERS_MAX } from "../../../durable/shard/writes/eviction-wait.ts";
 import type { KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
 import { type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
-import { range } from "./housekeeping.ts";
+import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 
 const MIB = 1024 * 1024;

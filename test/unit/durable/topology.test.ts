@@ -136,12 +136,12 @@ describe("the topology watch", () => {
 
   test("asks without a newer epoch only now and then", async () => {
     const { clock, watch, events } = watchOf([SEED, SEED]);
-    for (let request = 0; request < 5; request++) watch.doubt();
+    for (let request = 0; request < 5; request++) watch.suspect();
     await clock.pass(SUSPECT_INTERVAL_MS - 1);
-    watch.doubt();
+    watch.suspect();
     expect(events).toEqual(["asked"]);
     await clock.pass(1);
-    watch.doubt();
+    watch.suspect();
     expect(events).toEqual(["asked", "asked"]);
   });
 });

@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { replicaSettings } from "../../../durable/object/replica-settings.ts";
 import { objectSettings } from "../../../settings/read.ts";
-import { Housekeeping, put, range } from "../durable/housekeeping.ts";
+import { CollectedShard, put, range } from "../durable/collected-shard.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
@@ -15,7 +15,7 @@ afterEach(() => void vi.unstubAllGlobals());
 
 test.for([10, 50])("beside %i MiB of other values, the proxy has a quota and evicts only its own entries", (mib) => {
   const { storage } = replicaSettings(objectSettings({ HALO_ORIGIN, HALO_STORAGE_BYTES_MAX: `${64 * MIB}` }));
-  const keeping = new Housekeeping(storage);
+  const keeping = new CollectedShard(storage);
   const value = new Uint8Array(MIB / 4);
   for (const number of range(4 * mib)) keeping.write(put(`session-${number}`, { value }));
   for (const number of range(300)) {

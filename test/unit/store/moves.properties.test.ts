@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { limitKey } from "../../../common/keys/keyspace.ts";
-import { type Chunk, SlotMigration, type Total } from "../../../durable/shard/migration/slot-copy.ts";
+import { type Chunk, SlotMigration, type Total } from "../../../durable/shard/migration/slot-migration.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
 import { isStale } from "../../../durable/store/lifetime.ts";
@@ -18,7 +18,7 @@ import { append, increment, limit, prefix, purge, put, remove, SLOT, START_MS, t
 vi.setConfig({ testTimeout: 60_000 });
 
 /** A few rows make several chunks. */
-const SMALL_CHUNKS = { chunkBytesTarget: 300, chunkItemsMax: 3, lookRows: 2 };
+const SMALL_CHUNKS = { chunkBytesTarget: 300, chunkItemsMax: 3, pageRows: 2 };
 const RUNS = 500;
 const RATE = { limit: 3, windowMs: 100 };
 const KEYS = ["a", "b", "c", "d"] as const;
@@ -417,7 +417,7 @@ it("a chunk that fills up in the middle of a page of idempotency records leaves 
   const sent = [..."1234567"];
   for (const id of sent) shard.apply(START_MS, put("a", id, { idempotency: { id, fingerprint: "f" } }));
   shard.checkpoint();
-  const copy = new SlotMigration(shard.store, shard.reader, SLOT, { ...SMALL_CHUNKS, lookRows: 5 });
+  const copy = new SlotMigration(shard.store, shard.reader, SLOT, { ...SMALL_CHUNKS, pageRows: 5 });
   const copied: string[] = [];
   for (let chunk = copy.next(); chunk !== undefined; chunk = copy.next()) {
     copied.push(...chunk.records.map(({ id }) => id));

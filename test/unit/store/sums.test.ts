@@ -19,7 +19,7 @@ import {
   UPLOAD_CHARS_MAX,
   VALUE_BYTES_MAX,
 } from "../../../common/keys/limits.ts";
-import { CHUNK_BYTES_TARGET, CHUNK_ITEMS_MAX } from "../../../durable/shard/migration/copy-limits.ts";
+import { CHUNK_BYTES_TARGET, CHUNK_ITEMS_MAX } from "../../../durable/shard/migration/migration-limits.ts";
 import { encodeBatch } from "../../../durable/store/codec/codec.ts";
 import { encodeSnapshotChunk, SNAPSHOT_CHUNK_BYTES_TARGET } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Mutation, Outcome } from "../../../durable/store/command.ts";

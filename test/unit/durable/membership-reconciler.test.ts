@@ -1,8 +1,7 @@
 // The keeper of the members on bare cores: what it concludes from which answers, and from when on they count.
 
 import { describe, expect, test } from "vitest";
-import { MembershipKeeper } from "../../../durable/shard/leadership/membership-keeper.ts";
-import type { ReplicaContext } from "../../../durable/shard/replica-context.ts";
+import { MembershipReconciler } from "../../../durable/shard/leadership/membership-reconciler.ts";
 import { CoreGroup, T } from "../raft/core-group.ts";
 
 /** Longer than the keeper's own interval, and shorter than the leader's heartbeats. */
@@ -14,7 +13,7 @@ class KeptGroup {
   /** What the topology lists. */
   #listed: { readonly members: readonly string[]; readonly since: number };
   readonly ownership = { epoch: 0, listed: () => this.#listed };
-  readonly #keeper: MembershipKeeper;
+  readonly #keeper: MembershipReconciler;
 
   constructor(group: CoreGroup, ...listed: readonly string[]) {
     this.group = group;
@@ -27,7 +26,9 @@ class KeptGroup {
       options: { shard: 0, timing: T },
       ports: { ownership },
     };
-    this.#keeper = new MembershipKeeper(parts as unknown as ReplicaContext, { closeAll: () => true });
+    this.#keeper = new MembershipReconciler(parts as unknown as ConstructorParameters<typeof MembershipReconciler>[0], {
+      closeAll: () => true,
+    });
     group.pass(T.heartbeatMs * 2);
   }
 

@@ -1,23 +1,26 @@
-// Makes what the source of a move sends. First come the slot's rows and idempotency records, in chunks, while writes go
-// on. Then comes what has changed meanwhile, and at the end the totals that the target must reach. Has no timers and
-// makes no calls. Platform-free.
+// Produces the chunks that the source of a move sends. First come the slot's rows and idempotency records, in chunks,
+// while writes go on. Then comes what has changed meanwhile, and at the end the totals that the target must reach. Has
+// no timers and makes no calls. Platform-free.
 //
 //   rows in the table ──▶ chunks ──▶ keys changed since ──▶ … ──▶ (frozen) last keys ──▶ count and digest
 //
 // Rows are sent as clients see them: a purged row is not sent, and a row that a purge has made stale is sent as stale.
-// So the target needs none of the source's purges. After a purge during the copy, all rows are checked again.
+// So the target needs none of the source's purges. After a purge during the migration, all rows are checked again.
 
 import { invariant } from "../../raft/invariant.ts";
 import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
-import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord } from "../../store/entry.ts";
+import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord, RecordName } from "../../store/entry.ts";
+import { keyAfter } from "../../store/rows.ts";
 import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from "../../store/sizes.ts";
 import type { ImportMutation } from "../../store/slots/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize } from "../../wire/protocol.ts";
-import { CHANGED_MAX, DEFAULT_MIGRATION_LIMITS, LAST_ITEMS_MAX, type MigrationLimits } from "./copy-limits.ts";
+import { CHANGED_MAX, DEFAULT_MIGRATION_LIMITS, LAST_ITEMS_MAX, type MigrationLimits } from "./migration-limits.ts";
 
 export type Chunk = Pick<ImportMutation, "chunk" | "rows" | "removals" | "records">;
+
+type RowReader = Pick<CheckpointReader, "heads" | "records">;
 
 export interface Total {
   readonly chunks: number;
@@ -28,25 +31,20 @@ export interface Total {
 export class SlotMigration {
   readonly slot: number;
   readonly #store: Store;
-  readonly #reader: Pick<CheckpointReader, "heads" | "records">;
+  readonly #reader: RowReader;
   readonly #limits: MigrationLimits;
   #chunks = 0;
   /** Keys whose current rows are to be sent. */
   readonly #changed = new Set<string>();
-  readonly #changedRecords = new Map<string, Pick<IdempotencyRecord, "key" | "id">>();
+  readonly #changedRecords = new Map<string, RecordName>();
   /** Where reading the table continues: the next key. Undefined: all keys were read. */
   #nextKey: string | undefined = "";
-  #nextRecord: Pick<IdempotencyRecord, "key" | "id"> | undefined = { key: "", id: "" };
+  #nextRecord: RecordName | undefined = { key: "", id: "" };
   /** Where the check after a purge continues: the next key. Undefined: no check is needed. */
   #recheckKey: string | undefined;
 
-  /** Starts a copy. From now on, the caller must pass every applied batch to `applied`. */
-  constructor(
-    store: Store,
-    reader: Pick<CheckpointReader, "heads" | "records">,
-    slot: number,
-    limits: MigrationLimits = DEFAULT_MIGRATION_LIMITS,
-  ) {
+  /** Starts a migration. From now on, the caller must pass every applied batch to `applied`. */
+  constructor(store: Store, reader: RowReader, slot: number, limits = DEFAULT_MIGRATION_LIMITS) {
     this.#store = store;
     this.#reader = reader;
     this.#limits = limits;
@@ -102,7 +100,7 @@ export class SlotMigration {
     for (const entry of this.#store.unwritten.upserts) if (entry.slot === this.slot) this.#recheck(entry);
   }
 
-  #changeRecord({ key, id }: Pick<IdempotencyRecord, "key" | "id">): void {
+  #changeRecord({ key, id }: RecordName): void {
     this.#changedRecords.set(`${key.length}:${key}${id}`, { key, id });
   }
 
@@ -120,7 +118,7 @@ export class SlotMigration {
     const chunk = new ChunkBuilder(this.#chunks, this.#limits);
     this.#walkPurged();
     if (this.#nextKey !== undefined) this.#walkRows(chunk, this.#nextKey);
-    // Records go into the same chunk if there is room, so a small slot needs only one.
+    // Records go into the same chunk if they fit, so a small slot needs only one.
     if (this.#nextKey === undefined && this.#nextRecord !== undefined) this.#walkRecords(chunk, this.#nextRecord);
     this.#takeChanged(chunk);
     return chunk;
@@ -128,30 +126,36 @@ export class SlotMigration {
 
   #walkPurged(): void {
     if (this.#recheckKey === undefined) return;
-    const heads = this.#reader.heads(this.slot, { from: this.#recheckKey }, this.#limits.lookRows);
+    const heads = this.#reader.heads(this.slot, { from: this.#recheckKey }, this.#limits.pageRows);
     for (const head of heads) if (!this.#store.isUnwritten(head.key)) this.#recheck(head);
-    this.#recheckKey = after(heads.length < this.#limits.lookRows ? undefined : heads.at(-1)?.key);
+    this.#recheckKey = this.#nextPage(heads);
+  }
+
+  /** The key at which the next page starts. Undefined: `heads` was the last page. */
+  #nextPage(heads: readonly EntryHead[]): string | undefined {
+    const last = heads[this.#limits.pageRows - 1];
+    return last && keyAfter(last.key);
   }
 
   #walkRows(chunk: ChunkBuilder, from: string): void {
-    const heads = this.#reader.heads(this.slot, { from }, this.#limits.lookRows);
+    const heads = this.#reader.heads(this.slot, { from }, this.#limits.pageRows);
     for (const { key } of heads) {
       if (chunk.isFull) return;
-      this.#nextKey = after(key);
+      this.#nextKey = keyAfter(key);
       // An unwritten row is in `#changed`, and is sent from there.
       if (!this.#store.isUnwritten(key)) this.#take(chunk, key, false);
     }
-    if (heads.length < this.#limits.lookRows) this.#nextKey = undefined;
+    if (heads.length < this.#limits.pageRows) this.#nextKey = undefined;
   }
 
-  #walkRecords(chunk: ChunkBuilder, from: Pick<IdempotencyRecord, "key" | "id">): void {
-    const records = this.#reader.records(this.slot, from, this.#limits.lookRows);
+  #walkRecords(chunk: ChunkBuilder, from: RecordName): void {
+    const records = this.#reader.records(this.slot, from, this.#limits.pageRows);
     for (const { key, id } of records) {
       if (chunk.isFull) return;
       this.#nextRecord = { key, id };
       chunk.addRecord(this.#store.remembered(this.slot, key, id));
     }
-    if (records.length < this.#limits.lookRows) this.#nextRecord = undefined;
+    if (records.length < this.#limits.pageRows) this.#nextRecord = undefined;
   }
 
   #takeChanged(chunk: ChunkBuilder): void {
@@ -176,8 +180,8 @@ export class SlotMigration {
   }
 
   /**
-   * The room that the target needs for the slot, as budgets count it. This is an estimate, because writes go on. Yields
-   * between steps, so that the caller can let other work run.
+   * The space that the target needs for the slot, as budgets count it. This is an estimate, because writes go on.
+   * Yields between steps, so that the caller can let other work run.
    */
   *size(isKept: (key: string) => boolean): Generator<undefined, ArrivalSize> {
     let bytes = 0;
@@ -222,13 +226,13 @@ export class SlotMigration {
       if (shown !== undefined) yield shown;
     }
     for (let from: string | undefined = ""; from !== undefined; ) {
-      const heads = this.#reader.heads(this.slot, { from }, this.#limits.lookRows);
+      const heads = this.#reader.heads(this.slot, { from }, this.#limits.pageRows);
       for (const head of heads) {
         if (seen.has(head.key) || this.#store.isUnwritten(head.key)) continue;
         const shown = shardMetadata.survivor(head);
         if (shown !== undefined) yield shown;
       }
-      from = after(heads.length < this.#limits.lookRows ? undefined : heads.at(-1)?.key);
+      from = this.#nextPage(heads);
       if (from !== undefined) yield undefined;
     }
   }
@@ -268,9 +272,4 @@ class ChunkBuilder implements Chunk {
     this.records.push(record);
     this.#bytes += idempotencyRecordBytes(record);
   }
-}
-
-/** The smallest key greater than `key`. */
-function after(key: string | undefined): string | undefined {
-  return key === undefined ? undefined : `${key}\u0000`;
 }

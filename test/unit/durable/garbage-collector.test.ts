@@ -11,12 +11,12 @@ import {
   PURGES_PASS_PAUSE_MS,
   SLICE_ROWS,
   SOFTEN_BYTES_MAX,
-} from "../../../durable/shard/maintenance/housekeeper.ts";
+} from "../../../durable/shard/maintenance/garbage-collector.ts";
 import type { AppendMutation, TransactionOperation } from "../../../durable/store/command.ts";
 import { PURGE_NAMES_CHARS_MAX, RANGE_TOMBSTONES_MAX } from "../../../durable/store/shard-metadata.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Namespaces } from "../../../settings/namespace-settings.ts";
-import { Housekeeping, put, range, START_MS } from "./housekeeping.ts";
+import { CollectedShard, put, range, START_MS } from "./collected-shard.ts";
 
 const TTL_MS = 10_000;
 const NO_NAMESPACES: Namespaces = new Map();
@@ -25,13 +25,13 @@ function purgeOf(tag: string, isSoft = false) {
   return { kind: "purge", scope: { kind: "tag", namespace: "", tag }, isSoft } as const;
 }
 
-function reclaimedKeys({ proposed }: Housekeeping): string[] {
+function reclaimedKeys({ proposed }: CollectedShard): string[] {
   return proposed.flatMap((mutation) => (mutation.kind === "reclaim" ? mutation.rows.map(({ key }) => key) : []));
 }
 
 describe("expired rows", () => {
   test("are removed in slices of limited size, from memory and from the table, and then there is nothing left to do", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(700).map((number) => put(`table-${number}`, { ttlMs: TTL_MS })));
     keeping.checkpoint();
     keeping.apply(...range(300).map((number) => put(`memory-${number}`, { ttlMs: TTL_MS })));
@@ -49,7 +49,7 @@ describe("expired rows", () => {
   });
 
   test("never go early, and a shard without new expired rows is not walked over again", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(10).map((number) => put(`k${number}`, { ttlMs: 10 * PASS_PAUSE_MS })));
     keeping.checkpoint();
     keeping.settle();
@@ -65,7 +65,7 @@ describe("expired rows", () => {
   });
 
   test("stay while background work is paused, and go when the pause ends by itself; eviction goes on", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(10).map((number) => put(`k${number}`, { ttlMs: TTL_MS })));
     keeping.nowMs += TTL_MS;
     keeping.background.until(keeping.nowMs + 60_000);
@@ -75,7 +75,7 @@ describe("expired rows", () => {
     keeping.settle();
     expect(keeping.store.usage.keys).toBe(0);
 
-    const pressed = new Housekeeping({ storageBytesMax: 2_000, namespaces: NO_NAMESPACES });
+    const pressed = new CollectedShard({ storageBytesMax: 2_000, namespaces: NO_NAMESPACES });
     pressed.background.until(pressed.nowMs + 60_000);
     pressed.apply(...range(40).map((number) => put(`k${number}`)));
     pressed.settle();
@@ -83,7 +83,7 @@ describe("expired rows", () => {
   });
 
   test("stay if they were written again between the look and the removal", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("k", { ttlMs: TTL_MS }));
     keeping.nowMs += TTL_MS;
     keeping.turn();
@@ -94,7 +94,7 @@ describe("expired rows", () => {
   });
 
   test("are judged by the log's clock while a batch is in flight, because an access in it may extend them", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("k", { slidingMs: TTL_MS }));
     const access = { kind: "touch", slot: slotOf("k"), key: "k", isAccess: true } as const;
     const stampMs = keeping.nowMs + TTL_MS - 1;
@@ -109,7 +109,7 @@ describe("expired rows", () => {
   });
 
   test("of the table are judged by their newest access", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("k", { slidingMs: TTL_MS }), put("other", { ttlMs: TTL_MS }));
     keeping.checkpoint();
     keeping.nowMs += TTL_MS;
@@ -120,21 +120,21 @@ describe("expired rows", () => {
   });
 
   test("are looked for again in a new leadership, so that purges outlast removals that were never applied", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("k", { tags: ["t"] }), purgeOf("t"));
     keeping.turn();
     expect(reclaimedKeys(keeping)).toEqual(["k"]);
     // Another leader has cut the removal off the log.
     keeping.log.length = 0;
     keeping.core.status.lastIndex = keeping.core.status.appliedIndex;
-    keeping.housekeeper.leadershipChanged();
+    keeping.collector.leadershipChanged();
     keeping.settle();
     expect(keeping.has("k")).toBe(false);
     expect(keeping.store.shardMetadata.purges).toBe(0);
   });
 
   test("are removed once: the next slice waits until the last removal is applied", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(3 * SLICE_ROWS).map((number) => put(`k${number}`, { ttlMs: TTL_MS })));
     keeping.nowMs += TTL_MS;
     for (const _ of range(5)) keeping.turn();
@@ -146,7 +146,7 @@ describe("expired rows", () => {
   });
 
   test("are left alone by a follower, a sleeping leader, and a leader that transfers its leadership", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("k", { ttlMs: 1 }));
     keeping.nowMs += 1;
     for (const state of [
@@ -170,7 +170,7 @@ describe("expired rows", () => {
   });
 
   test("are all found although a checkpoint moves rows behind the walk", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(3 * SLICE_ROWS).map((number) => put(`k${number}`, { ttlMs: TTL_MS, tags: ["t"] })));
     keeping.apply(purgeOf("t"));
     keeping.turn();
@@ -184,7 +184,7 @@ describe("expired rows", () => {
 
 describe("purges", () => {
   test("purged rows are removed and the purge is forgotten", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("a", { tags: ["t"] }), put("b"), purgeOf("t"));
     keeping.settle();
     expect(reclaimedKeys(keeping)).toEqual(["a"]);
@@ -193,7 +193,7 @@ describe("purges", () => {
   });
 
   test("a purge during a pass outlasts the pass: it covers rows that the pass has already seen", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(...range(SLICE_ROWS + 10).map((number) => put(`k${number}`, { tags: ["late"] })));
     keeping.apply(put("early", { tags: ["early"] }), purgeOf("early"));
     keeping.turn();
@@ -213,7 +213,7 @@ describe("purges", () => {
   });
 
   test("a soft purge is remembered while a row from before it exists", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("old", { tags: ["t"] }), purgeOf("t", true));
     keeping.settle();
     expect(keeping.store.shardMetadata.purges).toBe(1);
@@ -226,7 +226,7 @@ describe("purges", () => {
 
   test("one softly purged row that is never written again does not fill the memory for purges", () => {
     const namespaces: Namespaces = new Map([["", { evict: false }]]);
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     keeping.apply(put("old", { tags: ["t"], ttlMs: 1e9, staleIfErrorMs: 1e9 }), purgeOf("t", true));
     const purged = (from: number, to: number) => {
       for (let number = from; number < to; number++) keeping.apply(purgeOf(`other-${number}`));
@@ -247,7 +247,7 @@ describe("purges", () => {
   });
 
   test("a caller that has used its share of purges soon has room again, although a stale row keeps them all", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(put("old", { tags: ["t"], ttlMs: 1e9, staleIfErrorMs: 1e9 }), purgeOf("t", true));
     keeping.settle();
     const mine = (number: number) => keeping.apply({ ...purgeOf(`mine-${number}`, true), owner: "token:a" });
@@ -261,7 +261,7 @@ describe("purges", () => {
   });
 
   test("purges are recorded in rows a few at a time, also with long names and large values", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     const size = SOFTEN_BYTES_MAX / 2;
     for (const number of range(5)) keeping.apply(put(`k${number}`, { tags: ["t"], value: new Uint8Array(size) }));
     keeping.apply(purgeOf("t", true));
@@ -286,7 +286,7 @@ describe("purges", () => {
   });
 
   test("purges since a right to load a value was granted are forgotten when it ends", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     const wish = { slot: slotOf("k"), key: "k", holder: "h", tags: [], untilMs: keeping.nowMs + 30_000 };
     expect(keeping.fills.grant(wish, keeping.nowMs)).toBeDefined();
     keeping.apply(purgeOf("t"));
@@ -304,7 +304,7 @@ describe("parts of large values", () => {
   const named = (upload: string) => put("big", { value: new Uint8Array(0), parts: { upload, count: 2, bytes: 100 } });
 
   test("go when no value has named them for the grace period; those of a value stay", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(stage("u1", 0), stage("u1", 1), named("u1"), stage("u2", 0), stage("u2", 1), named("u2"));
     keeping.settle();
     keeping.nowMs += ORPHAN_GRACE_MS - PASS_PAUSE_MS;
@@ -325,7 +325,7 @@ describe("parts of large values", () => {
   });
 
   test("of a deleted value stay for the grace period, for clients that still read it", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(stage("u1", 0), stage("u1", 1), named("u1"));
     keeping.settle();
     keeping.nowMs += 2 * ORPHAN_GRACE_MS;
@@ -340,16 +340,16 @@ describe("parts of large values", () => {
   });
 
   test("of an unfinished upload go after the grace period, even if the group sleeps between all requests", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(stage("u1", 0), stage("u1", 1));
     for (let waits = 0; waits * PASS_PAUSE_MS < ORPHAN_GRACE_MS; waits++) {
       expect(keeping.has(partKey("big", "u1", 0))).toBe(true);
       keeping.nowMs += PASS_PAUSE_MS;
-      keeping.housekeeper.leadershipChanged();
+      keeping.collector.leadershipChanged();
       keeping.settle();
     }
     keeping.nowMs += PASS_PAUSE_MS;
-    keeping.housekeeper.leadershipChanged();
+    keeping.collector.leadershipChanged();
     keeping.settle();
     expect([keeping.has(partKey("big", "u1", 0)), keeping.has(partKey("big", "u1", 1))]).toEqual([false, false]);
   });
@@ -360,7 +360,7 @@ describe("parts of large values", () => {
   ])(
     "that replaced values have left fill %s for a short grace only, also while background work is paused",
     (_, namespaces) => {
-      const keeping = new Housekeeping({ storageBytesMax: namespaces.size === 0 ? 8_000 : 1_000_000, namespaces });
+      const keeping = new CollectedShard({ storageBytesMax: namespaces.size === 0 ? 8_000 : 1_000_000, namespaces });
       keeping.background.until(START_MS + 60 * ORPHAN_GRACE_MS);
       const part = (upload: string, at: number) => ({ ...stage(upload, at), value: new Uint8Array(500) });
       const replace = (upload: string) => [keeping.write(part(upload, 0)), keeping.write(part(upload, 1))];
@@ -386,7 +386,7 @@ describe("parts of large values", () => {
   );
 
   test("stay if a value names them within the grace period", () => {
-    const keeping = new Housekeeping();
+    const keeping = new CollectedShard();
     keeping.apply(stage("u1", 0), stage("u1", 1));
     keeping.settle();
     keeping.nowMs += ORPHAN_GRACE_MS - 1_000;
@@ -403,7 +403,7 @@ describe("eviction", () => {
   const named = (number: number) => `k${String(number).padStart(7, "0")}`;
 
   test("starts above the upper mark, stops at the lower one, and spares rows that are read", () => {
-    const keeping = new Housekeeping({ storageBytesMax: 2_000 * ROW_BYTES, namespaces: NO_NAMESPACES });
+    const keeping = new CollectedShard({ storageBytesMax: 2_000 * ROW_BYTES, namespaces: NO_NAMESPACES });
     const popular = range(100).map((number) => named(number * 17));
     for (const number of range(1_960)) keeping.write(put(named(number)));
     for (const _ of range(8)) for (const key of popular) keeping.eviction.noteRead(key, true, 1_960);
@@ -422,7 +422,7 @@ describe("eviction", () => {
 
   test("spares no-evict namespaces, locks and limits; with nothing else left, writes are refused as full", () => {
     const namespaces: Namespaces = new Map([["ledger", { evict: false }]]);
-    const keeping = new Housekeeping({ storageBytesMax: 100 * 200, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces });
     const key = (number: number) => storedKey("ledger", String(number).padStart(4, "0"));
     const replies = range(200).map((number) => keeping.write(put(key(number))));
     expect(replies.at(-1)).toMatchObject({ status: "overloaded" });
@@ -449,7 +449,7 @@ describe("eviction", () => {
 
   test("takes rows from a namespace above its quota, and not from others", () => {
     const namespaces: Namespaces = new Map([["pages", { quotaBytes: 100 * 200 }]]);
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     for (const number of range(300)) keeping.write(put(named(number)));
     for (const number of range(400)) {
       keeping.write(put(storedKey("pages", named(number))));
@@ -467,7 +467,7 @@ describe("eviction", () => {
   test("makes room for a value that is larger than the space between the marks, but not for one above the quota", () => {
     const quotaBytes = 20_000;
     const namespaces: Namespaces = new Map([["pages", { quotaBytes }]]);
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const page = (number: number, bytes = 3_000) =>
       put(storedKey("pages", named(number)), { value: new Uint8Array(bytes) });
     for (const number of range(6)) expect(keeping.write(page(number))).toMatchObject({ kind: "stored" });
@@ -486,7 +486,7 @@ describe("eviction", () => {
 
   test("of a no-evict namespace never happens: its quota refuses as full, its size limit as invalid, and its lifetime is the default", () => {
     const settings = { quotaBytes: 1_000, evict: false, maxValueBytes: 200, ttlSeconds: 60 };
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
     expect(keeping.write(put(key(0)))).toMatchObject({ kind: "stored", expiresMs: START_MS + 60_000 });
     expect(keeping.write(put(key(0), { ttlMs: 5 }))).toMatchObject({ expiresMs: START_MS + 5 });
@@ -499,7 +499,7 @@ describe("eviction", () => {
 
   test("a repeated write with its idempotency key gets the first outcome, although there is no room any more", () => {
     const settings = { quotaBytes: 1_000, evict: false };
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
     const once = put(key(0), { idempotency: { id: "once", fingerprint: "f" } });
     const first = keeping.write(once);
@@ -512,7 +512,7 @@ describe("eviction", () => {
   });
 
   test("a namespace's size limit and lifetime hold in the branch of a transaction that is done", () => {
-    const keeping = new Housekeeping({
+    const keeping = new CollectedShard({
       storageBytesMax: 1e9,
       namespaces: new Map([["q", { maxValueBytes: 200, ttlSeconds: 60 }]]),
     });
@@ -547,7 +547,7 @@ describe("eviction", () => {
 
   test("a namespace's size limit counts the value that an append extends, and all earlier parts of an upload", () => {
     const maxValueBytes = PART_BYTES_MAX + 10;
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["q", { maxValueBytes }]]) });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", { maxValueBytes }]]) });
     const target = { slot: slotOf(storedKey("q", "k")), key: storedKey("q", "k") };
     const append = (bytes: number) =>
       keeping.write({ kind: "append", ...target, value: new Uint8Array(bytes), contentType: "" });
@@ -566,7 +566,7 @@ describe("eviction", () => {
 
   test("a part needs room beside the old value, and none if it is already stored", () => {
     const namespaces = new Map([["", { quotaBytes: 50_000, evict: false }]]);
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const target = { slot: slotOf("k"), key: "k" };
     const stage = (part: number) =>
       keeping.write({ kind: "stage", ...target, upload: "u", part, value: new Uint8Array(19_000) });
@@ -577,7 +577,7 @@ describe("eviction", () => {
   });
 
   test("takes no living rows while parts of replaced values are about to free room, even after a new election", () => {
-    const keeping = new Housekeeping({ storageBytesMax: 180_000, namespaces: NO_NAMESPACES });
+    const keeping = new CollectedShard({ storageBytesMax: 180_000, namespaces: NO_NAMESPACES });
     const slot = slotOf("big");
     keeping.apply(...range(690).map((number) => put(named(number))));
     for (const upload of ["u1", "u2"]) {
@@ -585,7 +585,7 @@ describe("eviction", () => {
       keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload, count: 1, bytes: 30_000 } }));
     }
     expect(keeping.store.usage.bytes).toBeGreaterThan(0.98 * 180_000);
-    keeping.housekeeper.leadershipChanged();
+    keeping.collector.leadershipChanged();
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(0);
     for (const number of range(100)) keeping.apply(put(named(1_000 + number)));
@@ -594,7 +594,7 @@ describe("eviction", () => {
   });
 
   test("counts the parts of an evicted value as removed at once, so that nothing else is evicted for them", () => {
-    const keeping = new Housekeeping({ storageBytesMax: 100_000, namespaces: NO_NAMESPACES });
+    const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces: NO_NAMESPACES });
     const slot = slotOf("big");
     keeping.apply({ kind: "stage", slot, key: "big", upload: "u", part: 0, value: new Uint8Array(30_000) });
     keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
@@ -613,7 +613,7 @@ describe("eviction", () => {
   });
 
   test("in a namespace above its quota counts the parts of an evicted value as removed, too", () => {
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 100_000 }]]) });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 100_000 }]]) });
     keeping.apply({
       kind: "stage",
       slot: slotOf("big"),
@@ -631,7 +631,7 @@ describe("eviction", () => {
 
   test("does not pause for one namespace because another has nothing to evict", () => {
     const namespaces: Namespaces = new Map(["stuck", "pages"].map((name) => [name, { quotaBytes: 20_000 }]));
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const key = storedKey("stuck", "unfinished");
     keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: "u", part: 0, value: new Uint8Array(19_800) });
     // Beyond this number, parts without a value are not counted as removed.
@@ -646,7 +646,7 @@ describe("eviction", () => {
   });
 
   test("race: does not pause because the quota was reached when a pass had seen all rows", () => {
-    const keeping = new Housekeeping({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 20_000 }]]) });
+    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 20_000 }]]) });
     keeping.apply(put("expiring", { ttlMs: 10 * PASS_PAUSE_MS }));
     keeping.settle();
     keeping.apply(put("new"));

@@ -1,10 +1,10 @@
-// Housekeeping through a whole group: all replicas apply it, the next leader continues it, and the group still sleeps.
+// CollectedShard through a whole group: all replicas apply it, the next leader continues it, and the group still sleeps.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
-import { range } from "./housekeeping.ts";
+import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
 const TTL_MS = 1_000;

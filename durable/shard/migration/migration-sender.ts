@@ -1,12 +1,12 @@
-// Sends the copy of one slot to the target: the rows while writes go on, and what is left once the slot is frozen.
-// slot-copy.ts says what to send. Platform-free.
+// Sends one slot to the target: its rows while writes continue, and the last changes once the slot is frozen.
+// slot-migration.ts says what to send. Platform-free.
 
 import { invariant } from "../../raft/invariant.ts";
 import type { ImportMutation, MoveId, MoveMutation } from "../../store/slots/slot-mutation.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Admission } from "../writes/admission.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import { BrokenOff, NoCapacity, type Steps } from "./move-steps.ts";
-import type { SlotMigration, Total } from "./slot-copy.ts";
+import { MoveInterrupted, NoCapacity, type Steps } from "./move-steps.ts";
+import type { SlotMigration, Total } from "./slot-migration.ts";
 
 /**
  * Maximum number of times that all changes are sent before the slot is frozen. A slot that is written faster than it
@@ -14,33 +14,36 @@ import type { SlotMigration, Total } from "./slot-copy.ts";
  */
 const ROUNDS_MAX = 8;
 
+interface MigrationSenderDeps {
+  readonly admission: Admission;
+  readonly writes: Pick<WritePath, "mayChange">;
+}
+
 export class MigrationSender {
-  readonly #context: ReplicaContext;
-  readonly #writes: WritePath;
+  readonly #deps: MigrationSenderDeps;
   readonly #steps: Steps;
   readonly #id: MoveId;
-  readonly #copy: SlotMigration;
+  readonly #migration: SlotMigration;
 
-  constructor(context: ReplicaContext, writes: WritePath, steps: Steps, id: MoveId, copy: SlotMigration) {
-    this.#context = context;
-    this.#writes = writes;
+  constructor(deps: MigrationSenderDeps, steps: Steps, id: MoveId, migration: SlotMigration) {
+    this.#deps = deps;
     this.#steps = steps;
     this.#id = id;
-    this.#copy = copy;
+    this.#migration = migration;
   }
 
   /**
-   * Announces the copy and sends its first chunk. If the target has no room, the source cancels the beginning of the
-   * move in its own log.
+   * Starts the import at the target and sends the first chunk. If the target has no capacity, the source thaws the slot
+   * in its own log.
    */
   async begin(from: number): Promise<void> {
-    const walk = this.#copy.size((key) => this.#context.admission.isKept(key));
+    const walk = this.#migration.size((key) => this.#deps.admission.isKept(key));
     let at = walk.next();
     while (at.done !== true) {
       await this.#steps.pause(0);
       at = walk.next();
     }
-    const first = this.#copy.next();
+    const first = this.#migration.next();
     try {
       await this.#steps.targetDone({
         mutation: { kind: "move", step: "import", ...this.#id, from },
@@ -57,17 +60,17 @@ export class MigrationSender {
    * Sends chunks until one more chunk can hold the rest, or until ROUNDS_MAX. That rest is sent while the slot is
    * frozen: several chunks to a distant target would take longer than the freeze may last.
    */
-  async sendWhileWritten(): Promise<void> {
+  async catchUp(): Promise<void> {
     let round = 0;
     /** Number of changes that were made before this round and are still to be sent. */
     let due = 0;
-    while (round < ROUNDS_MAX && !this.#copy.fitsOneChunk) {
-      if (this.#copy.isOverrun) throw new BrokenOff();
-      if (this.#copy.hasWalked && due <= 0) {
+    while (round < ROUNDS_MAX && !this.#migration.fitsOneChunk) {
+      if (this.#migration.isOverrun) throw new MoveInterrupted();
+      if (this.#migration.hasWalked && due <= 0) {
         round++;
-        due = this.#copy.changed;
+        due = this.#migration.changed;
       }
-      const chunk = this.#copy.next();
+      const chunk = this.#migration.next();
       if (chunk === undefined) return;
       due -= chunk.rows.length + chunk.removals.length + chunk.records.length;
       await this.#steps.targetDone({ mutation: { kind: "import", ...this.#id, ...chunk } });
@@ -75,13 +78,13 @@ export class MigrationSender {
   }
 
   /**
-   * Freezes the slot, sends the rest of its copy, and has the target seal the copy. Race: a write that is in the log
-   * before the freeze belongs to the copy, so the freeze must be applied first. If there is no such write, the rows are
-   * final, and the rest is sent at once.
+   * Freezes the slot, sends its last changes, and has the target seal the import. Race: a write that is in the log
+   * before the freeze must be migrated too, so the freeze must be applied first. If there is no such write, the rows
+   * are final, and the rest is sent at once.
    */
   async freeze(isInTime: () => boolean): Promise<void> {
     invariant(this.#steps.frozenUntilMs !== undefined, "every freeze has a deadline");
-    const isLast = !this.#writes.mayChange(this.#id.slot);
+    const isLast = !this.#deps.writes.mayChange(this.#id.slot);
     const frozen = this.#steps.ownDone({ step: "freeze", ...this.#id });
     if (!isLast) await frozen;
     // Waits until the freeze and the sending have both ended, even if one has failed. The caller then thaws the slot,
@@ -98,9 +101,9 @@ export class MigrationSender {
     let last: ImportMutation | undefined;
     let total: Total | undefined;
     while (total === undefined) {
-      for (let chunk = this.#copy.next(); chunk !== undefined; chunk = this.#copy.next()) {
+      for (let chunk = this.#migration.next(); chunk !== undefined; chunk = this.#migration.next()) {
         if (last !== undefined) await this.#steps.targetDone({ mutation: last });
-        if (!isInTime()) throw new BrokenOff();
+        if (!isInTime()) throw new MoveInterrupted();
         last = { kind: "import", ...this.#id, ...chunk };
       }
       total = await this.#total(isInTime);
@@ -114,12 +117,15 @@ export class MigrationSender {
    * send.
    */
   async #total(isInTime: () => boolean): Promise<Total | undefined> {
-    invariant(this.#copy.hasWalked && this.#copy.changed === 0, "all rows are sent before the slot is sealed");
-    const walk = this.#copy.total();
+    invariant(
+      this.#migration.hasWalked && this.#migration.changed === 0,
+      "all rows are sent before the slot is sealed",
+    );
+    const walk = this.#migration.total();
     for (let at = walk.next(); ; at = walk.next()) {
-      if (at.done === true) return this.#copy.changed === 0 ? at.value : undefined;
+      if (at.done === true) return this.#migration.changed === 0 ? at.value : undefined;
       await this.#steps.pause(0);
-      if (!isInTime()) throw new BrokenOff();
+      if (!isInTime()) throw new MoveInterrupted();
     }
   }
 }

@@ -1,11 +1,12 @@
-// A leader's housekeeper with a real store and a table in memory. The test plays the replicated log: proposals wait
+// A leader's collector with a real store and a table in memory. The test plays the replicated log: proposals wait
 // until the test applies them, so that other things can happen in between.
 
 import { BackgroundPause } from "../../../durable/shard/background-pause.ts";
-import { Housekeeper, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/housekeeper.ts";
+import { GarbageCollector, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { FillLeases } from "../../../durable/shard/reads/fill-leases.ts";
-import type { ReplicaContext } from "../../../durable/shard/replica-context.ts";
-import { Admission, type StorageOptions } from "../../../durable/shard/writes/admission.ts";
+import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
+import { ReplicaTelemetry } from "../../../durable/shard/telemetry/replica-telemetry.ts";
+import { Admission } from "../../../durable/shard/writes/admission.ts";
 import { decodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Batch, KeyMutation, Mutation, Outcome, PutMutation } from "../../../durable/store/command.ts";
 import { EvictionPolicy } from "../../../durable/store/eviction/policy.ts";
@@ -16,16 +17,17 @@ import { CheckpointTable } from "../store/checkpoint-table.ts";
 export const START_MS = 1_700_000_000_000;
 const TURNS_MAX = 10_000;
 
-export class Housekeeping {
+export class CollectedShard {
   readonly table = new CheckpointTable();
   readonly store = new Store(this.table, EMPTY_STORE_STATE);
   readonly eviction = new EvictionPolicy(1);
   readonly background = new BackgroundPause();
   readonly admission: Admission;
   readonly fills: FillLeases;
-  readonly housekeeper: Housekeeper;
-  readonly counters = { checkpoints: 0, rows_reclaimed: 0, rows_evicted: 0 };
-  /** Batches that the housekeeper has proposed and that are not applied yet. */
+  readonly collector: GarbageCollector;
+  readonly #telemetry = new ReplicaTelemetry(START_MS);
+  readonly counters = this.#telemetry.counters;
+  /** Batches that the collector has proposed and that are not applied yet. */
   readonly log: Batch[] = [];
   /** All mutations that it has proposed. */
   readonly proposed: Mutation[] = [];
@@ -56,16 +58,21 @@ export class Housekeeping {
     const parts = {
       core: this.core,
       store: this.store,
-      counters: this.counters,
+      telemetry: this.#telemetry,
+      onShortage() {},
       eviction: this.eviction,
       background: this.background,
       options: { shard: 0, storage },
       ports: { storage: this.table, ownership: { slotsOf: () => SLOT_COUNT } },
     };
-    const context = parts as unknown as ReplicaContext;
+    const context = parts as unknown as ConstructorParameters<typeof Admission>[0] &
+      ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
     this.fills = new FillLeases(context);
-    this.housekeeper = new Housekeeper(Object.assign(context, { admission: this.admission, fills: this.fills }));
+    this.collector = new GarbageCollector(
+      { ...context, admission: this.admission, fills: this.fills },
+      () => undefined,
+    );
   }
 
   /** Applies clients' mutations at once. */
@@ -85,13 +92,13 @@ export class Housekeeping {
     const delta = this.store.checkpointDelta();
     this.table.write(delta);
     this.store.markCheckpointed(delta);
-    this.counters.checkpoints += 1;
+    this.#telemetry.count("checkpoints");
   }
 
   /** Ends one turn, SLICE_INTERVAL_MS after the last one. */
   turn(): void {
     this.nowMs += SLICE_INTERVAL_MS;
-    this.housekeeper.turnEnded(this.nowMs);
+    this.collector.turnEnded(this.nowMs);
   }
 
   /** Applies what was proposed. */
@@ -112,7 +119,7 @@ export class Housekeeping {
       reads = this.table.headReads;
       if (still > 3) return turns;
     }
-    throw new Error("the housekeeper never rests");
+    throw new Error("the collector never rests");
   }
 
   has(key: string): boolean {

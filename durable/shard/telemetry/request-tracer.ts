@@ -4,7 +4,9 @@
 import { parseKey } from "../../../common/keys/keyspace.ts";
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
 import { newId, parseTraceparent, traceparent } from "../../../common/telemetry/trace-context.ts";
-import type { ReplicaContext } from "../replica-context.ts";
+import type { Leadership } from "../leadership/leadership.ts";
+import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { ReplicaTelemetry } from "./replica-telemetry.ts";
 
 export interface Watched {
   readonly operation: string;
@@ -24,11 +26,18 @@ export interface ReplicaTrace {
   readonly traceparent: string;
 }
 
-export class RequestWatch {
-  readonly #context: ReplicaContext;
+interface RequestTracerDeps {
+  readonly options: Pick<ShardReplicaOptions, "name" | "random" | "settings" | "shard">;
+  readonly ports: Pick<ShardReplicaPorts, "onSpan" | "timers">;
+  readonly leadership: Leadership;
+  readonly telemetry: ReplicaTelemetry;
+}
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
+export class RequestTracer {
+  readonly #deps: RequestTracerDeps;
+
+  constructor(deps: RequestTracerDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -36,17 +45,17 @@ export class RequestWatch {
    * recorded, or the header is invalid.
    */
   traceOf(header: string | undefined): ReplicaTrace | undefined {
-    if (header === undefined || this.#context.ports.onSpan === undefined) return undefined;
+    if (header === undefined || this.#deps.ports.onSpan === undefined) return undefined;
     const parent = parseTraceparent(header);
     if (parent?.isSampled !== true) return undefined;
     const { traceId, spanId: parentSpanId } = parent;
-    const spanId = newId(8, this.#context.options.random);
+    const spanId = newId(8, this.#deps.options.random);
     return { traceId, parentSpanId, spanId, traceparent: traceparent(traceId, spanId) };
   }
 
   /** Notes how long `reply` takes. */
   timed<Reply extends { readonly status: string }>(watched: Watched, reply: Promise<Reply>): Promise<Reply> {
-    if (this.#context.options.settings?.HALO_SLOW_MS === undefined && watched.trace === undefined) return reply;
+    if (this.#deps.options.settings?.HALO_SLOW_MS === undefined && watched.trace === undefined) return reply;
     const startedMs = this.#nowMs;
     return reply.then((settled) => {
       this.ended(watched, settled.status, startedMs);
@@ -57,7 +66,7 @@ export class RequestWatch {
   ended({ operation, level, key, trace }: Watched, status: string, startedMs: number): void {
     const atMs = this.#nowMs;
     const ms = atMs - startedMs;
-    const { options, ports, role, telemetry } = this.#context;
+    const { leadership, options, ports, telemetry } = this.#deps;
     const { name: replica, shard } = options;
     if (telemetry.slowLog.isSlow(ms)) {
       const traceId = trace?.traceId ?? null;
@@ -74,12 +83,12 @@ export class RequestWatch {
       startMs: startedMs,
       endMs: atMs,
       isError: status !== "ok",
-      attributes: { "halo.replica": replica, "halo.role": role, "halo.status": status },
+      attributes: { "halo.replica": replica, "halo.role": leadership.role, "halo.status": status },
     });
   }
 
   get #nowMs(): number {
-    return this.#context.ports.timers.now();
+    return this.#deps.ports.timers.now();
   }
 }
 

@@ -1,10 +1,11 @@
-// Removes rows that are not worth their room. The leader walks over all rows in small slices. It finds dead rows
-// (expired, purged, or parts without a value). If the shard is above its budget, it also finds the rows that are least
-// worth keeping. It proposes their removal in the log. Platform-free.
+// Garbage collection and eviction. The leader scans all rows in small slices and finds dead rows: expired ones, purged
+// ones, and parts without a value. If the shard is above its budget, it also finds the rows that are least worth
+// keeping. It proposes their removal in the log. Platform-free.
 //
-// Housekeeping has no timer: slices run at the end of turns that have other causes. It keeps a group awake only to make
-// room, because hibernation forgets a pass. A pass begins only if it could find something. The platform's clock stands still
-// within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share of time that slices take.
+// The collector has no timer: slices run at the end of turns that have other causes. It keeps a group awake only to
+// free space, because hibernation discards an unfinished pass. A pass begins only if it could find something. The
+// platform's clock stands still within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share
+// of time that slices take.
 
 import {
   ALL_NAMESPACES,
@@ -13,14 +14,21 @@ import {
   parsePartKey,
   partKey,
 } from "../../../common/keys/keyspace.ts";
+import type { Replica } from "../../raft/replica.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { EvictionScan } from "../../store/eviction/eviction-scan.ts";
+import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { exists } from "../../store/lifetime.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots/slots.ts";
-import type { ReplicaContext } from "../replica-context.ts";
-import type { Excess } from "../writes/admission.ts";
+import type { Store } from "../../store/store.ts";
+import type { BackgroundPause } from "../background-pause.ts";
+import type { FillLeases } from "../reads/fill-leases.ts";
+import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { LockQueue } from "../transactions/lock-queue.ts";
+import type { Admission, Excess } from "../writes/admission.ts";
 import { nameOf, Removals } from "./removals.ts";
 import { deadOfSample, isSampleDue } from "./sample.ts";
 
@@ -48,7 +56,7 @@ export const PURGES_PASS_PAUSE_MS = 1_000;
 /** How long a part that no value names is kept. During this time, an upload or a reader may still need it. */
 export const ORPHAN_GRACE_MS = 10 * 60_000;
 /**
- * Replaces ORPHAN_GRACE_MS while writes find no room. Large values that are often replaced leave many old parts. These
+ * Replaces ORPHAN_GRACE_MS while writes find no space. Large values that are often replaced leave many old parts. These
  * would fill the shard, and every write would be refused for ten minutes. An upload or a reader that is still busy gets
  * an error, and starts again.
  */
@@ -80,7 +88,7 @@ interface Orphan {
 }
 
 /** The result of the last whole pass. It describes replicated state, so it stays valid when the leader changes. */
-interface Rest {
+interface PassResult {
   readonly endedMs: number;
   readonly revision: number;
   readonly nextExpiryMs: number;
@@ -90,10 +98,22 @@ interface Rest {
   readonly hasOrphans: boolean;
 }
 
-export class Housekeeper {
-  readonly #context: ReplicaContext;
+interface GarbageCollectorDeps {
+  readonly ports: Pick<ShardReplicaPorts, "storage">;
+  readonly core: Replica;
+  readonly store: Store;
+  readonly telemetry: ReplicaTelemetry;
+  readonly admission: Admission;
+  readonly eviction: EvictionPolicy;
+  readonly fills: FillLeases;
+  readonly locks: LockQueue;
+  readonly background: BackgroundPause;
+}
+
+export class GarbageCollector {
+  readonly #deps: GarbageCollectorDeps;
   #pass: Pass | undefined;
-  #rest: Rest | undefined;
+  #lastPass: PassResult | undefined;
   readonly #orphans = new Map<string, Orphan>();
   #orphanBytes = 0;
   readonly #orphanBytesIn = new Map<string | undefined, number>();
@@ -113,14 +133,13 @@ export class Housekeeper {
    * Value of `slots.changes` when the last whole pass began. That pass has removed the rows of all slots that had moved
    * before.
    */
-  #sweptChanges = 0;
+  #collectedSlotChanges = 0;
   readonly #removals: Removals;
-  /** Called with every batch that housekeeping proposes. */
-  onProposed: (index: number, term: number, batch: Batch) => void = () => undefined;
 
-  constructor(context: ReplicaContext) {
-    this.#context = context;
-    this.#removals = new Removals(context, (...proposed) => this.onProposed(...proposed));
+  /** `onProposed` is called with every batch that the collector proposes. */
+  constructor(deps: GarbageCollectorDeps, onProposed: (index: number, term: number, batch: Batch) => void) {
+    this.#deps = deps;
+    this.#removals = new Removals(deps, onProposed);
   }
 
   /**
@@ -136,8 +155,8 @@ export class Housekeeper {
     this.#orphanBytesIn.clear();
     this.#evictedParts.clear();
     this.#hasSeenAll = false;
-    this.#sweptChanges = this.#context.store.shardMetadata.slots.isBootstrapped ? -1 : 0;
-    this.#context.admission.mayHaveParts = true;
+    this.#collectedSlotChanges = this.#deps.store.shardMetadata.slots.isBootstrapped ? -1 : 0;
+    this.#deps.admission.mayHaveParts = true;
   }
 
   /** Called at the end of a turn. Checks the next slice of rows if it is time for that. */
@@ -147,8 +166,8 @@ export class Housekeeper {
   }
 
   #maybeSlice(nowMs: number): void {
-    const { core } = this.#context;
-    // A sleeping leader does this work in the turn of a client's request.
+    const { core } = this.#deps;
+    // A quiescent leader does this work in the turn of a client's request.
     if (core.status.quiescent && core.status.lastActivityMs < nowMs) return;
     // Waits until the last removal is applied, so that the next slice does not find the same rows again.
     if (
@@ -157,28 +176,29 @@ export class Housekeeper {
       !core.status.canPropose
     )
       return;
-    const forgetting = this.#context.admission.outcomeExcesses();
+    const forgetting = this.#deps.admission.outcomeExcesses();
     if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
     if (!core.status.canPropose) return;
-    const isPressed = this.#isPressed(nowMs);
+    const mustEvict = this.#mustEvict(nowMs);
     if (this.#maybeRemoveEvictedParts(nowMs)) return;
-    const wantsCapacity = isPressed || this.#isCapacityInOrphans(nowMs);
-    if (!wantsCapacity && this.#context.background.isPaused(nowMs)) return;
+    const wantsCapacity = mustEvict || this.#mayOrphansHoldSpace(nowMs);
+    if (!wantsCapacity && this.#deps.background.isPaused(nowMs)) return;
     if (!wantsCapacity && this.#maybeSample(nowMs)) return;
-    if (!isPressed && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
+    if (!mustEvict && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
     if (this.#pass === undefined && !wantsCapacity && !this.#isPassDue(nowMs)) return;
-    if (isPressed || this.#context.isCapacityAwaited) core.wake(nowMs);
+    if (mustEvict || this.#deps.admission.isCapacityAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
     this.#slice(nowMs);
   }
 
   /**
-   * Removes the parts of evicted values at once if writes need their room. A reader that is still busy gets an error.
-   * Returns whether it has proposed removals. Race: the value may have escaped eviction. The store then keeps its parts.
+   * Removes the parts of evicted values at once if writes need their space. A reader that is still busy gets an error.
+   * Returns whether it has proposed removals. Race: the value may have escaped eviction. The store then keeps its
+   * parts.
    */
   #maybeRemoveEvictedParts(nowMs: number): boolean {
     if (this.#evictedParts.size === 0) return false;
-    const { admission, counters, store } = this.#context;
+    const { admission, store, telemetry } = this.#deps;
     const isBudgetAwaited = admission.hasRefusedForSpace && admission.excessBytes(false) > 0;
     const rows: ReturnType<typeof nameOf>[] = [];
     for (const [key, slot] of this.#evictedParts) {
@@ -190,18 +210,18 @@ export class Housekeeper {
       if (version !== undefined) rows.push({ slot, key, version });
     }
     if (rows.length === 0) return false;
-    counters.rows_reclaimed += rows.length;
+    telemetry.count("rows_reclaimed", rows.length);
     this.#removals.propose([{ kind: "reclaim", rows }], nowMs);
     return true;
   }
 
   /** Takes a sample of the checkpoint, once in this instance (sample.ts). Returns whether it has proposed removals. */
   #maybeSample(nowMs: number): boolean {
-    if (this.#hasSampled || this.#rest !== undefined || !isSampleDue(this.#context)) return false;
+    if (this.#hasSampled || this.#lastPass !== undefined || !isSampleDue(this.#deps)) return false;
     this.#hasSampled = true;
-    const dead = deadOfSample(this.#context, this.#clockMs(nowMs));
+    const dead = deadOfSample(this.#deps, this.#clockMs(nowMs));
     if (dead.length === 0) return false;
-    this.#context.counters.rows_reclaimed += dead.length;
+    this.#deps.telemetry.count("rows_reclaimed", dead.length);
     this.#removals.propose([{ kind: "reclaim", rows: dead.map(nameOf) }], nowMs);
     return true;
   }
@@ -214,13 +234,13 @@ export class Housekeeper {
    * Whether rows must be evicted. Where a pass has found nothing to evict, the search pauses until the next pass may
    * begin. That delays no eviction elsewhere.
    */
-  #isPressed(nowMs: number): boolean {
-    const { admission } = this.#context;
+  #mustEvict(nowMs: number): boolean {
+    const { admission } = this.#deps;
     const namespaces = this.#excesses().map(({ namespace }) => namespace);
     this.#overLimit = this.#excessBytes() > 0 ? [ALL_NAMESPACES, ...namespaces] : namespaces;
-    const rest = this.#rest;
-    const isResting = this.#pass === undefined && rest !== undefined && nowMs < rest.endedMs + PASS_PAUSE_MS;
-    const paused = isResting ? rest.exhausted : [];
+    const last = this.#lastPass;
+    const isBetweenPasses = this.#pass === undefined && last !== undefined && nowMs < last.endedMs + PASS_PAUSE_MS;
+    const paused = isBetweenPasses ? last.exhausted : [];
     // If the last pass has found nothing to evict, `isExhausted` stays true until the next pass may begin. Writes are
     // then refused as `full`, because trying again soon would not help.
     if (!this.#isEvicting && paused.length === 0) admission.isExhausted = false;
@@ -228,13 +248,13 @@ export class Housekeeper {
   }
 
   /**
-   * Whether writes find no room, and parts without a value may be using it. Then a pass is useful even if no row can be
-   * evicted.
+   * Whether writes find no space, and parts without a value may be using it. Then a pass is useful even if no row can
+   * be evicted.
    */
-  #isCapacityInOrphans(nowMs: number): boolean {
-    const { admission } = this.#context;
+  #mayOrphansHoldSpace(nowMs: number): boolean {
+    const { admission } = this.#deps;
     if (!admission.mayHaveParts || !admission.hasRefusedForSpace) return false;
-    return this.#rest === undefined || nowMs >= this.#rest.endedMs + ORPHAN_GRACE_FULL_MS;
+    return this.#lastPass === undefined || nowMs >= this.#lastPass.endedMs + ORPHAN_GRACE_FULL_MS;
   }
 
   /**
@@ -242,15 +262,15 @@ export class Housekeeper {
    * still finish them. Otherwise too much would be evicted.
    */
   #excessBytes(): number {
-    return Math.max(0, this.#context.admission.excessBytes(this.#isEvicting) - this.#orphanBytes);
+    return Math.max(0, this.#deps.admission.excessBytes(this.#isEvicting) - this.#orphanBytes);
   }
 
   /**
-   * Like `#excessBytes`, for each namespace above its quota. Parts without a value do not count as removed while a write
-   * needs room: they may be the first parts of its own upload.
+   * Like `#excessBytes`, for each namespace above its quota. Parts without a value do not count as removed while a
+   * write needs space: they may be the first parts of its own upload.
    */
   #excesses(): readonly Excess[] {
-    const { admission } = this.#context;
+    const { admission } = this.#deps;
     const removedIn = (name: string) => (admission.isQuotaAwaited(name) ? 0 : (this.#orphanBytesIn.get(name) ?? 0));
     return admission
       .excesses(this.#isEvicting)
@@ -260,25 +280,25 @@ export class Housekeeper {
 
   /** Whether it is time for a pass, and the pass could find dead rows or forget purges. */
   #isPassDue(nowMs: number): boolean {
-    const { admission, store } = this.#context;
+    const { admission, store } = this.#deps;
     const { usage, shardMetadata, revision } = store;
-    const hasMoved = shardMetadata.slots.changes !== this.#sweptChanges;
+    const hasMoved = shardMetadata.slots.changes !== this.#collectedSlotChanges;
     if (usage.expiring === 0 && shardMetadata.purges === 0 && !admission.mayHaveParts && !hasMoved) return false;
-    const rest = this.#rest;
-    if (rest === undefined) return true;
+    const last = this.#lastPass;
+    if (last === undefined) return true;
     const isShortOfPurges = shardMetadata.isHalfFullOfPurges;
     const isAwaited = isShortOfPurges || (admission.hasRefusedForSpace && usage.expiring + shardMetadata.purges > 0);
-    if (nowMs < rest.endedMs + (isAwaited ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
-    if (hasMoved || revision !== rest.revision) return true;
-    if (this.#clockMs(nowMs) >= rest.nextExpiryMs) return true;
-    if (this.#orphans.size > 0 || (rest.hasOrphans && !this.#hasSeenAll)) return true;
+    if (nowMs < last.endedMs + (isAwaited ? PURGES_PASS_PAUSE_MS : PASS_PAUSE_MS)) return false;
+    if (hasMoved || revision !== last.revision) return true;
+    if (this.#clockMs(nowMs) >= last.nextExpiryMs) return true;
+    if (this.#orphans.size > 0 || (last.hasOrphans && !this.#hasSeenAll)) return true;
     // The last pass has left purges. If no row needs them, they were kept for the lease of a fill, and another pass may
     // forget them. If memory for purges is short, another pass can record more of them in rows.
-    return shardMetadata.purges > 0 && (!rest.keptSoftPurged || isShortOfPurges);
+    return shardMetadata.purges > 0 && (!last.keptSoftPurged || isShortOfPurges);
   }
 
   #slice(nowMs: number): void {
-    const { admission, counters, ports, store } = this.#context;
+    const { admission, ports, store, telemetry } = this.#deps;
     const { revision } = store;
     if (this.#pass === undefined) {
       admission.mayHaveParts = false;
@@ -311,8 +331,8 @@ export class Housekeeper {
     const softened = this.#softened(alive, pass);
     const victims = this.#victims(alive);
     pass.victims += victims.length;
-    counters.rows_reclaimed += dead.length;
-    counters.rows_evicted += victims.length;
+    telemetry.count("rows_reclaimed", dead.length);
+    telemetry.count("rows_evicted", victims.length);
     const mutations: Mutation[] = [];
     const mayWait = !this.#isEvicting && !admission.hasRefusedForSpace && dead.every((row) => !exists(row, clockMs));
     const isHeld = mayWait && this.#removals.maybeHold(dead);
@@ -328,15 +348,15 @@ export class Housekeeper {
    * nothing is in flight. A removal that is proposed then gets this time as its stamp, and comes next in the log.
    */
   #clockMs(nowMs: number): number {
-    const { core, store } = this.#context;
+    const { core, store } = this.#deps;
     return core.status.appliedIndex === core.status.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
   }
 
   #isDead(row: EntryHead, clockMs: number, pass: Pass): boolean {
-    const { shardMetadata } = this.#context.store;
+    const { shardMetadata } = this.#deps.store;
     if (shardMetadata.slots.isCurrentRow(row)) {
-      // Rows of a slot that is arriving or about to leave belong to the copy, so they stay. Rows of a slot that has
-      // left are dead.
+      // Rows of a slot that is arriving or about to leave belong to the migration, so they stay. Rows of a slot that
+      // has left are dead.
       const stays = shardMetadata.slots.isArriving(row.slot) || shardMetadata.slots.stateOf(row.slot) === "frozen";
       if (stays && shardMetadata.survivor(row) !== row) pass.forgetUpTo = Math.min(pass.forgetUpTo, revisionOf(row));
       if (stays) return false;
@@ -356,7 +376,7 @@ export class Housekeeper {
    * loaded again soon.
    */
   #softened(alive: readonly EntryHead[], pass: Pass): readonly EntryHead[] {
-    const { shardMetadata } = this.#context.store;
+    const { shardMetadata } = this.#deps.store;
     const isShortOfPurges = shardMetadata.isHalfFullOfPurges;
     const softened: EntryHead[] = [];
     let bytes = 0;
@@ -373,21 +393,21 @@ export class Housekeeper {
   #isOrphan(row: EntryHead, clockMs: number): boolean {
     const part = parsePartKey(row.key);
     if (part === undefined) return false;
-    this.#context.admission.mayHaveParts = true;
-    const owner = this.#context.store.peek(row.slot, part.key);
+    this.#deps.admission.mayHaveParts = true;
+    const owner = this.#deps.store.peek(row.slot, part.key);
     if (owner?.extras?.parts?.upload === part.upload) {
       this.#forgetOrphan(row.key);
       return false;
     }
-    // Estimates since when no value names the part. Uses the log's times, so that parts age even if the group sleeps
-    // after every few requests. If another value has replaced the part's value, the time of the other value counts. If
-    // the part's value was deleted, no row says when. But if a whole pass has ended in this leadership, the value was
-    // deleted after that pass, so the part counts from now.
-    const isSinceLately = owner === undefined && this.#hasSeenAll;
-    const loggedMs = isSinceLately ? clockMs : Math.max(row.modifiedMs, owner?.modifiedMs ?? 0);
+    // Estimates since when no value names the part. Uses the log's times, so that parts age even if the group is
+    // quiescent after every few requests. If another value has replaced the part's value, the time of the other value
+    // counts. If the part's value was deleted, no row says when. But if a whole pass has ended in this leadership, the
+    // value was deleted after that pass, so the part counts from now.
+    const isNewOrphan = owner === undefined && this.#hasSeenAll;
+    const loggedMs = isNewOrphan ? clockMs : Math.max(row.modifiedMs, owner?.modifiedMs ?? 0);
     const sinceMs = this.#orphans.get(row.key)?.sinceMs ?? loggedMs;
     this.#forgetOrphan(row.key);
-    if (clockMs - sinceMs >= (this.#context.admission.hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS))
+    if (clockMs - sinceMs >= (this.#deps.admission.hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS))
       return true;
     this.#noteOrphan(row.key, sinceMs, accountedBytes(row));
     return false;
@@ -415,20 +435,20 @@ export class Housekeeper {
   }
 
   #victims(alive: readonly EntryHead[]): readonly EntryHead[] {
-    const { admission, eviction, locks, store } = this.#context;
-    // Evicts nothing until all rows were seen. Before that, it is unknown how much room the deletion of orphans will
+    const { admission, eviction, locks, store } = this.#deps;
+    // Evicts nothing until all rows were seen. Before that, it is unknown how much space the deletion of orphans will
     // free, and living rows would be evicted needlessly.
     if (!this.#isEvicting || !this.#hasSeenAll) return [];
     const { revision, usage } = store;
     eviction.fit(usage.keys);
     const state = { revision, keys: usage.keys };
     const excesses = this.#excesses();
-    // A namespace above its quota makes room first, so that its writes in flight evict nothing of others.
+    // A namespace above its quota frees space first, so that its writes in flight evict nothing of others.
     const excess = Math.max(
       0,
       excesses.reduce((left, { bytes }) => left - bytes, this.#excessBytes()),
     );
-    // The store evicts no locked value. If the lock lasts, every pass would choose the same value in vain.
+    // The store evicts no locked value. If the lock lasts, every pass would choose the same value without success.
     const isStuck = (key: string) => store.shardMetadata.transactions.locks.has(key) && locks.isStuck;
     const evictable = alive.filter(({ key }) => admission.isEvictable(key) && !isStuck(key));
     const chosen = new Set(excess === 0 ? [] : eviction.victims(evictable, state, excess));
@@ -445,7 +465,7 @@ export class Housekeeper {
   #orphanParts({ slot, key, extras }: EntryHead): void {
     const { parts } = extras ?? {};
     if (parts === undefined) return;
-    const { clockMs } = this.#context.store;
+    const { clockMs } = this.#deps.store;
     for (let part = 0; part < parts.count; part++) {
       const name = partKey(key, parts.upload, part);
       this.#forgetOrphan(name);
@@ -455,7 +475,7 @@ export class Housekeeper {
   }
 
   #endPass(pass: Pass, nowMs: number): void {
-    const { admission, store } = this.#context;
+    const { admission, store } = this.#deps;
     const { shardMetadata, revision } = store;
     this.#pass = undefined;
     const exhausted = this.#hasSeenAll && pass.victims === 0 ? pass.searched : [];
@@ -463,11 +483,9 @@ export class Housekeeper {
     // A part that this pass has not seen is gone, or its slot is moving to another shard.
     for (const [key, orphan] of this.#orphans) if (orphan.pass < this.#passes) this.#forgetOrphan(key);
     for (const key of this.#evictedParts.keys()) if (!this.#orphans.has(key)) this.#evictedParts.delete(key);
-    this.#sweptChanges = pass.slotChanges;
-    admission.isExhausted = exhausted.includes(ALL_NAMESPACES);
-    admission.hasRefusedForSpace = false;
-    this.#context.isCapacityAwaited = false;
-    this.#rest = {
+    this.#collectedSlotChanges = pass.slotChanges;
+    admission.passEnded(exhausted.includes(ALL_NAMESPACES));
+    this.#lastPass = {
       endedMs: nowMs,
       revision: pass.startRevision,
       nextExpiryMs: pass.nextExpiryMs,
@@ -478,9 +496,9 @@ export class Housekeeper {
     // This entry comes after the removal of all dead rows in the log. So these rows are gone on every replica that
     // applies it.
     if (shardMetadata.purges === 0 || revision === 0) return;
-    // A value is refused if it was loaded before the newest forgotten purge. So purges stay while an older right is in
-    // force.
-    const upTo = Math.min(pass.forgetUpTo, this.#context.fills.oldestRevision(this.#clockMs(nowMs)));
+    // A value is refused if it was loaded before the newest forgotten purge. So purges are kept while an older fill
+    // lease is valid.
+    const upTo = Math.min(pass.forgetUpTo, this.#deps.fills.oldestRevision(this.#clockMs(nowMs)));
     this.#removals.propose([{ kind: "forget_purges", revision: upTo }], nowMs);
   }
 }

@@ -1,4 +1,4 @@
-// How much of a slot is copied at a time while it moves to another shard.
+// Limits for migrating a slot to another shard.
 
 /**
  * Size of one chunk in bytes. Chunks fit into a log entry of the target beside other writes, and do not delay
@@ -11,21 +11,21 @@ export const CHUNK_ITEMS_MAX = 512;
 export const LAST_ITEMS_MAX = 64;
 /**
  * Maximum number of changed keys and records that wait to be sent. With more, the slot is written faster than it can be
- * sent, and the copy starts again later.
+ * sent, and the migration restarts later.
  */
 export const CHANGED_MAX = 20_000;
 /** Number of rows read in one step, which takes a few milliseconds. */
-const LOOK_ROWS = 256;
+const PAGE_ROWS = 256;
 
 /** The limits of a chunk and of a step. Simulations use smaller ones, so that a few rows make several chunks. */
 export interface MigrationLimits {
   readonly chunkBytesTarget: number;
   readonly chunkItemsMax: number;
-  readonly lookRows: number;
+  readonly pageRows: number;
 }
 
 export const DEFAULT_MIGRATION_LIMITS: MigrationLimits = {
   chunkBytesTarget: CHUNK_BYTES_TARGET,
   chunkItemsMax: CHUNK_ITEMS_MAX,
-  lookRows: LOOK_ROWS,
+  pageRows: PAGE_ROWS,
 };

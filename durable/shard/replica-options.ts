@@ -1,0 +1,96 @@
+// What a host gives a replica: its options, and the ports through which it reaches the platform. Platform-free.
+
+import type { Span } from "../../common/telemetry/trace-context.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import type { Namespaces } from "../../settings/namespace-settings.ts";
+import type { ObjectSettings } from "../../settings/read.ts";
+import type { ReplicaTiming } from "../../settings/timing.ts";
+import type { ReplicationLimits } from "../raft/config.ts";
+import type { ReadonlyReplica } from "../raft/replica.ts";
+import type { Store, StoreOptions } from "../store/store.ts";
+import type { CheckpointLimits } from "./maintenance/checkpoint-limits.ts";
+import type { MigrationLimits } from "./migration/migration-limits.ts";
+import type { Ownership } from "./ownership.ts";
+import type { MovePort, ReplicaStorage, ReplicaTransport, ShardPort, StandbyBacklog } from "./ports.ts";
+import type { QueueLimits } from "./writes/write-queue.ts";
+
+export interface StorageOptions {
+  /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
+  readonly storageBytesMax: number;
+  readonly namespaces: Namespaces;
+  /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget, and at least what a namespace keeps. */
+  readonly outcomeBytesMax?: number | undefined;
+}
+
+export interface ShardReplicaOptions {
+  readonly name: string;
+  readonly shard: number;
+  readonly replica: number;
+  readonly generation: number;
+  readonly region: Region;
+  readonly timing: ReplicaTiming;
+  readonly random: () => number;
+  readonly checkpoints?: CheckpointLimits | undefined;
+  readonly queue?: QueueLimits | undefined;
+  /** Whether writes may wait a few milliseconds for others, so that they share a row of the log. Default: true. */
+  readonly gathersWrites?: boolean | undefined;
+  /** Limits for migrating slots to another shard. */
+  readonly copy?: MigrationLimits | undefined;
+  readonly store?: StoreOptions | undefined;
+  readonly storage?: StorageOptions | undefined;
+  /** The deployment's settings. An absent number sets no limit. */
+  readonly settings?: Partial<ObjectSettings> | undefined;
+  /**
+   * Number of log entries between two comparisons of the replicas' states. Must be the same for all replicas of a
+   * shard. Absent: the default.
+   */
+  readonly checkEntries?: number | undefined;
+  /** End of a pause of background work that began before this instance, by the platform's clock. */
+  readonly pausedUntilMs?: number | undefined;
+  /** Overrides single values of DEFAULT_LIMITS. */
+  readonly limits?: Partial<ReplicationLimits> | undefined;
+}
+
+export interface ShardReplicaPorts {
+  readonly storage: ReplicaStorage;
+  readonly transport: ReplicaTransport;
+  readonly timers: ReplicaTimers;
+  readonly ownership: Ownership;
+  /** Restarts the instance from its storage, after it has broken an invariant or lost access to the storage. */
+  readonly restart: (error: unknown) => void;
+  /**
+   * Asks the Directory for the topology. Called if the known topology may be outdated, or this replica may have been
+   * removed.
+   */
+  readonly topologySuspected?: (() => void) | undefined;
+  /**
+   * Wakes the shard that gives a slot to this one. Called at most every WAKE_EVERY_MS. Race: the leader of that shard
+   * may have decided to give the slot away, and died before it told this shard. Clients already ask for the slot here,
+   * so nothing else wakes the other shard.
+   */
+  readonly wakeUp?: ((shard: number) => void) | undefined;
+  /**
+   * Tells a peer the epoch of this replica's topology, so that a peer with an older one fetches and applies the newer
+   * one.
+   */
+  readonly tellTopology?: ((member: string) => void) | undefined;
+  /**
+   * Has `ShardReplica.syncStandby` called after `afterMs`, by a later instance if need be. An alarm that is pending
+   * already stays as it is. Absent: the shard has no standby.
+   */
+  readonly scheduleStandbySync?: ((backlog: StandbyBacklog, afterMs: number) => void) | undefined;
+  /** Lets the simulator's checkers see the core and the store. Absent in production. */
+  readonly inspector?: { started(core: ReadonlyReplica): void; batchApplied(store: Store): void } | undefined;
+  /** Receives the spans of recorded traces. Absent: this replica records none. */
+  readonly onSpan?: ((span: Span) => void) | undefined;
+  /**
+   * Called when a member's state differs from this leader's at the same log index. `isRepaired`: the member was told to
+   * rebuild its state.
+   */
+  readonly diverged?: ((found: { member: string; index: number; isRepaired: boolean }) => void) | undefined;
+  /** What this shard needs to give slots to other shards. Absent: it gives none away. */
+  readonly moves?: MovePort | undefined;
+  /** Absent: the cluster has one shard. */
+  readonly shards?: ShardPort | undefined;
+}
