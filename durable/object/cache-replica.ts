@@ -49,7 +49,7 @@ import { type OpenReplica, openReplica } from "./open-replica.ts";
 import { StandbyHolder } from "./recovery.ts";
 import { type RoutedReplica, refusingReplica } from "./refusing-replica.ts";
 import { Retirement } from "./retirement.ts";
-import { StandbyAlarm, type StandbyReminder } from "./standby-alarm.ts";
+import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyWatch } from "./topology-watch.ts";
 
 /** Key in the object's key-value storage: the newest topology that this object has seen. Absent for epoch 0. */
@@ -149,12 +149,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   /**
-   * The alarm of a replica that votes reminds it of its standby. That of a read replica fires after a day in which
-   * neither a client nor the leader has used it.
+   * A voter's alarm syncs its standby. A read replica's alarm fires after a day in which neither a client nor the
+   * leader has used it.
    */
   override async alarm(): Promise<void> {
-    const { reminder } = this.#standbyAlarm;
-    if (reminder !== undefined) return this.#syncStandby(reminder);
+    const { scheduled } = this.#standbyAlarm;
+    if (scheduled !== undefined) return this.#syncStandby(scheduled);
     const name = this.#open?.name ?? this.ctx.id.name;
     if (name === undefined || !(await this.#mayEnd(name))) return;
     const open = this.#open;
@@ -165,11 +165,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (open !== undefined) this.#end("this read replica had no reads for a day");
   }
 
-  async #syncStandby({ name, ...debt }: StandbyReminder): Promise<void> {
+  async #syncStandby({ name, ...backlog }: ScheduledSync): Promise<void> {
     // The replica may have been replaced, or belong to a home that was given up.
     if (this.#retirement.isRetired || this.#placementOf(name) === undefined) return;
-    await (await this.#replica(name)).syncStandby(debt);
-    // A visit that has failed has set the next alarm.
+    await (await this.#replica(name)).syncStandby(backlog);
+    // A failed sync has set the next alarm.
     this.#standbyAlarm.noteActedOn(this.#settings.HALO_STANDBY);
   }
 
@@ -289,7 +289,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // Race: the lost home may return at this moment, and send this object what the new home will not have.
     this.#retirement.begin();
     if (this.#open === undefined) return { status: "ok", ...this.#standbyHolder.part(name, after) };
-    this.#end("a new home takes over this copy");
+    this.#end("a new home takes over this standby");
     return { status: "ending" };
   }
 
@@ -400,8 +400,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       restart: (error: unknown) => this.#restart(error),
-      scheduleStandbySync: (debt: StandbyBacklog, afterMs: number) =>
-        this.ctx.waitUntil(this.#standbyAlarm.remind({ name, ...debt }, this.#timers.now() + afterMs)),
+      scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
+        this.ctx.waitUntil(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
     };
     const open = openReplica(host, identity, placement);
     if (!open.isReadReplica) this.#followStandbySetting(open.replica);

@@ -26,7 +26,7 @@ export class IdleExpiry {
     await this.noteUse(nowMs);
   }
 
-  /** The same for a visit of the leader, which no reader has caused. */
+  /** Postpones the alarm when the leader syncs a standby, which does not count as a read. */
   async noteUse(nowMs: number): Promise<void> {
     if (this.#atMs !== undefined && this.#atMs - nowMs >= UNREAD_MS) return;
     const isUnknown = this.#atMs === undefined;

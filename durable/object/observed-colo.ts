@@ -37,8 +37,8 @@ export class ObservedColo {
    * and a later call returns the result.
    */
   known(asks: boolean): string | undefined {
-    const isWanted = asks && this.#colo === undefined && !this.#isAsking && this.#attempts < ATTEMPTS_MAX;
-    if (isWanted && this.#url !== undefined) void this.#ask(this.#url);
+    const isDue = asks && this.#colo === undefined && !this.#isAsking && this.#attempts < ATTEMPTS_MAX;
+    if (isDue && this.#url !== undefined) void this.#ask(this.#url);
     return this.#colo;
   }
 

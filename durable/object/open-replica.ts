@@ -35,7 +35,7 @@ export interface ReplicaHost {
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
   /** As in `ShardReplicaPorts`. */
-  readonly scheduleStandbySync: (debt: StandbyBacklog, afterMs: number) => void;
+  readonly scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) => void;
 }
 
 export interface OpenReplica {

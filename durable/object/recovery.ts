@@ -83,7 +83,7 @@ export class StandbyHolder {
     const { env, readTopology, settings, storage } = this.#parts;
     const { number, from } = settings.HALO_INCARNATION;
     const identity = parseReplicaName(name);
-    if (identity === undefined || from === undefined) throw new Error(`${name} has no copy to take over`);
+    if (identity === undefined || from === undefined) throw new Error(`${name} has no standby to take over`);
     const { cluster, shard } = identity;
     const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
     // Only the Directory has seen the standbys of all shards, and knows which slots this one keeps.

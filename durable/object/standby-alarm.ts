@@ -1,16 +1,16 @@
-// Reminds a replica of its standby, with the object's alarm: the group may be quiescent before the reminder comes, and
-// the object may be out of memory by then.
+// Schedules the next sync of the standby. It uses the object's alarm, because the object may hibernate before the sync
+// is due.
 
 import type { StandbyRegion } from "../../routing/regions/standby.ts";
 import type { StandbyBacklog } from "../shard/ports.ts";
 import type { AlarmStorage } from "./idle-expiry.ts";
 
 /** Key in the object's key-value storage: what the alarm is about. Only replicas that vote have it. */
-const REMINDER_KEY = "standby_debt";
+const SCHEDULED_SYNC_KEY = "standby_sync";
 /** Key in the object's key-value storage: the last value of HALO_STANDBY that this replica has acted on. */
 const SETTING_KEY = "standby_setting";
 
-export interface StandbyReminder extends StandbyBacklog {
+export interface ScheduledSync extends StandbyBacklog {
   /** The object's own name, which an object of a local cluster cannot read. */
   readonly name: string;
 }
@@ -23,8 +23,8 @@ export class StandbyAlarm {
   }
 
   /** What the last alarm was set for. Undefined: this object has never set one. */
-  get reminder(): StandbyReminder | undefined {
-    return this.#storage.kv.get<StandbyReminder>(REMINDER_KEY);
+  get scheduled(): ScheduledSync | undefined {
+    return this.#storage.kv.get<ScheduledSync>(SCHEDULED_SYNC_KEY);
   }
 
   /** Whether this replica has yet to act on this value of HALO_STANDBY. */
@@ -36,10 +36,10 @@ export class StandbyAlarm {
     if (this.isNew(setting)) this.#storage.kv.put(SETTING_KEY, setting);
   }
 
-  async remind(reminder: StandbyReminder, atMs: number): Promise<void> {
+  async schedule(scheduled: ScheduledSync, atMs: number): Promise<void> {
     // An earlier instance has set it, for older writes.
     if ((await this.#storage.getAlarm()) !== null) return;
-    this.#storage.kv.put(REMINDER_KEY, reminder);
+    this.#storage.kv.put(SCHEDULED_SYNC_KEY, scheduled);
     await this.#storage.setAlarm(atMs);
   }
 }

@@ -310,7 +310,7 @@ export class Replica {
 function append(replica: ReplicaState, kind: EntryKind, data: Uint8Array, isClients: boolean): Position | undefined {
   const leader = replica.leaderState;
   if (leader === undefined || !leader.canPropose(replica)) return undefined;
-  // Housekeeping comes with a client's request, and wakes the group no more than that does.
+  // Garbage collection comes with a client's request, and wakes the group no more than that does.
   if (kind !== "batch") wake(replica);
   else if (isClients) noteRequest(replica, WRITE_WEIGHT);
   else if (!isNearGroup(replica)) wakeLeader(replica);

@@ -36,7 +36,7 @@ export interface ShardReplicaOptions {
   /** Whether writes may wait a few milliseconds for others, so that they share a row of the log. Default: true. */
   readonly gathersWrites?: boolean | undefined;
   /** Limits for migrating slots to another shard. */
-  readonly copy?: MigrationLimits | undefined;
+  readonly migration?: MigrationLimits | undefined;
   readonly store?: StoreOptions | undefined;
   readonly storage?: StorageOptions | undefined;
   /** The deployment's settings. An absent number sets no limit. */

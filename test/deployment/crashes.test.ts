@@ -68,7 +68,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       await time.pass(2 * 60_000);
       const { copies } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
       expect(copies).toMatchObject([{ keys: KEYS.length }]);
-      expect([...crashed]).toEqual(expect.arrayContaining(["standby_debt", "alarm"]));
+      expect([...crashed]).toEqual(expect.arrayContaining(["standby_sync", "alarm"]));
     }),
   );
 

@@ -138,7 +138,7 @@ export class Instance implements Caller {
         checkpoints,
         limits: world.limits,
         queue,
-        copy: world.config.copy,
+        migration: world.config.migration,
         settings: {
           HALO_HOT_KEY_PER_SECOND: hotKeyPerSecond,
           HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,

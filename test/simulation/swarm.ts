@@ -182,7 +182,7 @@ export interface SwarmConfig {
   /** Limits of the write queue and of log entries. Absent: the defaults. */
   readonly queue?: QueueLimits | undefined;
   /** Limits of a chunk of a slot that moves. Absent: the defaults. */
-  readonly copy?: MigrationLimits | undefined;
+  readonly migration?: MigrationLimits | undefined;
   /** Bytes of the outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
   readonly outcomeBytesMax?: number | undefined;
   /** Bytes of the values in one reply. Absent: the default. */
@@ -407,7 +407,7 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
       ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS, readEverywhere: everywhere.chance(0.5) ? [""] : [] }
       : {}),
     keysPerShard,
-    copy: copying(random.fork("copy")),
+    migration: copying(random.fork("copy")),
     edgesStartStale: false,
     isPlain: false,
     reshards: true,

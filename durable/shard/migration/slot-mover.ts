@@ -89,7 +89,7 @@ interface Report {
 }
 
 interface SlotMoverDeps {
-  readonly options: Pick<ShardReplicaOptions, "copy" | "shard">;
+  readonly options: Pick<ShardReplicaOptions, "migration" | "shard">;
   readonly ports: Pick<ShardReplicaPorts, "moves" | "ownership" | "restart" | "storage" | "timers">;
   readonly core: Replica;
   readonly driver: Driver;
@@ -314,7 +314,7 @@ export class SlotMover {
     const { ports } = this.#deps;
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
     const id: MoveId = { slot, move: epoch, attempt };
-    const migration = new SlotMigration(this.#deps.store, ports.storage, slot, this.#deps.options.copy);
+    const migration = new SlotMigration(this.#deps.store, ports.storage, slot, this.#deps.options.migration);
     this.#migrations.set(slot, migration);
     const sender = new MigrationSender(this.#deps, steps, id, migration);
     await sender.begin(from);

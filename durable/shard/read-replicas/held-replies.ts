@@ -15,7 +15,7 @@ import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
 import type { Driver } from "../driver.ts";
 
-/** When to look whether held replies may leave, if nothing else causes a turn. */
+/** When to check whether held replies may leave, if nothing else causes a turn. */
 const LOOK_AFTER_MS = 50;
 
 const NONE: readonly string[] = [];

@@ -1,6 +1,6 @@
-// How a shard begins in a new incarnation (routing/topology/incarnation.ts): its first replica takes over the copy that another region has of the
-// lost home. That replica is then the only voter, and adds the others as its log says. If they voted from the start, two
-// empty ones could elect a leader without the data. Platform-free.
+// How a shard begins in a new incarnation (routing/topology/incarnation.ts): its first replica takes over the standby,
+// which holds the lost home's data in another region. That replica is then the only voter, and adds the others as its
+// log says. If they voted from the start, two empty ones could elect a leader without the data. Platform-free.
 
 import { continuedIn, incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
 import { ownershipEpochOf } from "../../../routing/topology/recovery.ts";
@@ -19,9 +19,9 @@ import { metadataRecordBytes } from "../../store/sizes.ts";
 import { Store, type StoreOptions } from "../../store/store.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../ports.ts";
 
-/** A part of a copy. All parts have the same `index` and `term`, because the copy no longer changes. */
+/** A part of a standby's data. All parts have the same `index` and `term`, because the standby no longer changes. */
 export interface StandbyPart {
-  /** Log index up to which the copy has the shard's state, and the term of that entry. */
+  /** Log index up to which the standby has the shard's state, and the term of that entry. */
   readonly index: number;
   readonly term: number;
   readonly bytes: Uint8Array;
@@ -30,28 +30,28 @@ export interface StandbyPart {
 }
 
 /**
- * Applies the log of a standby to its checkpoint, which is then the whole copy. That log is short, and all its entries
- * are committed. No replica may run on the storage.
+ * Applies the log of a standby to its checkpoint, which then has its whole state. That log is short, and all its
+ * entries are committed. No replica may run on the storage.
  */
-export function completeStandby<Copy extends ReplicaStorage>(copy: Copy, options?: StoreOptions): Copy {
-  const { checkpointIndex, commitIndex } = copy;
-  if (commitIndex <= checkpointIndex) return copy;
-  const store = new Store(copy, copy.checkpointState, options);
-  for (const { kind, data } of copy.entries(checkpointIndex + 1, commitIndex, Number.POSITIVE_INFINITY)) {
+export function completeStandby<Storage extends ReplicaStorage>(standby: Storage, options?: StoreOptions): Storage {
+  const { checkpointIndex, commitIndex } = standby;
+  if (commitIndex <= checkpointIndex) return standby;
+  const store = new Store(standby, standby.checkpointState, options);
+  for (const { kind, data } of standby.entries(checkpointIndex + 1, commitIndex, Number.POSITIVE_INFINITY)) {
     if (kind === "batch") store.apply(decodeBatch(data));
   }
-  copy.stageRows(store.checkpointDelta());
-  copy.saveCheckpoint(store.state, commitIndex);
-  return copy;
+  standby.stageRows(store.checkpointDelta());
+  standby.saveCheckpoint(store.state, commitIndex);
+  return standby;
 }
 
-/** Reads a part of a complete copy. `after`: `next` of the part before. */
-export function standbyPart(copy: ReplicaStorage, after: SnapshotCursor | undefined): StandbyPart {
-  const index = copy.checkpointIndex;
-  return { index, term: copy.term(index) ?? copy.snapshot.term, ...copy.exportChunk(after) };
+/** Reads a part of a completed standby. `after`: `next` of the part before. */
+export function standbyPart(standby: ReplicaStorage, after: SnapshotCursor | undefined): StandbyPart {
+  const index = standby.checkpointIndex;
+  return { index, term: standby.term(index) ?? standby.snapshot.term, ...standby.exportChunk(after) };
 }
 
-/** The replica that takes over a copy. */
+/** The replica that takes over a standby. */
 export interface Successor {
   /** Its id in its group. */
   readonly member: string;
@@ -60,7 +60,7 @@ export interface Successor {
   readonly topology: Topology;
 }
 
-/** Fills the successor's empty storage with the copy. If this is interrupted, it begins again. */
+/** Fills the successor's empty storage from the standby. If this is interrupted, it begins again. */
 export async function takeOver(
   storage: ReplicaStorage,
   { member, shard, topology }: Successor,

@@ -23,7 +23,7 @@ export const FILL_WAIT_MS_MAX = 30_000;
 
 const NO_MORE_FILLS: Refusal = {
   status: "full",
-  reason: "this caller has as many rights to load values as the shard keeps for one caller: try again later",
+  reason: "this caller has as many fill leases as the shard keeps for one caller: try again later",
   isTable: true,
 };
 

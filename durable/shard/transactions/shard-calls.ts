@@ -143,7 +143,7 @@ function namesOneOf({ from, reply }: Heard, replicas: Iterable<ReplicaView>): bo
   return reply?.status === "not_leader" && [...replicas].some((one) => one !== from && one.replica === reply.leader);
 }
 
-function moveToFront<T>(list: T[], isWanted: (one: T) => boolean): void {
-  const at = list.findIndex(isWanted);
+function moveToFront<T>(list: T[], matches: (one: T) => boolean): void {
+  const at = list.findIndex(matches);
   if (at > 0) list.unshift(...list.splice(at, 1));
 }

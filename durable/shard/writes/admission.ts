@@ -363,7 +363,7 @@ export class Admission {
     if (usage.of(namespace).pinnedBytes + bytes <= freeBytes) return undefined;
     return {
       status: "full",
-      reason: `the namespace "${namespace}" has used up its share of this shard's room for locks and rate limits`,
+      reason: `the namespace "${namespace}" has used up its share of this shard's space for locks and rate limits`,
     };
   }
 

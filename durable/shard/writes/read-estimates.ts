@@ -9,19 +9,19 @@ import { bytesReturned } from "../../store/sizes.ts";
 import type { Store } from "../../store/store.ts";
 
 export class ReadEstimates {
-  readonly #context: { readonly store: Store };
+  readonly #store: Store;
   /** By key: how many bytes the writes that are not settled yet may add to its value. */
   readonly #growth = new Map<string, number>();
 
-  constructor(context: { readonly store: Store }) {
-    this.#context = context;
+  constructor({ store }: { readonly store: Store }) {
+    this.#store = store;
   }
 
   /** Upper bound of the bytes that the mutation reads, if no writes but those given to `begin` are applied before it. */
   of(mutation: Mutation): number {
     const keyed = keyedPartOf(mutation);
     if (keyed === undefined) return 0;
-    const { store } = this.#context;
+    const store = this.#store;
     let bytes = 0;
     for (const { slot, key } of commandOf(keyed).reads(keyed)) {
       bytes += Math.min(VALUE_BYTES_MAX, (store.sizeOf(slot, key) ?? 0) + (this.#growth.get(key) ?? 0));

@@ -104,8 +104,8 @@ export class WriteQueue {
     this.#waitingBytes += write.bytes;
   }
 
-  hasWaiting(isWanted: (mutation: Mutation) => boolean): boolean {
-    return this.#waiting.some(({ mutation }) => isWanted(mutation));
+  hasWaiting(matches: (mutation: Mutation) => boolean): boolean {
+    return this.#waiting.some(({ mutation }) => matches(mutation));
   }
 
   /** Removes the writes of the next batch from the queue and returns them, in order of arrival. */

@@ -137,8 +137,8 @@ export function importRows(
   const { slot, chunk, rows, removals } = mutation;
   const known = shardMetadata.slots.record(slot);
   if (known?.state !== "importing" || !isOf(known, mutation)) return outcomeOf(work, slot, false);
-  // Race: a chunk that seemed lost was sent again, and both copies arrive. This chunk was applied before, and perhaps
-  // newer chunks after it.
+  // Race: a chunk that seemed lost was sent again, and both deliveries arrive. This chunk was applied before, and
+  // perhaps newer chunks after it.
   if (chunk <= known.chunks) return outcomeOf(work, slot, true);
   if (chunk > known.chunks + 1) return outcomeOf(work, slot, false);
   invariant(known.base <= revision, "imported rows are not older than their import");

@@ -35,7 +35,7 @@ it("every command reads and copies no more stored bytes than it declares", () =>
           const { store, table } = shard;
           const estimates = new ReadEstimates({ store });
           estimates.begin(mutation);
-          // Housekeeping bounds what it rewrites by SOFTEN_BYTES_MAX.
+          // Garbage collection bounds what it rewrites by SOFTEN_BYTES_MAX.
           const rewritten = mutation.kind === "reclaim" && mutation.softens === true ? mutation.rows : [];
           const declared = rewritten.reduce(
             (sum, row) => sum + (store.sizeOf(SLOT, row.key) ?? 0),

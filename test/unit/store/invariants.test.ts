@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { InvariantError } from "../../../durable/raft/invariant.ts";
+import { LockQueue } from "../../../durable/shard/transactions/lock-queue.ts";
 import { blankSlot } from "../../../durable/store/commands/moves.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
 import { Shares } from "../../../durable/store/shares.ts";
@@ -50,6 +51,15 @@ describe("a broken invariant throws", () => {
     const { slots } = shardWithRow().store.shardMetadata;
     const moved = { ...blankSlot(SLOT), state: "moved", move: 1 } as const;
     expectBroken(() => slots.set(moved), "a slot follows the state diagram of a move");
+  });
+
+  test("a key is latched twice, or its latch is released twice", () => {
+    const timers = { now: () => 0, after: () => () => undefined };
+    const locks = new LockQueue({ store: new OneShard().store, ports: { timers } });
+    const release = locks.latch(["a"]);
+    expectBroken(() => locks.latch(["b", "a"]), "a key has at most one latch");
+    release();
+    expectBroken(release, "a latch is released only once");
   });
 
   test("two intents lock one key, or an intent ends twice", () => {
