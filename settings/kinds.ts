@@ -1,6 +1,7 @@
 // Pure. Kinds of values that a variable can hold. A kind parses the variable's text and describes what it expects.
 
-import * as z from "zod";
+import * as z from "zod/mini";
+import { validate } from "../common/validate.ts";
 
 export type Read<T> =
   | { readonly ok: true; readonly value: T }
@@ -106,11 +107,8 @@ export function list<T>(item: Kind<T>, expected: string): Kind<readonly T[]> {
   };
 }
 
-/**
- * Accepts JSON that fits the schema. The schema is created when the variable is first read, because creating it takes
- * longer than checking with it.
- */
-export function json<T>(schema: () => z.ZodType<T>, expected: string): Kind<T> {
+/** Accepts JSON that matches the schema. */
+export function json<T>(schema: z.ZodMiniType<T>, expected: string): Kind<T> {
   return {
     expected,
     read: (text) => {
@@ -120,7 +118,7 @@ export function json<T>(schema: () => z.ZodType<T>, expected: string): Kind<T> {
       } catch {
         return { ok: false, problem: `it is not JSON; expected ${expected}` };
       }
-      const read = schema().safeParse(document);
+      const read = validate(schema, document);
       return read.success ? { ok: true, value: read.data } : { ok: false, problem: firstProblem(read.error, "it") };
     },
   };
@@ -134,7 +132,7 @@ export function normalizedUrl(text: string): string | undefined {
 }
 
 /** Describes the first issue and its place, without quoting any value. `whole`: the name for the document itself. */
-export function firstProblem({ issues: [issue] }: z.ZodError, whole: string): string {
+export function firstProblem({ issues: [issue] }: z.core.$ZodError, whole: string): string {
   const place = issue === undefined || issue.path.length === 0 ? whole : issue.path.map(String).join(".");
   return `${place}: ${issue?.message ?? "invalid value"}`;
 }

@@ -1,6 +1,6 @@
 // Pure. Settings of the caching proxy (docs/use/responses.md, "Reverse proxy").
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { TTL_SECONDS_MAX } from "../common/http/cache-control.ts";
 import type { ResponsePolicy } from "../common/http/response-policy.ts";
 import { areTagsValid } from "../common/http/tags.ts";
@@ -43,22 +43,28 @@ export const addressRanges = list<AddressRange>(
   "comma-separated IP addresses or CIDR ranges",
 );
 
-export const proxyRules: Kind<readonly ProxyRule[]> = json(() => {
-  const seconds = z.int().min(0).max(TTL_SECONDS_MAX).optional();
-  const names = z.array(z.string().regex(/^[\w-]+$/, "expected a header name")).optional();
-  const rule = z.strictObject({
-    path: z.string().regex(/^\/[!-)+->@-~]*\*?$/, 'expected a percent-encoded path like "/about" or "/assets/*"'),
-    bypass: z.boolean().optional(),
-    ttlSeconds: seconds,
-    staleWhileRevalidateSeconds: seconds,
-    staleIfErrorSeconds: seconds,
-    tags: z.array(z.string()).refine(areTagsValid, "expected tags as in Cache-Tag").optional(),
-    keyHeaders: names,
-    ignoreHeaders: names,
-    trustHeaders: names,
-    ignoreParams: z.array(z.string().regex(/^(?=.)[^\s&=#*]*\*?$/, 'expected a name like "ref" or "utm_*"')).optional(),
-    ignoreTrackingParams: z.boolean().optional(),
-    sortParams: z.boolean().optional(),
-  });
-  return z.array(rule).max(RULES_MAX);
-}, 'a JSON array like [{"path": "/assets/*", "ttlSeconds": 3600}]');
+const seconds = z.optional(z.int().check(z.minimum(0), z.maximum(TTL_SECONDS_MAX)));
+const names = z.optional(z.array(z.string().check(z.regex(/^[\w-]+$/, "expected a header name"))));
+const rule = z.strictObject({
+  path: z
+    .string()
+    .check(z.regex(/^\/[!-)+->@-~]*\*?$/, 'expected a percent-encoded path like "/about" or "/assets/*"')),
+  bypass: z.optional(z.boolean()),
+  ttlSeconds: seconds,
+  staleWhileRevalidateSeconds: seconds,
+  staleIfErrorSeconds: seconds,
+  tags: z.optional(z.array(z.string()).check(z.refine(areTagsValid, "expected tags as in Cache-Tag"))),
+  keyHeaders: names,
+  ignoreHeaders: names,
+  trustHeaders: names,
+  ignoreParams: z.optional(
+    z.array(z.string().check(z.regex(/^(?=.)[^\s&=#*]*\*?$/, 'expected a name like "ref" or "utm_*"'))),
+  ),
+  ignoreTrackingParams: z.optional(z.boolean()),
+  sortParams: z.optional(z.boolean()),
+});
+
+export const proxyRules: Kind<readonly ProxyRule[]> = json(
+  z.array(rule).check(z.maxLength(RULES_MAX)),
+  'a JSON array like [{"path": "/assets/*", "ttlSeconds": 3600}]',
+);

@@ -1,50 +1,10 @@
-// The entry point `halo-cache/worker`: the classes that a Worker exports, and the handler of Halo's HTTP interface. Their
-// types show users only what they may call.
+// The entry point `halo-cache/worker`.
 
-import { type DurableObject, WorkerEntrypoint } from "cloudflare:workers";
-import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
-import { CacheReplica, Directory } from "../durable/index.ts";
-import { createApp } from "./app.ts";
-import { serve } from "./edge.ts";
-import { answerBinding } from "./entrypoint.ts";
 import { createHandler } from "./handler.ts";
-import { runHealthCheck } from "./health-check/run.ts";
-import { CLIENT_ROUTES } from "./v1/routes.ts";
 
+export { HaloDirectory, HaloEntrypoint, HaloReplica, scheduled } from "./core.ts";
 export { createHandler, type HandlerContext, type HandlerOptions } from "./handler.ts";
-
-type ObjectClass = new (context: DurableObjectState, env: object) => DurableObject<object>;
-
-/** One replica of a shard, with its log and data. */
-export const HaloReplica: ObjectClass = CacheReplica;
-export type HaloReplica = DurableObject<object>;
-
-/** Keeps the topology: which replicas exist, and which shard owns each key. */
-export const HaloDirectory: ObjectClass = Directory;
-export type HaloDirectory = DurableObject<object>;
-
-/**
- * Runs the health check, which replaces failed replicas. Call it from a cron trigger. Unlike the default export, it
- * does not add the admin routes and the console to your bundle.
- *
- * @example
- * import * as halo from "halo-cache/worker";
- * export default { fetch, scheduled: halo.scheduled };
- */
-export function scheduled(_controller: ScheduledController, env: object, _context?: unknown): Promise<void> {
-  return runHealthCheck(env);
-}
 
 // Marked as pure, so that the bundle of a Worker that only exports the classes leaves it out.
 /** The handler of a Worker that is only Halo, with the console. Within an application, use `createHandler`. */
 export default /* @__PURE__ */ createHandler({ console: true });
-
-/** Service bindings reach only the routes for clients. */
-const bindingApp = /* @__PURE__ */ createApp(CLIENT_ROUTES);
-
-/** For other Workers, or for the Worker that exports it: `new Halo({ binding: ctx.exports.HaloEntrypoint })`. */
-export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBinding {
-  request(request: HaloRequest): Promise<HaloResponse> {
-    return answerBinding((sent) => serve(bindingApp, sent, this.env, this.ctx), request);
-  }
-}

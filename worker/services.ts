@@ -6,9 +6,6 @@ import { MemoryBudget } from "../common/memory-budget.ts";
 import type { SlowEntry } from "../common/telemetry/slow-log.ts";
 import { EVENT_STREAMS, OpenStreams } from "./admin/routes/open-streams.ts";
 import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
-import { createAuthenticator } from "./auth/authenticator.ts";
-import { createSignedTokens } from "./auth/signed-tokens.ts";
-import { createSignedUrls } from "./auth/signed-urls.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
 import type { EdgeConfig } from "./config.ts";
 import { clusterTag } from "./http/bookmark.ts";
@@ -65,7 +62,6 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   const auditLog = deps.auditLog ?? clusterAuditLog(deps, shards);
   return {
     ...deps,
-    ...createVerifiers(config, deps.now),
     budget: deps.budget ?? new MemoryBudget(() => deps.now()),
     client,
     unguarded: client,
@@ -77,14 +73,6 @@ export function createServices(deps: ServiceDeps): EdgeServices {
     audit: auditLog.append,
     auditLog,
     limits: new TokenLimits({ client: shards, now: deps.now, onUnmetered: (id) => deps.onUnmetered?.(id) }),
-  };
-}
-
-function createVerifiers({ tokens, scopedTokens, signingKeys: keys, cluster }: EdgeConfig, now: () => number) {
-  const signedTokens = keys.length === 0 ? undefined : createSignedTokens({ keys, cluster: cluster.cluster, now });
-  return {
-    authenticate: createAuthenticator(tokens, { scopedTokens, signedTokens, now }),
-    verifySignedUrl: keys.length === 0 ? undefined : createSignedUrls({ keys, now }),
   };
 }
 

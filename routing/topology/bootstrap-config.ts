@@ -3,7 +3,7 @@
 // original shape is stored, and a process with other variables is refused. Regions may be edited: they matter only when
 // an object is created, and neither the owners of keys nor the names of objects depend on them.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import type { ClusterConfig } from "./cluster-config.ts";
 
 /** Everything that determines epoch 0, except what is part of each object's name. */
@@ -12,10 +12,10 @@ export type BootstrapConfig = Omit<ClusterConfig, "cluster" | "incarnation">;
 type Placed = Pick<BootstrapConfig, "regions" | "leadsFromFirst">;
 
 const bootstrapConfigSchema = z.object({
-  replicas: z.int().min(1),
-  regions: z.array(z.string()).min(1).max(16),
-  leadsFromFirst: z.boolean().optional(),
-  weights: z.array(z.number().min(0)).min(1).max(256),
+  replicas: z.int().check(z.minimum(1)),
+  regions: z.array(z.string()).check(z.minLength(1), z.maxLength(16)),
+  leadsFromFirst: z.optional(z.boolean()),
+  weights: z.array(z.number().check(z.minimum(0))).check(z.minLength(1), z.maxLength(256)),
 });
 
 export function bootstrapConfigOf({

@@ -1,7 +1,7 @@
 // Pure. Removed shards whose objects still hold data. The topology document lists them until they are wiped. Numbers
 // and generations are never reused, so the names of these objects never refer to anything else.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import type { ReplicaPlacement, RetiredShard, ShardPlacement, Topology } from "./topology.ts";
 
 /**
@@ -78,8 +78,14 @@ function shapeOf(retired: readonly RetiredShard[] = []) {
 }
 
 const reportSchema = z
-  .array(z.object({ shard: z.int().min(0), replica: z.int().min(0), generation: z.int().min(1) }))
-  .max(RETIRED_SHARDS_MAX * 64);
+  .array(
+    z.object({
+      shard: z.int().check(z.minimum(0)),
+      replica: z.int().check(z.minimum(0)),
+      generation: z.int().check(z.minimum(1)),
+    }),
+  )
+  .check(z.maxLength(RETIRED_SHARDS_MAX * 64));
 
 /** Reads a report of wiped objects. Undefined if it is malformed. */
 export function parseWiped(report: unknown): readonly RetiredReplica[] | undefined {

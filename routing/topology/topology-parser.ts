@@ -2,7 +2,8 @@
 // checks everything that the rest of the code relies on. Unknown fields are dropped, because newer versions may send
 // them during a deploy.
 
-import * as z from "zod";
+import * as z from "zod/mini";
+import { validate } from "../../common/validate.ts";
 import { FIRST_READ_REPLICA } from "../regions/read-replicas.ts";
 import { REGIONS } from "../regions/region.ts";
 import { SLOT_COUNT } from "../slots.ts";
@@ -33,87 +34,87 @@ export const FORMER_REPLICAS_MAX = 32;
 export const SHARD_NUMBER_MAX = 65_534;
 
 const replicaSchema = z.object({
-  replica: z
-    .int()
-    .min(0)
-    .max(FIRST_READ_REPLICA - 1),
+  replica: z.int().check(z.minimum(0), z.maximum(FIRST_READ_REPLICA - 1)),
   region: z.enum(REGIONS),
-  generation: z.int().min(1).max(999_999_999),
+  generation: z.int().check(z.minimum(1), z.maximum(999_999_999)),
 });
 
 const shardSchema = z.object({
-  shard: z.int().min(0).max(SHARD_NUMBER_MAX),
-  weight: z.number().min(0).max(WEIGHT_MAX),
-  replicas: z
-    .array(replicaSchema)
-    .min(1)
-    .max(REPLICAS_PER_SHARD_MAX)
-    .refine((replicas) => areDistinct(replicas.map(({ replica }) => replica)), "replica numbers must be distinct"),
-  since: z.int().min(0).optional(),
-  former: z.array(replicaSchema).max(FORMER_REPLICAS_MAX).optional(),
-  createdIn: z.int().min(0).optional(),
+  shard: z.int().check(z.minimum(0), z.maximum(SHARD_NUMBER_MAX)),
+  weight: z.number().check(z.minimum(0), z.maximum(WEIGHT_MAX)),
+  replicas: z.array(replicaSchema).check(
+    z.minLength(1),
+    z.maxLength(REPLICAS_PER_SHARD_MAX),
+    z.refine((replicas) => areDistinct(replicas.map(({ replica }) => replica)), "replica numbers must be distinct"),
+  ),
+  since: z.optional(z.int().check(z.minimum(0))),
+  former: z.optional(z.array(replicaSchema).check(z.maxLength(FORMER_REPLICAS_MAX))),
+  createdIn: z.optional(z.int().check(z.minimum(0))),
 });
 
-const slotSchema = z
-  .int()
-  .min(0)
-  .max(SLOT_COUNT - 1);
+const slotSchema = z.int().check(z.minimum(0), z.maximum(SLOT_COUNT - 1));
 
 const slotMovesSchema = z
   .array(
     z
       .object({
         slot: slotSchema,
-        from: z.int().min(0).max(SHARD_NUMBER_MAX),
-        to: z.int().min(0).max(SHARD_NUMBER_MAX),
-        epoch: z.int().min(1),
+        from: z.int().check(z.minimum(0), z.maximum(SHARD_NUMBER_MAX)),
+        to: z.int().check(z.minimum(0), z.maximum(SHARD_NUMBER_MAX)),
+        epoch: z.int().check(z.minimum(1)),
       })
-      .refine(({ from, to }) => from !== to, "a slot moves from one shard to another"),
+      .check(z.refine(({ from, to }) => from !== to, "a slot moves from one shard to another")),
   )
-  .max(SLOT_COUNT)
-  .refine((moves) => areDistinct(moves.map(({ slot }) => slot)), "expected at most one move per slot");
+  .check(
+    z.maxLength(SLOT_COUNT),
+    z.refine((moves) => areDistinct(moves.map(({ slot }) => slot)), "expected at most one move per slot"),
+  );
 
-const movedSchema = z
-  .array(z.object({ epoch: z.int().min(1), slots: z.array(slotSchema).min(1).max(SLOT_COUNT) }))
-  .max(SLOT_COUNT)
-  .refine((moved) => areDistinct(moved.map(({ epoch }) => epoch)), "expected each epoch once")
-  .refine((moved) => areDistinct(moved.flatMap(({ slots }) => slots)), "expected each slot once")
-  .optional();
-
-const topologySchema = z.object({
-  cluster: z.string().regex(CLUSTER_NAME, "expected 1 to 32 lower-case letters, digits or hyphens"),
-  epoch: z.int().min(0),
-  shards: z
-    .array(shardSchema)
-    .min(1)
-    .max(SHARDS_MAX)
-    .refine((shards) => areDistinct(shards.map(({ shard }) => shard)), "shard numbers must be distinct"),
-  slots: z.array(z.int()).length(SLOT_COUNT, `expected the owners of exactly ${SLOT_COUNT} slots`),
-  moves: slotMovesSchema.optional(),
-  cancelled: slotMovesSchema.optional(),
-  movedAt: movedSchema,
-  retired: z
+const movedSchema = z.optional(
+  z
     .array(
       z.object({
-        shard: z.int().min(0).max(SHARD_NUMBER_MAX),
-        epoch: z.int().min(1),
-        replicas: z
-          .array(replicaSchema)
-          .min(1)
-          .max(REPLICAS_PER_SHARD_MAX + FORMER_REPLICAS_MAX),
+        epoch: z.int().check(z.minimum(1)),
+        slots: z.array(slotSchema).check(z.minLength(1), z.maxLength(SLOT_COUNT)),
       }),
     )
-    .max(RETIRED_SHARDS_MAX)
-    .optional(),
-  nextShard: z
-    .int()
-    .min(0)
-    .max(SHARD_NUMBER_MAX + 1)
-    .optional(),
+    .check(
+      z.maxLength(SLOT_COUNT),
+      z.refine((moved) => areDistinct(moved.map(({ epoch }) => epoch)), "expected each epoch once"),
+      z.refine((moved) => areDistinct(moved.flatMap(({ slots }) => slots)), "expected each slot once"),
+    ),
+);
+
+const topologySchema = z.object({
+  cluster: z.string().check(z.regex(CLUSTER_NAME, "expected 1 to 32 lower-case letters, digits or hyphens")),
+  epoch: z.int().check(z.minimum(0)),
+  shards: z.array(shardSchema).check(
+    z.minLength(1),
+    z.maxLength(SHARDS_MAX),
+    z.refine((shards) => areDistinct(shards.map(({ shard }) => shard)), "shard numbers must be distinct"),
+  ),
+  slots: z.array(z.int()).check(z.length(SLOT_COUNT, `expected the owners of exactly ${SLOT_COUNT} slots`)),
+  moves: z.optional(slotMovesSchema),
+  cancelled: z.optional(slotMovesSchema),
+  movedAt: movedSchema,
+  retired: z.optional(
+    z
+      .array(
+        z.object({
+          shard: z.int().check(z.minimum(0), z.maximum(SHARD_NUMBER_MAX)),
+          epoch: z.int().check(z.minimum(1)),
+          replicas: z
+            .array(replicaSchema)
+            .check(z.minLength(1), z.maxLength(REPLICAS_PER_SHARD_MAX + FORMER_REPLICAS_MAX)),
+        }),
+      )
+      .check(z.maxLength(RETIRED_SHARDS_MAX)),
+  ),
+  nextShard: z.optional(z.int().check(z.minimum(0), z.maximum(SHARD_NUMBER_MAX + 1))),
 });
 
 export function parseTopology(document: unknown): TopologyResult {
-  const parsed = topologySchema.safeParse(document);
+  const parsed = validate(topologySchema, document);
   if (!parsed.success) return { ok: false, problem: problemOf(parsed.error, "the document") };
   const topology = parsed.data;
   const known = new Set(topology.shards.map(({ shard }) => shard));
@@ -154,13 +155,13 @@ export type MovesResult =
 
 /** Checks a report of moves, with at most one move per slot. */
 export function parseMoves(report: unknown): MovesResult {
-  const parsed = slotMovesSchema.safeParse(report);
+  const parsed = validate(slotMovesSchema, report);
   return parsed.success
     ? { ok: true, moves: parsed.data }
     : { ok: false, problem: problemOf(parsed.error, "the moves") };
 }
 
-function problemOf({ issues: [issue] }: z.ZodError, whole: string): string {
+function problemOf({ issues: [issue] }: z.core.$ZodError, whole: string): string {
   const path = issue === undefined || issue.path.length === 0 ? whole : issue.path.join(".");
   return `${path}: ${issue?.message ?? "invalid value"}`;
 }

@@ -13,8 +13,8 @@ import { TOKEN_VARIABLE } from "../../tools/local/worker-config.ts";
 import { Command } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;
-/** Of the code that is parsed at a cold start, compressed. The target of 300 kB is missed (docs/understand/benchmarks.md). */
-const BUNDLE_BYTES_MAX = 310_000;
+/** The limit for the gzipped code of the whole Worker, without the console. */
+const BUNDLE_BYTES_MAX = 300_000;
 const ANSWER_TIMEOUT_MS = 30_000;
 
 let directory: string;

@@ -5,6 +5,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { parseEnv } from "node:util";
+import { gzipSync } from "node:zlib";
 import { publint } from "publint";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
@@ -14,6 +15,8 @@ import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 
 const WORKER = ["wrangler", "typescript"];
 const GENERATED_TYPES = ["./worker-configuration.d.ts"];
+/** Texts from the console, the admin routes, the OpenAPI document and the JWT library. */
+const HTTP_ONLY = ["console/app.js", '"/admin/topology"', '"/admin/export"', "securitySchemes", "ERR_JWT_EXPIRED"];
 
 let directory: string;
 let tarball: string;
@@ -105,6 +108,26 @@ describe("docs/use/start.md", () => {
   const textAt = async (url: string) => await (await fetch(url)).text();
 
   test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
+
+  test("step 1: the Worker has at most 250 KiB, minified and gzipped, and no part of the HTTP interface", async () => {
+    const project = await create("start", WORKER);
+    await project.write("src/index.ts", blocksOf(1)[1] ?? "");
+    await project.run("npx", "halo-cache", "init", "--yes");
+    const bundle = async () => {
+      await project.run("npx", "wrangler", "deploy", "--dry-run", "--minify", "--outdir", "out");
+      return await readFile(path.join(project.directory, "out/index.js"), "utf8");
+    };
+    const httpParts = (code: string) => HTTP_ONLY.filter((text) => code.includes(text));
+    const code = await bundle();
+    expect(httpParts(code)).toEqual([]);
+    expect(gzipSync(code).length).toBeLessThanOrEqual(250 * 1024);
+    // Shows that the search finds these parts where they exist.
+    await project.write(
+      "src/index.ts",
+      'export * from "halo-cache/worker"; export { default } from "halo-cache/worker";',
+    );
+    expect(httpParts(await bundle())).toEqual(HTTP_ONLY);
+  });
 
   test("steps 1, 3 and 4: Halo in a Worker, over HTTP, and from another Worker", async () => {
     const [install = "", entry = ""] = blocksOf(1);

@@ -1,10 +1,11 @@
 // The administrative API for the commands. It uses the client's core, so it has the same retries, timeouts and errors.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import type { Call, CallOptions, Core } from "../../client/core.ts";
 import { HaloConflictError, HaloServerError } from "../../client/errors.ts";
 import { jsonBody, parseBody } from "../../client/json.ts";
 import type { ByteStream } from "../../client/transport.ts";
+import { validate } from "../../common/validate.ts";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import { type ClusterView, clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
 import { changeReplySchema, topologyReplySchema } from "../../worker/v1/schemas/schemas.ts";
@@ -36,11 +37,11 @@ export class Admin {
   }
 
   /** Throws `HaloServerError` if the reply does not match `schema`. */
-  async read<S extends z.ZodType>(path: string, schema: S, options: CallOptions = {}): Promise<z.infer<S>> {
+  async read<S extends z.ZodMiniType>(path: string, schema: S, options: CallOptions = {}): Promise<z.infer<S>> {
     return checked(schema, path, await this.#json({ method: "GET", path, kind: "read" }, options));
   }
 
-  async post<S extends z.ZodType>(
+  async post<S extends z.ZodMiniType>(
     path: string,
     body: unknown,
     schema: S,
@@ -93,8 +94,8 @@ export class Admin {
   }
 }
 
-export function checked<S extends z.ZodType>(schema: S, what: string, found: unknown): z.infer<S> {
-  const read = schema.safeParse(found);
+export function checked<S extends z.ZodMiniType>(schema: S, what: string, found: unknown): z.infer<S> {
+  const read = validate(schema, found);
   if (read.success) return read.data;
   const [issue] = read.error.issues;
   throw malformed(what, `${issue?.path.map(String).join(".")}: ${issue?.message}`);

@@ -1,16 +1,16 @@
 // The schema of the profiles file. It has its own module, so that commands without a profile do not load zod.
 
-import { z } from "zod";
+import { z } from "zod/mini";
 import { TOKEN_PATTERN } from "./token-pattern.ts";
 
 const profileSchema = z.object({
   url: z.string(),
-  token: z.string().regex(TOKEN_PATTERN),
-  namespace: z.string().optional(),
+  token: z.string().check(z.regex(TOKEN_PATTERN)),
+  namespace: z.optional(z.string()),
 });
 export const profilesSchema = z.object({
   version: z.literal(1),
-  current: z.string().optional(),
+  current: z.optional(z.string()),
   profiles: z.record(z.string(), profileSchema),
 });
 

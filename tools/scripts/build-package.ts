@@ -62,7 +62,9 @@ const builds = await Promise.all([
   }),
   build({
     ...COMMON,
-    entryPoints: WORKER,
+    // The two parts are entry points too, so that each gets its own chunk. Users' bundlers drop unused code by file, and
+    // would otherwise keep the routes and schemas of the HTTP handler.
+    entryPoints: { ...WORKER, "worker/core": "worker/core.ts", "worker/handler": "worker/handler.ts" },
     // tools/cli/vitest.ts loads all modules of this folder.
     chunkNames: "worker/[name]-[hash]",
     platform: "browser",

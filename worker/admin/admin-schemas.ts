@@ -1,7 +1,7 @@
 // Schemas of the administrative routes' bodies, queries and replies, as in schemas.ts. The console and the CLI take
 // their types from here. They must ignore unknown fields in replies.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
 import { named, queryFlag, queryNumber } from "../v1/schemas/schema-parts.ts";
 import { readValueSchema } from "../v1/schemas/values.ts";
@@ -9,12 +9,12 @@ import { EVENTS_INTERVAL_MS_MAX, EVENTS_INTERVAL_MS_MIN } from "./event-interval
 
 export * from "./event-interval.ts";
 
-const shardNumber = z.int().min(0);
-const replicaNumber = z.int().min(0);
+const shardNumber = z.int().check(z.minimum(0));
+const replicaNumber = z.int().check(z.minimum(0));
 const time = z
   .int()
-  .meta({ description: "Milliseconds since the Unix epoch, on the clock of the edge that was asked" });
-const known = <T extends z.ZodType>(schema: T) => schema.nullable();
+  .check(z.meta({ description: "Milliseconds since the Unix epoch, on the clock of the edge that was asked" }));
+const known = <T extends z.ZodMiniType>(schema: T) => z.nullable(schema);
 
 // --- the cluster ---
 
@@ -26,13 +26,17 @@ export const replicaViewSchema = named(
       shard: shardNumber,
       replica: replicaNumber,
       generation: z.int(),
-      region: z.string().meta({ description: "The region where it was placed" }),
-      colo: known(z.string()).meta({ description: "Code of the data centre where it runs; null: unknown" }),
-      isolate: known(z.string()).meta({ description: "Replicas with the same one die together; null: unknown" }),
-      health: z.enum(["alive", "suspect", "dead"]).meta({
-        description: "suspect: the replica did not answer. dead: it did not answer the last health check either.",
-      }),
-      error: known(z.string()).meta({ description: "It did not answer; the rest is null then" }),
+      region: z.string().check(z.meta({ description: "The region where it was placed" })),
+      colo: known(z.string()).check(z.meta({ description: "Code of the data centre where it runs; null: unknown" })),
+      isolate: known(z.string()).check(
+        z.meta({ description: "Replicas with the same one die together; null: unknown" }),
+      ),
+      health: z.enum(["alive", "suspect", "dead"]).check(
+        z.meta({
+          description: "suspect: the replica did not answer. dead: it did not answer the last health check either.",
+        }),
+      ),
+      error: known(z.string()).check(z.meta({ description: "It did not answer; the rest is null then" })),
       role: known(z.enum(["leader", "follower", "candidate", "learner"])),
       term: known(z.int()),
       firstIndex: known(z.int()),
@@ -40,19 +44,20 @@ export const replicaViewSchema = named(
       commitIndex: known(z.int()),
       appliedIndex: known(z.int()),
       checkpointIndex: known(z.int()),
-      lag: known(z.int()).meta({ description: "Entries that the leader has committed and this one has not applied" }),
+      lag: known(z.int()).check(
+        z.meta({ description: "Entries that the leader has committed and this one has not applied" }),
+      ),
       keys: known(z.int()),
       transactions: z
-        .object({ intents: z.int(), records: z.int() })
-        .optional()
-        .meta({ description: "Of transactions over several shards that have not ended" }),
+        .optional(z.object({ intents: z.int(), records: z.int() }))
+        .check(z.meta({ description: "Of transactions over several shards that have not ended" })),
       logBytes: known(z.int()),
-      bytes: known(z.int()).meta({ description: "Of all values, keys and what is kept with them" }),
-      quiesced: known(z.boolean()).meta({ description: "Asleep: runs nothing until the next request" }),
+      bytes: known(z.int()).check(z.meta({ description: "Of all values, keys and what is kept with them" })),
+      quiesced: known(z.boolean()).check(z.meta({ description: "Asleep: runs nothing until the next request" })),
       leaseRemainingMs: known(z.number()),
-      counters: known(z.record(z.string(), z.number())).meta({ description: "Since the object woke" }),
+      counters: known(z.record(z.string(), z.number())).check(z.meta({ description: "Since the object woke" })),
     })
-    .meta({ description: "What a replica says of itself, and what is known of it" }),
+    .check(z.meta({ description: "What a replica says of itself, and what is known of it" })),
 );
 export type ReplicaView = z.infer<typeof replicaViewSchema>;
 
@@ -60,10 +65,12 @@ const standbySchema = z
   .object({
     name: z.string(),
     region: z.string(),
-    behindMs: z.number().meta({ description: "How long ago the oldest write was made that it may lack; 0: none" }),
-    behindMsMax: z.number().meta({ description: "What that may be at most, by HALO_STANDBY_SECONDS" }),
+    behindMs: z
+      .number()
+      .check(z.meta({ description: "How long ago the oldest write was made that it may lack; 0: none" })),
+    behindMsMax: z.number().check(z.meta({ description: "What that may be at most, by HALO_STANDBY_SECONDS" })),
   })
-  .meta({ description: "The copy of the shard that survives the loss of its home; absent: there is none" });
+  .check(z.meta({ description: "The copy of the shard that survives the loss of its home; absent: there is none" }));
 
 export const shardViewSchema = named(
   "ShardView",
@@ -71,14 +78,16 @@ export const shardViewSchema = named(
     shard: shardNumber,
     weight: z.number(),
     slots: z.int(),
-    state: z.enum(["active", "draining", "empty"]).meta({
-      description: "draining: of weight 0, and still the owner of slots; empty: owns none",
-    }),
-    leader: known(z.string()).meta({ description: "A replica's name; null: none says that it leads" }),
+    state: z.enum(["active", "draining", "empty"]).check(
+      z.meta({
+        description: "draining: of weight 0, and still the owner of slots; empty: owns none",
+      }),
+    ),
+    leader: known(z.string()).check(z.meta({ description: "A replica's name; null: none says that it leads" })),
     term: known(z.int()),
     keys: z.int(),
     bytes: z.int(),
-    standby: standbySchema.optional(),
+    standby: z.optional(standbySchema),
     replicas: z.array(replicaViewSchema),
   }),
 );
@@ -88,7 +97,7 @@ const movePairSchema = z.object({
   from: shardNumber,
   to: shardNumber,
   epoch: z.int(),
-  slots: z.int().meta({ description: "How many are left" }),
+  slots: z.int().check(z.meta({ description: "How many are left" })),
 });
 export type MovePair = z.infer<typeof movePairSchema>;
 
@@ -103,35 +112,49 @@ export const clusterViewSchema = named(
     moves: z.object({
       pending: z.array(movePairSchema),
       cancelled: z.array(movePairSchema),
-      waiting: z
-        .array(z.object({ slot: z.int(), from: shardNumber, to: shardNumber, reason: z.string() }))
-        .meta({ description: "Some of the pending ones whose targets have no room; absent: none has said so" })
-        .optional(),
+      waiting: z.optional(
+        z
+          .array(z.object({ slot: z.int(), from: shardNumber, to: shardNumber, reason: z.string() }))
+          .check(
+            z.meta({ description: "Some of the pending ones whose targets have no room; absent: none has said so" }),
+          ),
+      ),
     }),
-    underReplicated: z.array(z.object({ shard: shardNumber, missing: z.array(z.string()).readonly() })).meta({
-      description: "Shards with listed replicas that do not answer or do not vote",
-    }),
-    ownership: z
-      .object({
-        unowned: z.array(z.int()).meta({ description: "Slots that the log of their listed shard does not own" }),
-        conflicting: z.array(z.int()).meta({ description: "Slots that the log of another shard owns" }),
-      })
-      .meta({ description: "Where the shards' logs contradict the topology, apart from moves; absent: nowhere" })
-      .optional(),
+    underReplicated: z.array(z.object({ shard: shardNumber, missing: z.readonly(z.array(z.string())) })).check(
+      z.meta({
+        description: "Shards with listed replicas that do not answer or do not vote",
+      }),
+    ),
+    ownership: z.optional(
+      z
+        .object({
+          unowned: z
+            .array(z.int())
+            .check(z.meta({ description: "Slots that the log of their listed shard does not own" })),
+          conflicting: z.array(z.int()).check(z.meta({ description: "Slots that the log of another shard owns" })),
+        })
+        .check(
+          z.meta({ description: "Where the shards' logs contradict the topology, apart from moves; absent: nowhere" }),
+        ),
+    ),
     background: z.object({
       paused: z.boolean(),
-      untilMs: known(z.int()).meta({ description: "When it goes on by itself" }),
+      untilMs: known(z.int()).check(z.meta({ description: "When it goes on by itself" })),
     }),
     hits: z
       .array(
         z.object({
-          namespace: z.string().meta({ description: "Empty: the default one" }),
+          namespace: z.string().check(z.meta({ description: "Empty: the default one" })),
           reads: z.int(),
-          hits: z.int().meta({ description: "Reads that found a value" }),
-          copied: z.int().meta({ description: "Reads that edges answered from their copies of hot keys" }),
+          hits: z.int().check(z.meta({ description: "Reads that found a value" })),
+          copied: z.int().check(z.meta({ description: "Reads that edges answered from their copies of hot keys" })),
         }),
       )
-      .meta({ description: "Reads of the last five to ten minutes; the 64 most read namespaces, the most read first" }),
+      .check(
+        z.meta({
+          description: "Reads of the last five to ten minutes; the 64 most read namespaces, the most read first",
+        }),
+      ),
     shards: z.array(shardViewSchema),
   }),
 );
@@ -141,7 +164,7 @@ export const slotsViewSchema = named(
   "SlotsView",
   z.object({
     epoch: z.int(),
-    owners: z.array(shardNumber).meta({ description: "Of each of the 1,024 slots" }),
+    owners: z.array(shardNumber).check(z.meta({ description: "Of each of the 1,024 slots" })),
     moving: z.array(z.object({ slot: z.int(), from: shardNumber, to: shardNumber })),
   }),
 );
@@ -150,7 +173,7 @@ export type SlotsView = z.infer<typeof slotsViewSchema>;
 // --- events ---
 
 export const eventsQuerySchema = z.strictObject({
-  interval_ms: queryNumber(EVENTS_INTERVAL_MS_MIN, EVENTS_INTERVAL_MS_MAX).optional(),
+  interval_ms: z.optional(queryNumber(EVENTS_INTERVAL_MS_MIN, EVENTS_INTERVAL_MS_MAX)),
 });
 
 /** The data of a `change` event. */
@@ -159,8 +182,8 @@ export const clusterChangeSchema = named(
   z.object({
     atMs: time,
     kind: z.enum(["leader", "epoch", "health", "move", "replica"]),
-    shard: shardNumber.optional(),
-    replica: replicaNumber.optional(),
+    shard: z.optional(shardNumber),
+    replica: z.optional(replicaNumber),
     text: z.string(),
   }),
 );
@@ -174,7 +197,7 @@ export type EventsEnd = z.infer<typeof eventsEndSchema>;
 
 export const transferSchema = named(
   "TransferRequest",
-  z.strictObject({ to: replicaNumber.meta({ description: "Number of the replica that is to lead" }) }),
+  z.strictObject({ to: replicaNumber.check(z.meta({ description: "Number of the replica that is to lead" })) }),
 );
 export const transferReplySchema = named("TransferReply", z.object({ leader: z.string(), term: z.int() }));
 export type TransferReply = z.infer<typeof transferReplySchema>;
@@ -183,14 +206,16 @@ export type TransferReply = z.infer<typeof transferReplySchema>;
 export const replaceSchema = named(
   "ReplaceRequest",
   z.strictObject({
-    epoch: z.int().min(0).meta({ description: "Of the topology for which it was decided" }),
-    region: z.string().max(32).optional().meta({ description: "Absent: where the replica is now" }),
+    epoch: z.int().check(z.minimum(0), z.meta({ description: "Of the topology for which it was decided" })),
+    region: z
+      .optional(z.string().check(z.maxLength(32)))
+      .check(z.meta({ description: "Absent: where the replica is now" })),
   }),
 );
 
 // --- keys ---
 
-export const inspectQuerySchema = z.strictObject({ value: queryFlag.optional() });
+export const inspectQuerySchema = z.strictObject({ value: z.optional(queryFlag) });
 
 export const keyViewSchema = named(
   "KeyView",
@@ -206,20 +231,20 @@ export const keyViewSchema = named(
         contentType: z.string(),
         modifiedMs: z.int(),
         expiresMs: known(z.int()),
-        staleMs: known(z.int()).meta({ description: "Since when, or from when on, it is stale" }),
+        staleMs: known(z.int()).check(z.meta({ description: "Since when, or from when on, it is stale" })),
         stale: z.boolean(),
         tags: z.array(z.string()),
         metadata: known(z.string()),
         sourceVersion: known(z.int()),
-        value: readValueSchema.optional().meta({ description: "If it was asked for, and is not in parts" }),
+        value: z.optional(readValueSchema).check(z.meta({ description: "If it was asked for, and is not in parts" })),
       }),
-    ).meta({ description: "As the leader has it; null: there is none" }),
+    ).check(z.meta({ description: "As the leader has it; null: there is none" })),
     replicas: z.array(
       z.object({
         name: z.string(),
         role: known(z.enum(["leader", "follower", "candidate", "learner"])),
         appliedIndex: known(z.int()),
-        version: known(z.int()).meta({ description: "null: it has no such key, or did not answer" }),
+        version: known(z.int()).check(z.meta({ description: "null: it has no such key, or did not answer" })),
         error: known(z.string()),
       }),
     ),
@@ -243,7 +268,9 @@ export const hotKeysReplySchema = named(
           writesPerSecond: z.int(),
         }),
       )
-      .meta({ description: "The hottest first; rates are estimates from a sample. A key is in it once a replica" }),
+      .check(
+        z.meta({ description: "The hottest first; rates are estimates from a sample. A key is in it once a replica" }),
+      ),
   }),
 );
 export type HotKeysReply = z.infer<typeof hotKeysReplySchema>;
@@ -259,11 +286,8 @@ export const backgroundSchema = named(
   z.strictObject({
     paused: z.boolean(),
     forMs: z
-      .int()
-      .min(1_000)
-      .max(PAUSE_MS_MAX)
-      .optional()
-      .meta({ description: "How long it is paused at most; absent: an hour" }),
+      .optional(z.int().check(z.minimum(1_000), z.maximum(PAUSE_MS_MAX)))
+      .check(z.meta({ description: "How long it is paused at most; absent: an hour" })),
   }),
 );
 export const backgroundReplySchema = named(
@@ -271,7 +295,9 @@ export const backgroundReplySchema = named(
   z.object({
     paused: z.boolean(),
     untilMs: known(z.int()),
-    unreachable: z.array(z.string()).meta({ description: "Replicas that did not answer, and go on as before" }),
+    unreachable: z
+      .array(z.string())
+      .check(z.meta({ description: "Replicas that did not answer, and go on as before" })),
   }),
 );
 export type BackgroundReply = z.infer<typeof backgroundReplySchema>;
@@ -281,22 +307,26 @@ export type BackgroundReply = z.infer<typeof backgroundReplySchema>;
 export const IMPORT_MODES = ["if-absent", "if-newer", "overwrite"] as const;
 export type ImportMode = (typeof IMPORT_MODES)[number];
 
-export const exportQuerySchema = z.strictObject({ namespace: z.string().optional(), cursor: z.string().optional() });
+export const exportQuerySchema = z.strictObject({ namespace: z.optional(z.string()), cursor: z.optional(z.string()) });
 export const importQuerySchema = z.strictObject({
-  mode: z.enum(IMPORT_MODES).optional(),
-  resume: z.string().optional(),
+  mode: z.optional(z.enum(IMPORT_MODES)),
+  resume: z.optional(z.string()),
 });
 
 export const importReplySchema = named(
   "ImportReply",
   z.object({
-    complete: z.boolean().meta({ description: "false: the file says that there is more, in a segment of its own" }),
-    start: known(z.string()).meta({ description: "The cursor at which the file begins; null: it has the start" }),
-    entries: z.int().meta({ description: "In the file" }),
+    complete: z
+      .boolean()
+      .check(z.meta({ description: "false: the file says that there is more, in a segment of its own" })),
+    start: known(z.string()).check(
+      z.meta({ description: "The cursor at which the file begins; null: it has the start" }),
+    ),
+    entries: z.int().check(z.meta({ description: "In the file" })),
     stored: z.int(),
-    skipped: z.int().meta({ description: "What is there was kept" }),
+    skipped: z.int().check(z.meta({ description: "What is there was kept" })),
     expired: z.int(),
-    resumed: z.int().meta({ description: "Passed over, up to where it was resumed" }),
+    resumed: z.int().check(z.meta({ description: "Passed over, up to where it was resumed" })),
   }),
 );
 export type ImportReply = z.infer<typeof importReplySchema>;
@@ -305,7 +335,7 @@ export type ImportReply = z.infer<typeof importReplySchema>;
 
 const SLOW_LOG_LIMIT_MAX = 1_000;
 export const slowLogQuerySchema = z.strictObject({
-  limit: queryNumber(1, SLOW_LOG_LIMIT_MAX).optional(),
+  limit: z.optional(queryNumber(1, SLOW_LOG_LIMIT_MAX)),
 });
 
 export const slowLogSchema = named(
@@ -319,13 +349,13 @@ export const slowLogSchema = named(
         namespace: known(z.string()),
         key: known(z.string()),
         shard: known(shardNumber),
-        replica: z.string().meta({ description: "Who measured: the name of a replica, or edge" }),
+        replica: z.string().check(z.meta({ description: "Who measured: the name of a replica, or edge" })),
         level: known(z.string()),
         status: z.string(),
         traceId: known(z.string()),
       }),
     ),
-    unanswered: z.array(z.string()).meta({ description: "Replicas that have not answered" }),
+    unanswered: z.array(z.string()).check(z.meta({ description: "Replicas that have not answered" })),
   }),
 );
 export type SlowLogView = z.infer<typeof slowLogSchema>;
@@ -336,16 +366,20 @@ export const standbysSchema = named(
   "Standbys",
   z.object({
     atMs: time,
-    incarnation: z.int().meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" }),
-    epoch: z.int().meta({ description: "The newest topology that the copies or this edge know" }),
-    slotsAtRisk: z.array(z.object({ slot: z.int(), owner: shardNumber })).meta({
-      description: "Slots that moved shortly before the loss and may lack data, each with its owner after a recovery",
-    }),
+    incarnation: z
+      .int()
+      .check(z.meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" })),
+    epoch: z.int().check(z.meta({ description: "The newest topology that the copies or this edge know" })),
+    slotsAtRisk: z.array(z.object({ slot: z.int(), owner: shardNumber })).check(
+      z.meta({
+        description: "Slots that moved shortly before the loss and may lack data, each with its owner after a recovery",
+      }),
+    ),
     copies: z.array(
       z.object({
         shard: shardNumber,
-        index: z.int().meta({ description: "The last log position that is stored there; 0: nothing is" }),
-        writtenMs: time.meta({ description: "When the last stored write was made; later writes are missing" }),
+        index: z.int().check(z.meta({ description: "The last log position that is stored there; 0: nothing is" })),
+        writtenMs: time.check(z.meta({ description: "When the last stored write was made; later writes are missing" })),
         keys: z.int(),
       }),
     ),
@@ -353,16 +387,16 @@ export const standbysSchema = named(
 );
 export type StandbysView = z.infer<typeof standbysSchema>;
 
-const dollars = z.number().meta({ description: "US dollars at list prices" });
+const dollars = z.number().check(z.meta({ description: "US dollars at list prices" }));
 export const costSchema = named(
   "Cost",
   z.object({
-    today: dollars.meta({ description: "US dollars since midnight UTC, at the present rate" }),
-    month: dollars.meta({ description: "US dollars for 30 days, at the present rate" }),
+    today: dollars.check(z.meta({ description: "US dollars since midnight UTC, at the present rate" })),
+    month: dollars.check(z.meta({ description: "US dollars for 30 days, at the present rate" })),
     causes: z
       .array(z.object({ what: z.string(), share: z.number(), advice: z.string() }))
-      .meta({ description: "The three dearest parts of the cost, and what would make them cheaper" }),
-    sinceMs: known(time).meta({ description: "Since when the replica that was loaded first has counted" }),
+      .check(z.meta({ description: "The three dearest parts of the cost, and what would make them cheaper" })),
+    sinceMs: known(time).check(z.meta({ description: "Since when the replica that was loaded first has counted" })),
     perDay: z.object({
       worker_requests: dollars,
       worker_cpu: dollars,
@@ -373,11 +407,13 @@ export const costSchema = named(
       storage: dollars,
       total: dollars,
     }),
-    perMillion: known(dollars).meta({ description: "Of requests of clients, at the present mix" }),
+    perMillion: known(dollars).check(z.meta({ description: "Of requests of clients, at the present mix" })),
     requestsPerDay: z.number(),
     lines: z.array(z.object({ what: z.string(), units: z.number(), unit: z.string(), usd: dollars })),
     prices: z.object({ asOf: z.string(), plan: z.string(), sources: z.array(z.string()) }),
-    unanswered: z.array(z.string()).meta({ description: "Replicas that have not answered, and are not in it" }),
+    unanswered: z
+      .array(z.string())
+      .check(z.meta({ description: "Replicas that have not answered, and are not in it" })),
   }),
 );
 export type CostView = z.infer<typeof costSchema>;
@@ -388,21 +424,25 @@ export const regionsSchema = named(
   "RegionsView",
   z.object({
     atMs: time,
-    home: z.string().meta({ description: "The region of most voters" }),
+    home: z.string().check(z.meta({ description: "The region of most voters" })),
     readReplicas: z
       .array(
         z.object({
           region: z.string(),
           shards: z.int(),
-          readMs: time.meta({ description: "The last read there; after a pause, up to an hour too early" }),
-          lag: known(z.int()).meta({ description: "Most entries behind a leader; null: all of them sleep" }),
-          usdPerDay: known(dollars).meta({
-            description: "Beyond the reads themselves; null: awake for less than ten minutes",
-          }),
+          readMs: time.check(z.meta({ description: "The last read there; after a pause, up to an hour too early" })),
+          lag: known(z.int()).check(z.meta({ description: "Most entries behind a leader; null: all of them sleep" })),
+          usdPerDay: known(dollars).check(
+            z.meta({
+              description: "Beyond the reads themselves; null: awake for less than ten minutes",
+            }),
+          ),
         }),
       )
-      .meta({ description: "The most recently read first" }),
-    unanswered: z.array(z.string()).meta({ description: "Replicas that have not answered, and are not in it" }),
+      .check(z.meta({ description: "The most recently read first" })),
+    unanswered: z
+      .array(z.string())
+      .check(z.meta({ description: "Replicas that have not answered, and are not in it" })),
   }),
 );
 export type RegionsView = z.infer<typeof regionsSchema>;
@@ -410,7 +450,7 @@ export type RegionsView = z.infer<typeof regionsSchema>;
 // --- verify ---
 
 export const verifyRequestSchema = z.strictObject({
-  shard: shardNumber.optional().meta({ description: "Absent: all of them" }),
+  shard: z.optional(shardNumber).check(z.meta({ description: "Absent: all of them" })),
 });
 
 export const verifyViewSchema = named(
@@ -420,15 +460,21 @@ export const verifyViewSchema = named(
     shards: z.array(
       z.object({
         shard: shardNumber,
-        index: known(z.int()).meta({ description: "Of the log, at which they were compared; null: no two could be" }),
+        index: known(z.int()).check(
+          z.meta({ description: "Of the log, at which they were compared; null: no two could be" }),
+        ),
         replicas: z.array(
           z.object({
             name: z.string(),
-            agrees: known(z.boolean()).meta({ description: "With most of them; null: it says nothing of that index" }),
-            ranges: known(z.array(z.int())).meta({
-              description: "Ranges of slots (slot modulo 64) in which it differs; null as above",
-            }),
-            error: known(z.string()).meta({ description: "It did not answer" }),
+            agrees: known(z.boolean()).check(
+              z.meta({ description: "With most of them; null: it says nothing of that index" }),
+            ),
+            ranges: known(z.array(z.int())).check(
+              z.meta({
+                description: "Ranges of slots (slot modulo 64) in which it differs; null as above",
+              }),
+            ),
+            error: known(z.string()).check(z.meta({ description: "It did not answer" })),
           }),
         ),
       }),

@@ -2,6 +2,7 @@
 // Service bindings reach only the routes for clients, so a Worker that serves no HTTP is bundled without this module.
 
 import { createApp, type EdgeApp } from "../app.ts";
+import { byCredentials } from "../middleware/credentials.ts";
 import { cachingProxy } from "../proxy/middleware.ts";
 import { createConsole } from "./console/serve-console.ts";
 import { openApiDocument } from "./openapi.ts";
@@ -11,7 +12,7 @@ const CONSOLE_OFF = "the console is off; turn it on with createHandler({ console
 
 /** `consoleFiles`: the text that tools/console/build.ts writes. Undefined: the console is off. */
 export function createHttpApp(consoleFiles: string | undefined): EdgeApp {
-  const app = createApp(ROUTES, cachingProxy);
+  const app = createApp(ROUTES, byCredentials, cachingProxy);
   app.get("/openapi.json", (c) => c.json(openApiDocument(), 200, { "X-Content-Type-Options": "nosniff" }));
   if (consoleFiles === undefined) return app.all("/console/*", (c) => c.text(CONSOLE_OFF, 404));
   return app.route("/", createConsole(consoleFiles));

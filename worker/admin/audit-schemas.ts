@@ -1,21 +1,18 @@
 // Schemas of GET /admin/v1/audit.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { AUDIT_LOGS, AUDIT_PAGE_MAX } from "../audit/audit.ts";
 import { auditEntrySchema } from "../audit/audit-record.ts";
 import { queryNumber } from "../v1/schemas/schema-parts.ts";
 
 export const auditQuerySchema = z.strictObject({
-  log: z.enum(AUDIT_LOGS, `expected ${AUDIT_LOGS.join(" or ")}`).optional(),
-  limit: queryNumber(1, AUDIT_PAGE_MAX).optional(),
-  cursor: z
-    .string()
-    .regex(/^[1-9][0-9]{0,14}$/, "expected the cursor of the page before")
-    .optional(),
+  log: z.optional(z.enum(AUDIT_LOGS, `expected ${AUDIT_LOGS.join(" or ")}`)),
+  limit: z.optional(queryNumber(1, AUDIT_PAGE_MAX)),
+  cursor: z.optional(z.string().check(z.regex(/^[1-9][0-9]{0,14}$/, "expected the cursor of the page before"))),
 });
 export const auditReplySchema = z.object({
-  entries: z.array(auditEntrySchema()),
+  entries: z.array(auditEntrySchema),
   /** Record numbers on this page whose record was lost or has expired. */
   missing: z.array(z.int()),
-  cursor: z.string().optional(),
+  cursor: z.optional(z.string()),
 });

@@ -1,6 +1,6 @@
 // GET /openapi.json: the API's contract (OpenAPI 3.1), generated from the declarations of the routes.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { PROBLEM_CONTENT_TYPE, PROBLEM_TYPE_PREFIX, PROBLEMS, type ProblemSlug } from "../../common/http/problem.ts";
 import { VERSION } from "../../common/version.ts";
 import {
@@ -150,7 +150,7 @@ function operationObject(operation: Operation): object {
     ...Object.entries(query?.shape ?? {}).map(([name, schema]) => ({
       name,
       in: "query",
-      schema: inlineSchema(schema as z.ZodType),
+      schema: inlineSchema(schema as z.ZodMiniType),
     })),
   ];
   return {
@@ -191,14 +191,14 @@ function headersObject(names: readonly HeaderName[] = []): object {
  * The media types of a request body. Without an explicit type and schema, generated clients would send the bytes as a
  * JSON string.
  */
-function requestContentOf(body: z.ZodType | Content): object {
+function requestContentOf(body: z.ZodMiniType | Content): object {
   if (body === "lines") return { "application/x-ndjson": { schema: BYTES } };
   // The media types in this line are examples, because every content type is accepted.
   if (body === "bytes") return { "application/octet-stream": { schema: BYTES }, "text/plain": { schema: TEXT } };
   return contentOf(body);
 }
 
-function contentOf(body: z.ZodType | Content): object {
+function contentOf(body: z.ZodMiniType | Content): object {
   switch (body) {
     case "bytes":
       return { "*/*": { schema: BYTES } };
@@ -214,7 +214,7 @@ function contentOf(body: z.ZodType | Content): object {
 }
 
 /** Returns the schema, or a reference to it if it has a name. */
-function inlineSchema(schema: z.ZodType): object {
+function inlineSchema(schema: z.ZodMiniType): object {
   const id = components.get(schema)?.id;
   if (id !== undefined) return { $ref: `${REFERENCE}${id}` };
   const { $schema: _, ...found } = z.toJSONSchema(schema, { io: "input" });

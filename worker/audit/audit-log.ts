@@ -196,7 +196,7 @@ async function get(
 /** Returns the entry with this id. Undefined: its row is missing or still holds an earlier record. */
 function entryOf(id: number, text: string | undefined): AuditEntry | undefined {
   if (text === undefined) return undefined;
-  const read = auditEntrySchema().safeParse(JSON.parse(text));
+  const read = auditEntrySchema.safeParse(JSON.parse(text));
   return read.success && read.data.id === id ? read.data : undefined;
 }
 

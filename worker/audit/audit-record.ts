@@ -1,26 +1,21 @@
 // Pure. What the audit log says about one act, and a page of such records.
 
-import * as z from "zod";
-import { once } from "../../common/once.ts";
+import * as z from "zod/mini";
 
-export const recordSchema = once(() =>
-  z.object({
-    atMs: z.number(),
-    principal: z.string(),
-    action: z.string(),
-    target: z.string(),
-    detail: z.record(z.string(), z.unknown()),
-    outcome: z.string(),
-  }),
-);
-export const auditEntrySchema = once(() =>
-  recordSchema().extend({
-    /** The record's number in its log, from 1. */
-    id: z.int(),
-  }),
-);
-export type AuditRecord = z.infer<ReturnType<typeof recordSchema>>;
-export type AuditEntry = z.infer<ReturnType<typeof auditEntrySchema>>;
+export const recordSchema = z.object({
+  atMs: z.number(),
+  principal: z.string(),
+  action: z.string(),
+  target: z.string(),
+  detail: z.record(z.string(), z.unknown()),
+  outcome: z.string(),
+});
+export const auditEntrySchema = z.extend(recordSchema, {
+  /** The record's number in its log, from 1. */
+  id: z.int(),
+});
+export type AuditRecord = z.infer<typeof recordSchema>;
+export type AuditEntry = z.infer<typeof auditEntrySchema>;
 
 export interface AuditPage {
   readonly status: "ok";

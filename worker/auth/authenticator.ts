@@ -9,7 +9,7 @@ import { TOKEN_CHARS_MAX } from "../../settings/access.ts";
 import { type Principal, ROOT } from "../../settings/principal.ts";
 import { equalsInConstantTime } from "./constant-time.ts";
 import { findScopedToken, SCOPED_TOKEN, type ScopedToken } from "./scoped-tokens.ts";
-import { SIGNED_TOKEN, type VerifySignedToken } from "./signed-tokens.ts";
+import type { VerifySignedToken } from "./signed-tokens.ts";
 
 export interface Caller {
   readonly principal: Principal;
@@ -33,6 +33,8 @@ export interface OtherTokens {
  */
 export const AUTHORIZATION_CHARS_MAX = 8_192;
 const SPACE = 0x20;
+/** The shape of a JWT in compact form. */
+const SIGNED_TOKEN = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/;
 const BEARER = /^bearer +/i;
 
 /** The result for every root token. Callers compare with this object. */

@@ -9,9 +9,9 @@
 
 import { errors, importJWK, jwtVerify } from "jose";
 import { LRUCache } from "lru-cache";
-import * as z from "zod";
+import * as z from "zod/mini";
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
-import { once } from "../../common/once.ts";
+import { validate } from "../../common/validate.ts";
 import {
   isClusterUnlimited,
   namespacesSchema,
@@ -30,38 +30,35 @@ export const VERIFIED_TOKENS_MAX = 1_000;
 
 const EXPECTED_CLAIMS = "the claims of a token are scope, ns, prefix, sub, exp, aud, iss, iat, nbf and jti";
 
-/** The shape of a JWT in compact form. */
-export const SIGNED_TOKEN = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/;
-
 /** Accepts a registered claim of RFC 7519 that has no effect on the token's rights. */
-const ignored = z.unknown().optional();
+const ignored = z.optional(z.unknown());
 
 /** Refuses unknown claims, such as `namespaces`. Otherwise, a signer could rely on a limit that Halo ignores. */
-const claimsSchema = once(() =>
-  z
-    .strictObject({
-      scope: z
-        .string(`scope: expected some of ${SCOPES.join(", ")} between spaces`)
-        .transform((text) => text.split(" ").filter((word) => word !== ""))
-        .pipe(scopesSchema()),
-      ns: namespacesSchema().optional(),
-      prefix: prefixesSchema().optional(),
-      sub: z
-        .string()
-        .regex(/^[\x21-\x7e]{1,64}$/, "expected 1 to 64 visible ASCII characters")
-        .optional(),
-      exp: z.number(),
-      aud: ignored,
-      iss: ignored,
-      iat: ignored,
-      nbf: ignored,
-      jti: ignored,
-    })
-    .refine(
+const claimsSchema = z
+  .strictObject({
+    scope: z.pipe(
+      z.pipe(
+        z.string(`scope: expected some of ${SCOPES.join(", ")} between spaces`),
+        z.transform((text) => text.split(" ").filter((word) => word !== "")),
+      ),
+      scopesSchema,
+    ),
+    ns: z.optional(namespacesSchema),
+    prefix: z.optional(prefixesSchema),
+    sub: z.optional(z.string().check(z.regex(/^[\x21-\x7e]{1,64}$/, "expected 1 to 64 visible ASCII characters"))),
+    exp: z.number(),
+    aud: ignored,
+    iss: ignored,
+    iat: ignored,
+    nbf: ignored,
+    jti: ignored,
+  })
+  .check(
+    z.refine(
       ({ scope, ns, prefix }) => isClusterUnlimited({ scopes: scope, namespaces: ns, prefixes: prefix }),
       "admin and observe are of the whole cluster; expected no ns and no prefix beside them",
     ),
-);
+  );
 
 interface Verified {
   readonly principal: Principal;
@@ -117,7 +114,7 @@ async function check(
     });
     const { aud } = payload;
     if (aud !== undefined && ![aud].flat().includes(cluster)) return { ok: false, problem: "aud: not this cluster" };
-    const claims = claimsSchema().safeParse(payload);
+    const claims = validate(claimsSchema, payload);
     if (!claims.success) return { ok: false, problem: firstProblem(claims.error, EXPECTED_CLAIMS) };
     const { scope, ns, prefix, sub, exp } = claims.data;
     if (exp * 1_000 - nowMs > SIGNED_TOKEN_SECONDS_MAX * 1_000) {

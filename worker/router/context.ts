@@ -11,9 +11,9 @@ import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import type { Variables } from "../../settings/read.ts";
 import type { OpenStreams } from "../admin/routes/open-streams.ts";
 import type { AccessDeps } from "../audit/audit.ts";
-import type { Authenticator, Caller } from "../auth/authenticator.ts";
-import type { VerifySignedUrl } from "../auth/signed-urls.ts";
+import type { Caller } from "../auth/authenticator.ts";
 import type { TokenLimits } from "../auth/token-limits.ts";
+import type { EdgeConfig } from "../config.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../shards/ports.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
@@ -58,9 +58,7 @@ export interface EdgeDeps extends KvDeps, AccessDeps, AdminDeps {
 
 /** What all requests of an isolate share. */
 export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
-  readonly authenticate: Authenticator;
-  /** Undefined: the deployment has no signing key, so it accepts no signed URLs. */
-  readonly verifySignedUrl: VerifySignedUrl | undefined;
+  readonly config: EdgeConfig;
   readonly limits: TokenLimits;
   readonly onInternalError: (name: string) => void;
 }

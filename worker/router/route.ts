@@ -2,7 +2,7 @@
 // from it.
 
 import type { Context, MiddlewareHandler } from "hono";
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import type { ProblemSlug } from "../../common/http/problem.ts";
 import type { RouteScope } from "../../settings/principal.ts";
 import type { EdgeEnv } from "./context.ts";
@@ -21,13 +21,13 @@ export type EdgeContext = Context<EdgeEnv>;
 export interface RouteResponse {
   readonly description: string;
   /** A schema for JSON, or another kind of content. Absent: the response has no body. */
-  readonly body?: z.ZodType | Content;
+  readonly body?: z.ZodMiniType | Content;
   readonly headers?: readonly HeaderName[];
 }
 
 /** The request body. JSON is validated before the handler runs. The handler reads other content itself. */
 export interface RouteBody<Json> {
-  readonly schema: z.ZodType<Json> | Content;
+  readonly schema: z.ZodMiniType<Json> | Content;
   /** Whether the body may be empty. An empty JSON body counts as `{}`. */
   readonly isOptional?: boolean;
   /** The largest JSON body. Default: 64 KiB. */
@@ -57,7 +57,7 @@ export interface Route<Query = unknown, Json = unknown> {
   /** The request headers that the route reads. */
   readonly headers?: readonly HeaderName[];
   /** The query parameters, as `c.req.valid("query")` returns them. Absent: any parameter is refused. */
-  readonly query?: z.ZodType<Query> & Pick<z.ZodObject, "shape">;
+  readonly query?: z.ZodMiniType<Query> & Pick<z.ZodMiniObject, "shape">;
   /** The body. `c.req.valid("json")` returns it if it is JSON. */
   readonly body?: RouteBody<Json>;
   readonly responses: Readonly<Record<number, RouteResponse>>;

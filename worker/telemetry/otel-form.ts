@@ -26,7 +26,7 @@ export interface Period {
 }
 
 /** Writes the text without timestamps, scope and target info, because the scraper adds its own. */
-const prometheus = new PrometheusSerializer(undefined, false, undefined, true, true);
+const prometheus = /* @__PURE__ */ new PrometheusSerializer(undefined, false, undefined, true, true);
 
 /** Writes metrics as Prometheus text. `constants`: labels to add to every point. */
 export function prometheusText(families: readonly Family[], constants: Readonly<Record<string, string>> = {}): string {

@@ -1,7 +1,7 @@
 // POST /v1/purge: removes everything in the given scopes, on all shards. The reply is 200 only if every shard has
 // confirmed. Otherwise it lists those that have, and the client can safely repeat the purge.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import { problem } from "../../common/http/problem.ts";
 import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
 import { tagsOf } from "../../common/http/tags.ts";

@@ -1,6 +1,5 @@
 // The routes for clients, in the order in which the documentation lists them.
 
-import { statusRoutes } from "../admin/routes/status.ts";
 import type { Route } from "../router/route.ts";
 import { appendRoutes } from "./append.ts";
 import { batchRoutes } from "./batch.ts";
@@ -12,6 +11,7 @@ import { limitRoutes } from "./limits.ts";
 import { lockRoutes } from "./locks.ts";
 import { purgeRoutes } from "./purge.ts";
 import { scanRoutes } from "./scan.ts";
+import { statusRoutes } from "./status.ts";
 import { touchRoutes } from "./touch.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { unstorageRoutes } from "./unstorage.ts";

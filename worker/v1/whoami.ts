@@ -1,7 +1,7 @@
 // GET /v1/whoami: the request's principal and its scopes. An interface uses it to offer only what the token allows.
 // Every token may ask, and no replica is called.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import { SCOPES } from "../../settings/principal.ts";
 import { jsonReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";

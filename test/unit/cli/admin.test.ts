@@ -1,7 +1,7 @@
 // How the commands call the administrative API.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { z } from "zod";
+import { z } from "zod/mini";
 import { createCore } from "../../../client/options/options.ts";
 import { httpTransport } from "../../../client/transport.ts";
 import { Admin } from "../../../tools/cli/admin.ts";

@@ -6,8 +6,8 @@ import { SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector
 import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
-import type { StatusDeps } from "../../../worker/admin/routes/status.ts";
 import { verifyShard } from "../../../worker/admin/routes/verify.ts";
+import type { StatusDeps } from "../../../worker/v1/status.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 

@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
 import type { ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
-import { STATUS_DEADLINE_MS } from "../../../worker/admin/routes/status.ts";
 import { clusterTag, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { SHED_RETRIES_MAX } from "../../../worker/shards/retrying-write.ts";
 import { LARGE_BYTES_MIN } from "../../../worker/v1/kv/kv-write.ts";
+import { STATUS_DEADLINE_MS } from "../../../worker/v1/status.ts";
 import { type Body, endlessBody, problemOf, setUp, TAG, TOKEN } from "./fake-edge.ts";
 import { from, readOk, settle, stored } from "./fake-world.ts";
 

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { z } from "zod";
+import { z } from "zod/mini";
 import { HaloError, HaloUnauthorizedError } from "../../../client/errors.ts";
 import { VERSION } from "../../../common/version.ts";
 import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
@@ -75,7 +75,7 @@ function printCheck({ out }: Session, { name, verdict, text, advice }: Check): v
 }
 
 const healthSchema = z.object({
-  health: z.object({ healthCheck: z.object({ atMs: z.number() }).optional() }).nullable(),
+  health: z.nullable(z.object({ healthCheck: z.optional(z.object({ atMs: z.number() })) })),
 });
 
 /**

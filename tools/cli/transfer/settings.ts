@@ -3,6 +3,7 @@
 
 import { readFile, writeFile } from "node:fs/promises";
 import { parseEnv } from "node:util";
+import { validate } from "../../../common/validate.ts";
 import { isPortable, type SettingTexts, settingsToChange } from "../../../settings/portable.ts";
 import { readSetting } from "../../../settings/read.ts";
 import { settingsSchema } from "../../../worker/admin/backup/format.ts";
@@ -14,7 +15,7 @@ import type { Session } from "../session.ts";
 
 /** Returns the names of the settings in which the cluster differs from the export. */
 export async function differingSettings(session: Session, exported: unknown): Promise<readonly string[]> {
-  const wanted = settingsSchema.safeParse(exported);
+  const wanted = validate(settingsSchema, exported);
   if (!wanted.success) return [];
   const admin = await session.admin();
   const present = await admin.read("/admin/v1/settings", settingsSchema, { signal: session.signal });
@@ -35,7 +36,7 @@ export async function writeSettings(exported: unknown, file: string, environment
 /** An export has no signature. So a forged one must not be able to set a token, or any other variable. */
 function checkedSettings(exported: unknown): SettingTexts {
   const refusal = (problem: string) => new CliError(EXIT.failed, `${problem}; nothing was changed`);
-  const settings = settingsSchema.safeParse(exported);
+  const settings = validate(settingsSchema, exported);
   if (!settings.success) throw refusal("the export has no settings: export the whole cluster, without --namespace");
   for (const [name, text] of Object.entries(settings.data)) {
     if (!isPortable(name)) throw refusal(`malformed-import: this version cannot import the setting ${name}`);

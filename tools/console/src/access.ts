@@ -3,7 +3,7 @@
 // (worker/middleware/access.ts).
 
 import { computed, effect, signal } from "@preact/signals";
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import type { Scope } from "../../../settings/principal.ts";
 import type { whoAmISchema } from "../../../worker/v1/schemas/schemas.ts";
 import { callJson, token } from "./api.ts";

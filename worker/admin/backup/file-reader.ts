@@ -4,7 +4,8 @@
 // Each segment begins with a header and ends with an `end` line. Each further segment begins at the cursor at which the
 // previous segment ended. A file without its last `end` line is truncated.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
+import { validate } from "../../../common/validate.ts";
 import { excessOfJson } from "../../http/json-shape.ts";
 import {
   BLOCK_ENTRIES_MAX,
@@ -87,7 +88,7 @@ export class FileReader {
   }
 
   #begin(bytes: Uint8Array, text: string): undefined {
-    const header = headerSchema.safeParse(jsonOf(text));
+    const header = validate(headerSchema, jsonOf(text));
     if (!header.success) return this.#refuse("is not the header of an export");
     const { version, cursor } = header.data;
     if (version > FORMAT_VERSION) {
@@ -113,7 +114,7 @@ export class FileReader {
   }
 
   async #confirm(text: string, kind: "check" | "end"): Promise<Block | undefined> {
-    const found = (kind === "check" ? checkSchema : endSchema).safeParse(jsonOf(text));
+    const found = validate(kind === "check" ? checkSchema : endSchema, jsonOf(text));
     if (!found.success) return this.#refuse(`is no ${kind}`);
     const { sha256, entries } = found.data;
     if ((await this.#digest.seal(text)) !== sha256) {
@@ -121,7 +122,7 @@ export class FileReader {
     }
     const lines: ContentLine[] = [];
     for (const content of this.#texts) {
-      const line = lineSchema.safeParse(jsonOf(content));
+      const line = validate(lineSchema, jsonOf(content));
       if (!line.success)
         return this.#refuse(`confirms a line that is neither an entry nor a part: ${issueOf(line.error)}`);
       lines.push(line.data);
@@ -144,7 +145,7 @@ export class FileReader {
   }
 }
 
-function issueOf(error: z.ZodError): string {
+function issueOf(error: z.core.$ZodError): string {
   const [issue] = error.issues;
   return `${issue?.path.join(".") ?? ""}: ${issue?.message ?? "not acceptable"}`.slice(0, 200).toWellFormed();
 }

@@ -11,7 +11,7 @@
 // A digest covers the digest before it in the segment, all lines since, and its own line up to the digest. So it
 // finds lines that were changed, lost or moved by accident. It is not a signature: a forger can compute it.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { TAG_CHARS_MAX, TAGS_MAX, TIME_MS_MAX, TTL_MS_MAX } from "../../../common/keys/limits.ts";
 import { keySchema } from "../../v1/schemas/schema-parts.ts";
 
@@ -23,8 +23,8 @@ export const BLOCK_BYTES_MAX = 1024 * 1024;
  */
 export const IMPORT_BLOCK_BYTES_MAX = 4 * 1024 * 1024;
 export const BLOCK_ENTRIES_MAX = 500;
-const time = z.int().min(0).max(TIME_MS_MAX);
-const duration = z.int().min(0).max(TTL_MS_MAX);
+const time = z.int().check(z.minimum(0), z.maximum(TIME_MS_MAX));
+const duration = z.int().check(z.minimum(0), z.maximum(TTL_MS_MAX));
 const bytes = z.base64();
 
 /** The settings that move with the data (settings/portable.ts), by name. Those that have their default are left out. */
@@ -36,63 +36,68 @@ export const settingsSchema = z.record(z.string(), z.string());
  */
 export const headerSchema = z.object({
   halo: z.literal("export"),
-  version: z.int().min(1),
+  version: z.int().check(z.minimum(1)),
   cluster: z.string(),
   /** The namespace that was exported. Null: all namespaces. */
-  namespace: z.string().nullable(),
+  namespace: z.nullable(z.string()),
   startedMs: time,
   /** The cursor at which the segment begins. Null: it begins with the first key. */
-  cursor: z.string().nullable(),
+  cursor: z.nullable(z.string()),
   /** Absent in the export of one namespace, whose reader must not learn of the others. */
-  settings: settingsSchema.optional(),
+  settings: z.optional(settingsSchema),
 });
 export type ExportHeader = z.infer<typeof headerSchema>;
 
 const name = { key: keySchema, namespace: z.string() };
 
-export const partSchema = z.strictObject({ type: z.literal("part"), ...name, part: z.int().min(0), value: bytes });
+export const partSchema = z.strictObject({
+  type: z.literal("part"),
+  ...name,
+  part: z.int().check(z.minimum(0)),
+  value: bytes,
+});
 
 export const entrySchema = z.strictObject({
   type: z.literal("entry"),
   ...name,
   /** The value. Absent: it is in the `part` lines before this line. */
-  value: bytes.optional(),
-  parts: z.int().min(1).optional(),
-  size: z.int().min(0),
+  value: z.optional(bytes),
+  parts: z.optional(z.int().check(z.minimum(1))),
+  size: z.int().check(z.minimum(0)),
   contentType: z.string(),
   /** The version in the exporting cluster. The importing cluster assigns a new one. */
-  version: z.int().min(0),
+  version: z.int().check(z.minimum(0)),
   modifiedMs: time,
-  expiresMs: time.optional(),
-  staleMs: time.optional(),
-  staleWhileRevalidateMs: duration.optional(),
-  staleIfErrorMs: duration.optional(),
-  slidingMs: duration.optional(),
-  tags: z.array(z.string().max(TAG_CHARS_MAX)).max(TAGS_MAX).readonly().optional(),
-  metadata: z.string().optional(),
-  sourceVersion: z.int().min(0).optional(),
+  expiresMs: z.optional(time),
+  staleMs: z.optional(time),
+  staleWhileRevalidateMs: z.optional(duration),
+  staleIfErrorMs: z.optional(duration),
+  slidingMs: z.optional(duration),
+  tags: z.optional(z.readonly(z.array(z.string().check(z.maxLength(TAG_CHARS_MAX))).check(z.maxLength(TAGS_MAX)))),
+  metadata: z.optional(z.string()),
+  sourceVersion: z.optional(z.int().check(z.minimum(0))),
 });
 export type ExportEntry = z.infer<typeof entrySchema>;
 
-const digest = z.string().regex(/^[0-9a-f]{64}$/);
+const digest = z.string().check(z.regex(/^[0-9a-f]{64}$/));
 export const checkSchema = z.strictObject({
   type: z.literal("check"),
   /** The number of entries in this segment so far. */
-  entries: z.int().min(0),
+  entries: z.int().check(z.minimum(0)),
   sha256: digest,
 });
 export const endSchema = z.strictObject({
   type: z.literal("end"),
-  entries: z.int().min(0),
+  entries: z.int().check(z.minimum(0)),
   endedMs: time,
   /** Whether the export is complete. If not, the next segment begins at `cursor`. */
   complete: z.boolean(),
   /**
    * The cursor of the next segment. Null if the export is complete, or if nothing could be read from the first key on.
    */
-  cursor: z.string().nullable(),
+  cursor: z.nullable(z.string()),
   /** Why the segment stopped before its limits. Absent: it reached a limit, or the export is complete. */
-  stopped: z.string().optional(),
+  stopped: z.optional(z.string()),
   sha256: digest,
 });
 export type ExportEnd = z.infer<typeof endSchema>;

@@ -7,9 +7,9 @@ import { inTime } from "../../../common/time/in-time.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import { type BackgroundReply, backgroundReplySchema, backgroundSchema, PAUSE_MS_DEFAULT } from "../admin-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
-import { STATUS_DEADLINE_MS } from "./status.ts";
 
 export const backgroundRoutes = [
   route({

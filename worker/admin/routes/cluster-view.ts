@@ -17,8 +17,8 @@ import {
 } from "../../../routing/topology/topology-view.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
 import type { EdgeDeps } from "../../router/context.ts";
+import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
-import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "./status.ts";
 import { progressOf } from "./topology.ts";
 
 /** The data that a view is built from. */

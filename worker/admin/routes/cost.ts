@@ -3,10 +3,10 @@
 import { OBSERVING } from "../../../settings/principal.ts";
 import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { shardReports } from "../../v1/status.ts";
 import { costSchema } from "../admin-schemas.ts";
 import { costOf, costOfToday } from "../cost/cost-meter.ts";
 import { findReadReplicas } from "./read-replicas.ts";
-import { shardReports } from "./status.ts";
 
 export const costRoutes = [
   route({

@@ -16,6 +16,7 @@ import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { classifyTransportError } from "../../shards/call/transport-errors.ts";
 import { readTarget } from "../../v1/kv/key-request.ts";
 import { valueOfBytes } from "../../v1/schemas/values.ts";
+import { replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import {
   type HotKeysReply,
   hotKeysReplySchema,
@@ -24,7 +25,6 @@ import {
   keyViewSchema,
 } from "../admin-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
-import { replicaReport, STATUS_DEADLINE_MS } from "./status.ts";
 
 type ReplicaOfKey = KeyView["replicas"][number];
 

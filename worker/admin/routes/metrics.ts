@@ -14,7 +14,7 @@ import { OPENMETRICS_CONTENT_TYPE, openMetricsText } from "../../telemetry/openm
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "../../telemetry/otel-form.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
 import { metricsQuerySchema } from "../../v1/schemas/schemas.ts";
-import { shardReports } from "./status.ts";
+import { shardReports } from "../../v1/status.ts";
 
 export const metricsRoutes = [
   route({

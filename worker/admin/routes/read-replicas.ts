@@ -5,7 +5,7 @@ import type { ReadReplicaReport } from "../../../durable/wire/protocol.ts";
 import { readReplicasOf } from "../../../routing/regions/read-replicas.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
-import { STATUS_DEADLINE_MS } from "./status.ts";
+import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 
 /** The most shards whose read replicas are looked for. Each takes a call for every region. */
 const SHARDS_MAX = 64;

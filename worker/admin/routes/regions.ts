@@ -6,11 +6,11 @@ import { REGIONS } from "../../../routing/regions/region.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { replicaReport } from "../../v1/status.ts";
 import { type RegionsView, regionsSchema } from "../admin-schemas.ts";
 import { readReplicasUsd } from "../cost/cost-meter.ts";
 import { readTopology } from "./cluster-view.ts";
 import { type FoundReadReplica, findReadReplicas } from "./read-replicas.ts";
-import { replicaReport } from "./status.ts";
 
 export const regionRoutes = [
   route({

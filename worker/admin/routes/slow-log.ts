@@ -6,8 +6,8 @@ import { inTime } from "../../../common/time/in-time.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import { slowLogQuerySchema, slowLogSchema } from "../admin-schemas.ts";
-import { STATUS_DEADLINE_MS } from "./status.ts";
 
 export const slowLogRoutes = [
   route({

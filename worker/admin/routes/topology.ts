@@ -1,7 +1,7 @@
 // /admin/v1/topology: GET reads the topology, POST plans a change and publishes it unless it is a dry run. DELETE of
 // /moves cancels pending moves. The changes themselves are in routing/.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import { type Parsed, type ProblemSlug, parsed, problem } from "../../../common/http/problem.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ChangeReply } from "../../../durable/wire/topology-replies.ts";

@@ -8,9 +8,9 @@ import { OBSERVING } from "../../../settings/principal.ts";
 import { agreementOf, type Known } from "../../health-check/agreement.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { replicaReport, type StatusDeps } from "../../v1/status.ts";
 import { type VerifyView, verifyRequestSchema, verifyViewSchema } from "../admin-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
-import { replicaReport, type StatusDeps } from "./status.ts";
 
 /** Maximum number of further questions to a sleeping group: one elects its leader, one wakes it, and one compares. */
 const REPEATS_MAX = 3;

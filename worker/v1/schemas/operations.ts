@@ -1,7 +1,7 @@
 // The operations of batches and transactions. For each operation, OPERATIONS has the fields that a client sends, and a
 // function that converts them to a mutation of the store. `resultOfSuccess` converts its outcome to JSON.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import { tagsOf } from "../../../common/http/tags.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
@@ -23,9 +23,9 @@ import { bytesOfValue, contentTypeOf, valueOfBytes, valueSchema } from "./values
 
 /** Slot, stored key and conditions of the mutation. */
 type Target = Conditions & { readonly slot: number; readonly key: string };
-type FieldsOf<Shape extends z.ZodRawShape> = z.infer<z.ZodObject<Shape>>;
+type FieldsOf<Shape extends z.core.$ZodShape> = z.infer<z.ZodMiniObject<Shape>>;
 
-interface Operation<Fields extends z.ZodRawShape, BatchFields extends z.ZodRawShape> {
+interface Operation<Fields extends z.core.$ZodShape, BatchFields extends z.core.$ZodShape> {
   /** Fields of this operation. Every operation also has `op`, `key` and the conditions. */
   readonly fields: Fields;
   /** Fields that a batch accepts and a transaction refuses. */
@@ -35,34 +35,34 @@ interface Operation<Fields extends z.ZodRawShape, BatchFields extends z.ZodRawSh
 }
 
 /** Returns the entry unchanged. Through this call, the compiler infers the type of `given` from the fields. */
-function operation<Fields extends z.ZodRawShape, BatchFields extends z.ZodRawShape = Record<never, never>>(
+function operation<Fields extends z.core.$ZodShape, BatchFields extends z.core.$ZodShape = Record<never, never>>(
   entry: Operation<Fields, BatchFields>,
 ): Operation<Fields, BatchFields> {
   return entry;
 }
 
-const decimal = z.string().min(1).max(NUMBER_CHARS_MAX);
+const decimal = z.string().check(z.minLength(1), z.maxLength(NUMBER_CHARS_MAX));
 
 export const counterFields = {
-  by: decimal.optional(),
-  float: z.boolean().optional(),
-  initial: decimal.optional(),
-  min: decimal.optional(),
-  max: decimal.optional(),
-  onBound: z.enum(["refuse", "clamp"]).optional(),
+  by: z.optional(decimal),
+  float: z.optional(z.boolean()),
+  initial: z.optional(decimal),
+  min: z.optional(decimal),
+  max: z.optional(decimal),
+  onBound: z.optional(z.enum(["refuse", "clamp"])),
 };
 
 export const OPERATIONS = {
   set: operation({
     fields: {
       value: valueSchema,
-      contentType: contentType.optional(),
-      tags: z.array(tag).max(TAGS_MAX).optional(),
-      metadata: z.string().max(METADATA_BYTES_MAX).optional(),
-      returnPrevious: z.boolean().optional(),
+      contentType: z.optional(contentType),
+      tags: z.optional(z.array(tag).check(z.maxLength(TAGS_MAX))),
+      metadata: z.optional(z.string().check(z.maxLength(METADATA_BYTES_MAX))),
+      returnPrevious: z.optional(z.boolean()),
       ...lifetime,
     },
-    batchFields: { fillToken: count(1, Number.MAX_SAFE_INTEGER).optional() },
+    batchFields: { fillToken: z.optional(count(1, Number.MAX_SAFE_INTEGER)) },
     mutationOf: (given, target) => ({
       kind: "put",
       ...target,
@@ -76,7 +76,7 @@ export const OPERATIONS = {
     }),
   }),
   delete: operation({
-    fields: { returnPrevious: z.boolean().optional() },
+    fields: { returnPrevious: z.optional(z.boolean()) },
     mutationOf: ({ returnPrevious }, target) => ({
       kind: "delete",
       ...target,
@@ -92,7 +92,7 @@ export const OPERATIONS = {
     mutationOf: (given, target) => ({ kind: "increment", ...target, ...lifetimeOf(given), ...counterOf(given) }),
   }),
   append: operation({
-    fields: { value: valueSchema, contentType: contentType.optional(), ...lifetime },
+    fields: { value: valueSchema, contentType: z.optional(contentType), ...lifetime },
     mutationOf: (given, target) => ({
       kind: "append",
       ...target,
@@ -161,15 +161,15 @@ const get = z.strictObject({ op: z.literal("get"), key: keySchema });
 const changes = (Object.keys(OPERATIONS) as OperationName[]).map((op) => {
   const { fields, batchFields } = OPERATIONS[op];
   const inTransaction = z.strictObject({ op: z.literal(op), key: keySchema, ...fields, ...conditions });
-  const inBatch = inTransaction.extend({ idempotencyKey: idempotencyKey.optional(), ...batchFields });
+  const inBatch = z.extend(inTransaction, { idempotencyKey: z.optional(idempotencyKey), ...batchFields });
   return { inTransaction, inBatch };
 });
 
-export const operationSchema: z.ZodType<ApiOperation> = named(
+export const operationSchema: z.ZodMiniType<ApiOperation> = named(
   "Operation",
   z.discriminatedUnion("op", [get, ...changes.map(({ inBatch }) => inBatch)]),
 );
-export const transactionOperationSchema: z.ZodType<ApiOperation> = named(
+export const transactionOperationSchema: z.ZodMiniType<ApiOperation> = named(
   "TransactionOperation",
   z.discriminatedUnion("op", [get, ...changes.map(({ inTransaction }) => inTransaction)]),
 );

@@ -1,7 +1,8 @@
 // Reads queries, and bodies up to a size limit, and checks both with a schema. A problem names the wrong field.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import { type Parsed, type ProblemSlug, parsed, problem, refused } from "../../../common/http/problem.ts";
+import { validate } from "../../../common/validate.ts";
 import { GrowingBytes } from "../../http/growing-bytes.ts";
 import { membersOfJson } from "../../http/json-shape.ts";
 import { NO_MEMORY, type RequestMemory } from "../../memory/request-memory.ts";
@@ -48,7 +49,7 @@ export type ReadJson<T> = Parsed<T> & { readonly given?: unknown };
 export async function readJson<T>(
   deps: BodyDeps,
   request: Request,
-  schema: z.ZodType<T>,
+  schema: z.ZodMiniType<T>,
   bytesMax: number,
   whenEmpty?: unknown,
 ): Promise<ReadJson<T>> {
@@ -90,7 +91,7 @@ function problemOfJson(value: unknown): string | undefined {
 const NOT_UNICODE = "a text in the body is half a surrogate pair; expected well-formed Unicode";
 
 /** Reads the query. Its values stay text. */
-export function readQuery<T>(url: string, schema: z.ZodType<T>): Parsed<T> {
+export function readQuery<T>(url: string, schema: z.ZodMiniType<T>): Parsed<T> {
   const start = url.indexOf("?");
   const found: Record<string, string> = Object.create(null);
   for (const pair of start === -1 ? [] : url.slice(start + 1).split("&")) {
@@ -118,8 +119,8 @@ function decoded(text: string): string | undefined {
 /** The most characters of the client's input that a problem repeats. */
 const DETAIL_CHARS_MAX = 300;
 
-function checked<T>(schema: z.ZodType<T>, found: unknown, slug: ProblemSlug): Parsed<T> {
-  const read = schema.safeParse(found);
+function checked<T>(schema: z.ZodMiniType<T>, found: unknown, slug: ProblemSlug): Parsed<T> {
+  const read = validate(schema, found);
   if (read.success) return parsed(read.data);
   const [issue] = read.error.issues;
   const path = (issue?.path ?? []).reduce<string>(

@@ -2,7 +2,7 @@
 // so no schema transforms its input. Unknown fields are refused: a misspelt condition must not become an unconditional
 // write.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 import {
   LIMIT_MAX,
   LIMIT_WINDOW_MS_MAX,
@@ -26,18 +26,18 @@ export const LOCK_TTL_MS_MAX = 24 * 60 * 60 * 1_000;
 
 export const batchSchema = named(
   "BatchRequest",
-  z.strictObject({ operations: z.array(operationSchema).min(1).max(BATCH_OPERATIONS_MAX) }),
+  z.strictObject({ operations: z.array(operationSchema).check(z.minLength(1), z.maxLength(BATCH_OPERATIONS_MAX)) }),
 );
 
 export const comparisonSchema = named("Comparison", z.strictObject({ key: keySchema, ...conditions }));
 
 /** The route checks this limit, because its error names the first item beyond it. */
 const listLimit = { maxItems: TRANSACTION_OPERATIONS_MAX };
-const branch = z.array(transactionOperationSchema).meta(listLimit).optional();
+const branch = z.optional(z.array(transactionOperationSchema).check(z.meta(listLimit)));
 export const transactionSchema = named(
   "TransactionRequest",
   z.strictObject({
-    compare: z.array(comparisonSchema).meta(listLimit).optional(),
+    compare: z.optional(z.array(comparisonSchema).check(z.meta(listLimit))),
     // biome-ignore lint/suspicious/noThenProperty: a list, which no `await` takes for a promise
     then: branch,
     else: branch,
@@ -50,32 +50,35 @@ export const purgeSchema = named(
   "PurgeRequest",
   z
     .strictObject({
-      keys: z.array(keySchema).min(1).max(PURGE_KEYS_MAX).optional(),
-      tags: z.array(tag).min(1).max(PURGE_SCOPES_MAX).optional(),
-      prefixes: z.array(z.string().min(1)).min(1).max(PURGE_SCOPES_MAX).optional(),
-      all: flag.optional(),
-      locksAndLimits: flag
-        .optional()
-        .describe("Also frees all locks and resets all rate limits of the namespace. Needs the scope admin."),
-      soft: z.boolean().optional(),
+      keys: z.optional(z.array(keySchema).check(z.minLength(1), z.maxLength(PURGE_KEYS_MAX))),
+      tags: z.optional(z.array(tag).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX))),
+      prefixes: z.optional(
+        z.array(z.string().check(z.minLength(1))).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX)),
+      ),
+      all: z.optional(flag),
+      locksAndLimits: z
+        .optional(flag)
+        .check(z.describe("Also frees all locks and resets all rate limits of the namespace. Needs the scope admin.")),
+      soft: z.optional(z.boolean()),
     })
-    // Empty tags are skipped, so a list with only empty tags names nothing to purge.
-    .refine(
-      ({ keys, tags, prefixes, all, locksAndLimits }) =>
-        [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
-      {
-        error: "expected keys, tags, prefixes, all or locksAndLimits",
-      },
-    )
-    .refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), {
-      error: "expected no soft beside locksAndLimits",
-    })
-    .refine(
-      ({ tags = [], prefixes = [], all, locksAndLimits }) =>
-        tags.length + prefixes.length + (all ? 1 : 0) + (locksAndLimits ? 1 : 0) <= PURGE_SCOPES_MAX,
-      {
-        error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
-      },
+    .check(
+      z.refine(
+        ({ keys, tags, prefixes, all, locksAndLimits }) =>
+          [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
+        {
+          error: "expected keys, tags, prefixes, all or locksAndLimits",
+        },
+      ),
+      z.refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), {
+        error: "expected no soft beside locksAndLimits",
+      }),
+      z.refine(
+        ({ tags = [], prefixes = [], all, locksAndLimits }) =>
+          tags.length + prefixes.length + (all ? 1 : 0) + (locksAndLimits ? 1 : 0) <= PURGE_SCOPES_MAX,
+        {
+          error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
+        },
+      ),
     ),
 );
 
@@ -89,88 +92,93 @@ export const limitSchema = named(
   z.strictObject({
     limit: count(1, LIMIT_MAX),
     windowMs: count(1, LIMIT_WINDOW_MS_MAX),
-    cost: count(0, LIMIT_MAX).optional(),
-    algorithm: z.enum(["fixed_window", "sliding_window"]).optional(),
+    cost: z.optional(count(0, LIMIT_MAX)),
+    algorithm: z.optional(z.enum(["fixed_window", "sliding_window"])),
   }),
 );
 
 // --- queries: every value is text ---
 
-const prefix = z.string().refine((text) => text.isWellFormed(), "expected well-formed Unicode text");
+const prefix = z.string().check(z.refine((text) => text.isWellFormed(), "expected well-formed Unicode text"));
 
-export const metricsQuerySchema = z.strictObject({ replicas: z.enum(["all", "none"]).optional() });
-export const countQuerySchema = z.strictObject({ prefix: prefix.optional() });
+export const metricsQuerySchema = z.strictObject({ replicas: z.optional(z.enum(["all", "none"])) });
+export const countQuerySchema = z.strictObject({ prefix: z.optional(prefix) });
 export const scanQuerySchema = z.strictObject({
-  prefix: prefix.optional(),
-  limit: queryNumber(1, SCAN_LIMIT_MAX).optional(),
-  cursor: z.string().optional(),
-  values: queryFlag.optional(),
+  prefix: z.optional(prefix),
+  limit: z.optional(queryNumber(1, SCAN_LIMIT_MAX)),
+  cursor: z.optional(z.string()),
+  values: z.optional(queryFlag),
 });
 
 // --- the cluster's shape ---
 
-const shardNumber = z.int().min(0);
+const shardNumber = z.int().check(z.minimum(0));
 /** Accepts any text, because the topology change itself checks which regions exist. */
-const region = z.string().max(32);
+const region = z.string().check(z.maxLength(32));
 const replicas = z.int();
-const slot = z
-  .int()
-  .min(0)
-  .max(SLOT_COUNT - 1);
+const slot = z.int().check(z.minimum(0), z.maximum(SLOT_COUNT - 1));
 const weight = z.number();
 
 export const topologyChangeSchema = named(
   "TopologyChange",
   z
     .discriminatedUnion("kind", [
-      change("add_shard", { replicas, regions: z.array(region).max(16).optional(), weight: weight.optional() }),
+      change("add_shard", {
+        replicas,
+        regions: z.optional(z.array(region).check(z.maxLength(16))),
+        weight: z.optional(weight),
+      }),
       change("drain_shard", { shard: shardNumber }),
       change("remove_shard", { shard: shardNumber }),
       change("set_weight", { shard: shardNumber, weight }),
       change("rebalance", {}),
       change("move_slots", {
         to: shardNumber,
-        slots: z.array(slot).max(SLOT_COUNT).optional(),
-        key: z.string().optional().meta({ description: "In place of slots: its slot" }),
-      }).refine(
-        ({ slots, key }) => (slots === undefined) !== (key === undefined),
-        "expected slots or key, one of them",
+        slots: z.optional(z.array(slot).check(z.maxLength(SLOT_COUNT))),
+        key: z.optional(z.string()).check(z.meta({ description: "In place of slots: its slot" })),
+      }).check(
+        z.refine(
+          ({ slots, key }) => (slots === undefined) !== (key === undefined),
+          "expected slots or key, one of them",
+        ),
       ),
       change("cancel_moves", {
-        moves: z
-          .array(z.strictObject({ slot: z.int().min(0), epoch: z.int().min(0) }))
-          .min(1)
-          .max(SLOT_COUNT)
-          .optional(),
+        moves: z.optional(
+          z
+            .array(z.strictObject({ slot: z.int().check(z.minimum(0)), epoch: z.int().check(z.minimum(0)) }))
+            .check(z.minLength(1), z.maxLength(SLOT_COUNT)),
+        ),
       }),
       change("set_replicas", {
-        shard: shardNumber.optional(),
+        shard: z.optional(shardNumber),
         replicas,
-        regions: z.array(region).max(16).optional(),
+        regions: z.optional(z.array(region).check(z.maxLength(16))),
       }),
-      change("replace_replica", { shard: shardNumber, replica: z.int().min(0), region }),
+      change("replace_replica", { shard: shardNumber, replica: z.int().check(z.minimum(0)), region }),
     ])
-    .meta({ description: "`epoch`: of the topology for which it was decided" }),
+    .check(z.meta({ description: "`epoch`: of the topology for which it was decided" })),
 );
 
-function change<Kind extends string, Shape extends z.ZodRawShape>(kind: Kind, shape: Shape) {
-  return z.strictObject({ kind: z.literal(kind), epoch: z.int().min(0), ...shape });
+function change<Kind extends string, Shape extends z.core.$ZodShape>(kind: Kind, shape: Shape) {
+  return z.strictObject({ kind: z.literal(kind), epoch: z.int().check(z.minimum(0)), ...shape });
 }
 
-export const changeQuerySchema = z.strictObject({ dry_run: queryFlag.optional() });
+export const changeQuerySchema = z.strictObject({ dry_run: z.optional(queryFlag) });
 export const epochQuerySchema = z.strictObject({
   epoch: queryNumber(0, Number.MAX_SAFE_INTEGER),
 });
 
 // --- replies ---
 
-const time = z.int().meta({ description: "Milliseconds since the Unix epoch, on the shard's clock" });
+const time = z.int().check(z.meta({ description: "Milliseconds since the Unix epoch, on the shard's clock" }));
 
 export const problemSchema = named(
   "Problem",
-  z.looseObject({ type: z.string(), title: z.string(), status: z.int(), detail: z.string() }).meta({
-    description: "RFC 9457; `type` is /problems/<slug>",
-  }),
+  z.looseObject({ type: z.string(), title: z.string(), status: z.int(), detail: z.string() }).check(
+    z.meta({
+      description: "RFC 9457; `type` is /problems/<slug>",
+    }),
+  ),
 );
 
 const previous = z.strictObject({ version, value: readValueSchema, contentType: z.string() });
@@ -179,24 +187,25 @@ export const resultSchema = named(
   "Result",
   z.strictObject({
     status: z.int(),
-    version: version.optional(),
-    value: z
-      .union([readValueSchema, z.string()])
-      .meta({ description: "What get has read; of increment the number as decimal text" })
-      .optional(),
-    size: z.int().optional(),
-    contentType: z.string().optional(),
-    modifiedMs: time.optional(),
-    expiresMs: time.optional(),
-    tags: z.array(z.string()).optional(),
-    metadata: z.string().optional(),
-    sourceVersion: z.int().optional(),
-    stale: z.enum(["revalidate", "accepted"]).optional(),
-    created: z.boolean().optional(),
-    existed: z.boolean().optional(),
-    previous: previous.optional(),
-    problem: z.string().optional(),
-    detail: z.string().optional(),
+    version: z.optional(version),
+    value: z.optional(
+      z
+        .union([readValueSchema, z.string()])
+        .check(z.meta({ description: "What get has read; of increment the number as decimal text" })),
+    ),
+    size: z.optional(z.int()),
+    contentType: z.optional(z.string()),
+    modifiedMs: z.optional(time),
+    expiresMs: z.optional(time),
+    tags: z.optional(z.array(z.string())),
+    metadata: z.optional(z.string()),
+    sourceVersion: z.optional(z.int()),
+    stale: z.optional(z.enum(["revalidate", "accepted"])),
+    created: z.optional(z.boolean()),
+    existed: z.optional(z.boolean()),
+    previous: z.optional(previous),
+    problem: z.optional(z.string()),
+    detail: z.optional(z.string()),
   }),
 );
 export type ApiResult = z.infer<typeof resultSchema>;
@@ -208,7 +217,7 @@ export const transactionReplySchema = named(
 );
 export const counterReplySchema = named(
   "CounterReply",
-  z.strictObject({ value: z.string(), version, created: z.boolean(), expiresMs: time.optional() }),
+  z.strictObject({ value: z.string(), version, created: z.boolean(), expiresMs: z.optional(time) }),
 );
 export const scanReplySchema = named(
   "ScanReply",
@@ -220,13 +229,13 @@ export const scanReplySchema = named(
         size: z.int(),
         contentType: z.string(),
         modifiedMs: time,
-        expiresMs: time.optional(),
-        tags: z.array(z.string()).optional(),
-        metadata: z.string().optional(),
-        value: readValueSchema.optional(),
+        expiresMs: z.optional(time),
+        tags: z.optional(z.array(z.string())),
+        metadata: z.optional(z.string()),
+        value: z.optional(readValueSchema),
       }),
     ),
-    cursor: z.string().optional(),
+    cursor: z.optional(z.string()),
   }),
 );
 export type ApiScanItem = z.infer<typeof scanReplySchema>["items"][number];
@@ -234,7 +243,7 @@ export const countReplySchema = named("CountReply", z.strictObject({ count: z.in
 export const purgeReplySchema = named(
   "PurgeReply",
   z.strictObject({
-    shards: z.array(z.strictObject({ shard: shardNumber, status: z.string(), detail: z.string().optional() })),
+    shards: z.array(z.strictObject({ shard: shardNumber, status: z.string(), detail: z.optional(z.string()) })),
   }),
 );
 export const lockReplySchema = named("LockReply", z.strictObject({ token: version, expiresMs: time }));
@@ -245,7 +254,7 @@ export const limitReplySchema = named(
 export const whoAmISchema = named(
   "WhoAmI",
   z.object({
-    id: z.string().meta({ description: "As the audit log has it" }),
+    id: z.string().check(z.meta({ description: "As the audit log has it" })),
     kind: z.enum(PRINCIPAL_KINDS),
     scopes: z.array(z.enum(SCOPES)),
     cluster: z.string(),
@@ -257,7 +266,7 @@ export const statusReplySchema = named(
   z.looseObject({
     cluster: z.string(),
     epoch: z.int(),
-    health: z.looseObject({ healthCheck: z.looseObject({ atMs: z.number() }).optional() }).nullable(),
+    health: z.nullable(z.looseObject({ healthCheck: z.optional(z.looseObject({ atMs: z.number() })) })),
     shards: z.array(z.looseObject({ shard: shardNumber })),
   }),
 );
@@ -267,7 +276,7 @@ const slotMoves = z.array(
     from: shardNumber,
     to: shardNumber,
     epoch: z.int(),
-    slots: z.int().meta({ description: "How many" }),
+    slots: z.int().check(z.meta({ description: "How many" })),
   }),
 );
 export const topologyReplySchema = named(
@@ -285,10 +294,12 @@ export const changeReplySchema = named(
   "TopologyChangeReply",
   z.strictObject({
     dryRun: z.boolean(),
-    epoch: z.int().meta({ description: "Of the topology with the change" }),
+    epoch: z.int().check(z.meta({ description: "Of the topology with the change" })),
     plan: z.strictObject({
       movedSlots: z.int(),
-      idealSlots: z.number().meta({ description: "With fewer the changed shards cannot come to their shares" }),
+      idealSlots: z
+        .number()
+        .check(z.meta({ description: "With fewer the changed shards cannot come to their shares" })),
       moves: z.array(
         z.strictObject({
           from: shardNumber,
@@ -301,15 +312,16 @@ export const changeReplySchema = named(
         z.strictObject({
           shard: shardNumber,
           weight,
-          share: z.number().meta({ description: "Slots by weight" }),
+          share: z.number().check(z.meta({ description: "Slots by weight" })),
           slotsBefore: z.int(),
           slotsAfter: z.int(),
         }),
       ),
     }),
-    unreachable: z
-      .array(z.string())
-      .meta({ description: "Replicas that have not answered; they hear of it from the others" })
-      .optional(),
+    unreachable: z.optional(
+      z
+        .array(z.string())
+        .check(z.meta({ description: "Replicas that have not answered; they hear of it from the others" })),
+    ),
   }),
 );

@@ -1,22 +1,27 @@
 // Values inside JSON: `{"text": …}`, `{"base64": …}` or `{"json": …}`. Replies have only the first two, because the
 // store keeps bytes and not how they were written.
 
-import * as z from "zod";
+import * as z from "zod/mini";
 
 export const valueSchema = z
   .strictObject(
-    { text: z.string().optional(), base64: z.base64().optional(), json: z.unknown().optional() },
+    { text: z.optional(z.string()), base64: z.optional(z.base64()), json: z.optional(z.unknown()) },
     {
       error: ({ code }) =>
         code === "invalid_type" ? 'expected an object such as {"text": "…"} or {"json": 7}' : undefined,
     },
   )
-  .refine((value) => Object.keys(value).length === 1, "expected one of text, base64 and json")
-  .meta({ description: "Bytes: UTF-8 text, base64 with padding, or any JSON, stored as its text", minProperties: 1 });
+  .check(
+    z.refine((value) => Object.keys(value).length === 1, "expected one of text, base64 and json"),
+    z.meta({
+      description: "Bytes: UTF-8 text, base64 with padding, or any JSON, stored as its text",
+      minProperties: 1,
+    }),
+  );
 
 export const readValueSchema = z
-  .strictObject({ text: z.string().optional(), base64: z.base64().optional() })
-  .meta({ description: "`text` if the bytes are UTF-8, unless escaping makes it much longer than `base64`" });
+  .strictObject({ text: z.optional(z.string()), base64: z.optional(z.base64()) })
+  .check(z.meta({ description: "`text` if the bytes are UTF-8, unless escaping makes it much longer than `base64`" }));
 
 export type WireValue = z.infer<typeof valueSchema>;
 export type ReadValue = z.infer<typeof readValueSchema>;

@@ -172,7 +172,7 @@ describe("every route", () => {
 describe("HALO_TOKENS", () => {
   const entry = scoped("a", { scopes: ["read"] }).entry;
   const bad: [string, unknown, RegExp][] = [
-    ["no JSON", "[", /^HALO_TOKENS: it is not JSON; expected a JSON list of tokens/],
+    ["no JSON", "[", /^HALO_TOKENS: it is not JSON; expected a JSON array from/],
     ["no list", "{}", /HALO_TOKENS/],
     ["a token in place of its hash", [{ ...entry, sha256: "halo_a_secret" }], /0\.sha256: expected 64/],
     [

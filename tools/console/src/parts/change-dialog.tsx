@@ -3,7 +3,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import type { changeReplySchema } from "../../../../worker/v1/schemas/schemas.ts";
 import { ApiError, callJson } from "../api.ts";
 import { count, plural } from "../format.ts";

@@ -1,7 +1,7 @@
 // Reads and changes keys for the key explorer. It uses /v1/batch, which has keys in JSON, because a URL path cannot
 // contain every key.
 
-import type { z } from "zod";
+import type * as z from "zod/mini";
 import type { scanReplySchema } from "../../../../worker/v1/schemas/schemas.ts";
 import { ApiError, call, callJson } from "../api.ts";
 

@@ -1,16 +1,16 @@
 // GET /v1/status: the status of every replica, asked directly and in parallel, so that it shows the cluster as this
 // edge reaches it. A replica that does not answer in time is listed with the reason.
 
-import { inTime } from "../../../common/time/in-time.ts";
-import type { HealthView } from "../../../durable/wire/health-protocol.ts";
-import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../../durable/wire/protocol.ts";
-import { hasScope, OBSERVING, type Principal } from "../../../settings/principal.ts";
-import { keyRefusal } from "../../auth/guarded-client.ts";
-import type { EdgeDeps } from "../../router/context.ts";
-import { route } from "../../router/route.ts";
-import { classifyTransportError } from "../../shards/call/transport-errors.ts";
-import type { ReplicaAddress } from "../../shards/ports.ts";
-import { statusReplySchema } from "../../v1/schemas/schemas.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import type { HealthView } from "../../durable/wire/health-protocol.ts";
+import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../durable/wire/protocol.ts";
+import { hasScope, OBSERVING, type Principal } from "../../settings/principal.ts";
+import { keyRefusal } from "../auth/guarded-client.ts";
+import type { EdgeDeps } from "../router/context.ts";
+import { route } from "../router/route.ts";
+import { classifyTransportError } from "../shards/call/transport-errors.ts";
+import type { ReplicaAddress } from "../shards/ports.ts";
+import { statusReplySchema } from "./schemas/schemas.ts";
 
 export type StatusDeps = Pick<EdgeDeps, "port" | "topology" | "timers" | "readHealth">;
 
