@@ -5,6 +5,7 @@ import { othersNeeded, voteResult } from "../../routing/topology/quorum.ts";
 import { ANSWER_DUE_MS, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
 import { campaignTurnMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
+import { isMember } from "./membership/membership.ts";
 import type { PreVoteMessage, PreVoteReplyMessage, VoteMessage, VoteReplyMessage } from "./message.ts";
 import { wake } from "./quiescence.ts";
 import type { Ballot, ReplicaState } from "./replica-state.ts";
@@ -33,7 +34,7 @@ export function electionTimedOut(replica: ReplicaState): void {
     // The voter that was asked alone is late.
     askForVotes(replica, replica.ballot.votersLeft);
     replica.ballot.votersLeft = [];
-    replica.electionDeadlineMs = replica.nowMs + replica.config.campaignMs * (1 + replica.config.random());
+    replica.electionDeadlineMs = retryMs(replica);
     return;
   }
   // Neither a client nor a leader needs this replica, so it quiesces instead of campaigning for ever.
@@ -61,7 +62,6 @@ function firstRound(replica: ReplicaState): Ballot["kind"] {
 }
 
 export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
-  const { config } = replica;
   if (replica.log.lost !== undefined) {
     callForLeader(replica);
     return;
@@ -76,8 +76,7 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
     becomeCandidate(replica, kind);
   }
   replica.quiescent = false;
-  // If no candidate wins this round, the next one starts after a random delay, so that two rivals do not collide again.
-  replica.electionDeadlineMs = replica.nowMs + config.campaignMs * (1 + config.random());
+  replica.electionDeadlineMs = retryMs(replica);
   const { lastIndex, lastTerm } = replica.log;
   const others =
     kind === "quiescent"
@@ -96,6 +95,11 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
   }
   replica.outbox.requireFenceCheck();
   countVotes(replica);
+}
+
+/** When the next round starts if no candidate wins this one. The delay is random, so that rivals do not collide again. */
+function retryMs({ config, nowMs }: ReplicaState): number {
+  return nowMs + config.campaignMs * (1 + config.random());
 }
 
 function askForVotes(replica: ReplicaState, voters: readonly string[]): void {
@@ -142,7 +146,7 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   // The candidate has a client but a shorter log than this replica, so it cannot win. This replica wakes up to campaign
   // itself. It ignores candidates that the group has removed, because such a candidate may ask for ever and would keep
   // this replica awake.
-  const isStranger = !replica.isMember(message.from) && replica.isMembershipCommitted;
+  const isStranger = !isMember(replica.membership, message.from) && replica.isMembershipCommitted;
   // Race: the candidate asked before it knew of the election that is just ending. Its request is no reason for another.
   const isNeeded = !isUpToDate && !isStranger && winnerDueMs === 0;
   // A quiescent leader wakes too, because the candidate lacks entries: it was out of reach when the group quiesced.
@@ -204,7 +208,7 @@ export function handleVote(replica: ReplicaState, message: VoteMessage): void {
     // suspected.
     replica.suspectsLeader = true;
     replica.winnerDueMs = replica.nowMs + leaderAnswerMs(replica.config);
-    replica.electionDeadlineMs = replica.nowMs + replica.config.campaignMs * (1 + replica.config.random());
+    replica.electionDeadlineMs = retryMs(replica);
     if (message.isQuiescent === true) quiesceUnderWinner(replica);
   }
   sendVote(replica, message, granted, 0);
@@ -264,8 +268,7 @@ function maybeYield(replica: ReplicaState, { from, term }: PreVoteMessage, grant
   const isLater = replica.role === "follower" || voters.indexOf(from) < voters.indexOf(replica.id);
   if (!isLater || replica.role === "candidate" || replica.yielded.term === term) return;
   if (replica.role === "pre_candidate") becomeFollower(replica, replica.term, undefined);
-  const { campaignMs, random } = replica.config;
-  replica.yielded = { term, untilMs: replica.nowMs + grantedMs + campaignMs * (1 + random()) };
+  replica.yielded = { term, untilMs: retryMs(replica) + grantedMs };
   replica.electionDeadlineMs = Math.max(replica.electionDeadlineMs, replica.yielded.untilMs);
 }
 
@@ -309,9 +312,9 @@ function recordVote(replica: ReplicaState, from: string, granted: boolean, grant
 function countVotes(replica: ReplicaState): void {
   const result = voteResult(replica.membership.voters, replica.ballot.votes);
   if (result === "lost") {
-    const retryMs = replica.electionDeadlineMs;
+    const deadlineMs = replica.electionDeadlineMs;
     becomeFollower(replica, replica.term, undefined);
-    replica.electionDeadlineMs = retryMs;
+    replica.electionDeadlineMs = deadlineMs;
   } else if (result === "won") {
     if (replica.role === "candidate") becomeLeader(replica);
     else if (isElectable(replica)) campaign(replica, "vote");

@@ -158,8 +158,8 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
     sentAtMs: replica.nowMs,
     leaseMs: leader.grantMs(replica),
     leaseHeld,
-    echoMs: progress.clockMs,
-    echoInstance: progress.instance,
+    echoMs: progress.echo.clockMs,
+    echoInstance: progress.echo.instance,
     quiesce: replica.quiescent,
     ...(leaseHeld && replica.commitIndex === log.lastIndex ? { isDrained: true } : {}),
   });

@@ -6,65 +6,56 @@ import type { ReadState, Ready } from "./ready.ts";
 /** A message without the fields that the outbox fills in. */
 export type Outgoing<M extends Message = Message> = M extends Message ? Omit<M, "v" | "from"> : never;
 
-export type Outgoings = Pick<Ready, "appends" | "messages" | "readStates" | "snapshotsNeeded" | "mustCheckFence">;
+function empty() {
+  return {
+    appends: [] as AppendMessage[],
+    messages: [] as Message[],
+    readStates: [] as ReadState[],
+    snapshotsNeeded: [] as string[],
+    mustCheckFence: false,
+  };
+}
 
 export class Outbox {
   readonly #from: string;
-  #appends: AppendMessage[] = [];
-  #messages: Message[] = [];
-  #readStates: ReadState[] = [];
-  #snapshotsNeeded: string[] = [];
-  #mustCheckFence = false;
+  /** Undefined: nothing was added since the last `take`. */
+  #pending: ReturnType<typeof empty> | undefined;
 
   constructor(from: string) {
     this.#from = from;
   }
 
   get isEmpty(): boolean {
-    return (
-      !this.#mustCheckFence &&
-      this.#appends.length === 0 &&
-      this.#messages.length === 0 &&
-      this.#readStates.length === 0 &&
-      this.#snapshotsNeeded.length === 0
-    );
+    return this.#pending === undefined;
+  }
+
+  get #open(): ReturnType<typeof empty> {
+    this.#pending ??= empty();
+    return this.#pending;
   }
 
   send(message: Outgoing): void {
     const full = { ...message, v: MESSAGE_VERSION, from: this.#from } as Message;
-    if (full.kind === "append") this.#appends.push(full);
-    else this.#messages.push(full);
+    if (full.kind === "append") this.#open.appends.push(full);
+    else this.#open.messages.push(full);
   }
 
   answerRead(state: ReadState): void {
-    this.#readStates.push(state);
+    this.#open.readStates.push(state);
   }
 
   needSnapshot(id: string): void {
-    this.#snapshotsNeeded.push(id);
+    this.#open.snapshotsNeeded.push(id);
   }
 
-  /**
-   * Makes the next ready() prove that this is the live instance, because something in it relies on that (see
-   * Ready.mustCheckFence).
-   */
+  /** Makes the next ready() prove that this is the live instance (see Ready.mustCheckFence). */
   requireFenceCheck(): void {
-    this.#mustCheckFence = true;
+    this.#open.mustCheckFence = true;
   }
 
-  take(): Outgoings {
-    const taken = {
-      appends: this.#appends,
-      messages: this.#messages,
-      readStates: this.#readStates,
-      snapshotsNeeded: this.#snapshotsNeeded,
-      mustCheckFence: this.#mustCheckFence,
-    };
-    this.#appends = [];
-    this.#messages = [];
-    this.#readStates = [];
-    this.#snapshotsNeeded = [];
-    this.#mustCheckFence = false;
+  take(): Omit<Ready, "hardState" | "entries" | "committed"> {
+    const taken = this.#open;
+    this.#pending = undefined;
     return taken;
   }
 }

@@ -40,8 +40,7 @@ export class Progress {
   /**
    * The member's clock in its newest reply, and the instance that replied. The leader sends both back to the member.
    */
-  clockMs = Number.NEGATIVE_INFINITY;
-  instance: string | undefined;
+  echo: { readonly clockMs: number; readonly instance?: string } = { clockMs: Number.NEGATIVE_INFINITY };
   /** When the leader last sent the member an append, or could not, because a probe was unanswered. */
   triedMs = Number.NEGATIVE_INFINITY;
   /** Sequence number of the newest append to this member. */
@@ -128,8 +127,7 @@ export class Progress {
    * nothing to do with the earlier one.
    */
   noteClock(instance: string, clockMs: number): void {
-    this.clockMs = instance === this.instance ? Math.max(this.clockMs, clockMs) : clockMs;
-    this.instance = instance;
+    if (instance !== this.echo.instance || clockMs > this.echo.clockMs) this.echo = { clockMs, instance };
   }
 
   /** Notes that the member has stored everything up to `index`. Returns whether `index` is higher than before. */

@@ -7,7 +7,7 @@ import type { LeaderState } from "./leader-state.ts";
 import type { LogEntry } from "./log/entry.ts";
 import { ReplicatedLog } from "./log/log.ts";
 import type { HardState, LogReader, LostEnd } from "./log/log-reader.ts";
-import { isMember, type Membership } from "./membership/membership.ts";
+import type { Membership } from "./membership/membership.ts";
 import { MembershipHistory } from "./membership/membership-history.ts";
 import type { SnapshotMeta } from "./message.ts";
 import { Outbox } from "./outbox.ts";
@@ -130,7 +130,7 @@ export class ReplicaState {
     this.leasesReleased = reader.hardState.quiesced;
     this.grantsLongLeases = reader.hardState.grantsLongLeases === true;
     this.storedInTerm = reader.hardState.storedInTerm;
-    invariant(appliedIndex >= this.log.snapshot.index, "the checkpoint reaches the start of the log");
+    invariant(appliedIndex >= reader.snapshot.index, "the checkpoint reaches the start of the log");
     invariant(appliedIndex <= this.log.lastIndex, "the checkpoint does not go beyond the end of the log");
     const committed = Math.max(reader.commitIndex, reader.hardState.commit ?? 0);
     this.commitIndex = Math.max(appliedIndex, Math.min(committed, this.log.lastIndex));
@@ -186,10 +186,6 @@ export class ReplicaState {
   metaAt(index: number): SnapshotMeta | undefined {
     const term = this.log.term(index);
     return term === undefined ? undefined : { index, term, membership: this.#memberships.at(index) };
-  }
-
-  isMember(id: string): boolean {
-    return isMember(this.membership, id);
   }
 
   appendToLog(entries: readonly LogEntry[]): void {

@@ -28,13 +28,14 @@ function chooseFollowers(
   candidates: readonly Progress[],
   count: number,
 ): readonly Progress[] {
+  if (candidates.length === 0) return [];
   const { nowMs, quiescent } = replica;
   const suspicion = (one: Progress) => Number(one.isLate(nowMs) && nowMs - one.triedMs < SUSPECT_MS);
   // A read of a quiescent group must cost no row, so it goes to the follower that has the least to store.
   const sign = quiescent && !isCommitting(replica, leader) ? -1 : 1;
   // Equal followers take turns, unless the group is quiescent: there the others should stay hibernated.
-  const turn = (one: Progress) =>
-    quiescent ? voterOrder(replica.id, replica.membership.voters, replica.log.lastIndex).indexOf(one.id) : one.triedMs;
+  const order = voterOrder(replica.id, replica.membership.voters, replica.log.lastIndex);
+  const turn = (one: Progress) => (quiescent ? order.indexOf(one.id) : one.triedMs);
   return candidates
     .toSorted((a, b) => suspicion(a) - suspicion(b) || sign * (a.next - b.next) || turn(a) - turn(b))
     .slice(0, Math.max(0, count));

@@ -1,7 +1,7 @@
 // The sweep: a cron trigger checks the replicas, a limited number of shards at a time, even those that have no clients.
 // It asks each replica for its status and records in the Directory which replicas do not answer and which shards lack
 // voters. Asking wakes no Raft group: a hibernating object is loaded and hibernates again after ten seconds. The sweep
-// wakes only shards that still have slots to give away. They fall asleep if their target does not answer, and without
+// wakes only shards that still have slots to give away. They quiesce if their target does not answer, and without
 // clients nothing else would wake them.
 //
 // The sweep also repairs. If no sweep has reached a replica for the configured time, it publishes a replacement. This

@@ -56,10 +56,6 @@ export class ReplicatedLog {
     return this.#snapshot.index + 1;
   }
 
-  get snapshot(): SnapshotMeta {
-    return this.#snapshot;
-  }
-
   /** Term of the entry at `index`; 0 for index 0. Undefined if the entry is compacted or does not exist yet. */
   term(index: number): number | undefined {
     if (index === 0) return 0;
@@ -130,7 +126,7 @@ export class ReplicatedLog {
 
   markStable(): void {
     this.stableIndex = this.#lastIndex;
-    this.#evict();
+    this.#dropWhile(() => this.#windowBytes > this.#cacheBytesMax);
   }
 
   /**
@@ -154,7 +150,7 @@ export class ReplicatedLog {
       "the log is compacted forwards, up to its last entry at most",
     );
     this.#snapshot = snapshot;
-    this.#dropWindowThrough(snapshot.index);
+    this.#dropWhile(({ index }) => index <= snapshot.index);
   }
 
   /** Replaces the whole log by a received snapshot. */
@@ -196,20 +192,11 @@ export class ReplicatedLog {
     this.stableIndex = Math.min(this.stableIndex, this.#lastIndex);
   }
 
-  #evict(): void {
+  /** Drops the oldest entries of the window. */
+  #dropWhile(isDropped: (entry: LogEntry) => boolean): void {
     let count = 0;
     for (const entry of this.#window) {
-      if (this.#windowBytes <= this.#cacheBytesMax) break;
-      this.#windowBytes -= entryBytes(entry);
-      count++;
-    }
-    if (count > 0) this.#window.splice(0, count);
-  }
-
-  #dropWindowThrough(index: number): void {
-    let count = 0;
-    for (const entry of this.#window) {
-      if (entry.index > index) break;
+      if (!isDropped(entry)) break;
       this.#windowBytes -= entryBytes(entry);
       count++;
     }

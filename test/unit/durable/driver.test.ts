@@ -74,6 +74,14 @@ const HEARTBEAT: PeerMessage = {
   quiesce: false,
 };
 
+// Race: a sync continues in the turn that handles a call of the standby. The standby would not store a reply.
+test("a durable append is a call of its own, also during a call of its receiver", () => {
+  const made = rig();
+  made.hooks = { turnEnded: () => made.driver.replication.shipper.syncStandby("b", 1, made.clock.nowMs) };
+  expect(made.driver.receive(HEARTBEAT)).toMatchObject([{ kind: "append_reply" }]);
+  expect(made.sent).toMatchObject([{ kind: "ship_append", to: "b", ack: "durable" }]);
+});
+
 describe("turns", () => {
   test("do not nest", () => {
     const { driver, failures } = rig();

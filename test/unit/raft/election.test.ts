@@ -15,7 +15,7 @@ function vote(from: string, to: string, term: number, log: readonly [lastIndex: 
 }
 
 describe("winning", () => {
-  test("the first client wakes a sleeping group and the replica that it asked is elected without any timeout", () => {
+  test("the first client wakes a quiescent group and the replica that it asked is elected without any timeout", () => {
     const group = new CoreGroup();
     const startMs = group.nowMs;
     const leader = group.elect("b");
@@ -287,7 +287,7 @@ describe("PreVote", () => {
     expect(candidate.core.status.role).toBe("leader");
   });
 
-  test("a late refusal from an earlier, sleeping leader does not make it the leader of this term", () => {
+  test("a late refusal from an earlier, quiescent leader does not make it the leader of this term", () => {
     const group = new CoreGroup();
     const old = group.elect("a");
     group.pass(T.quiesceAfterMs * 2);
@@ -313,7 +313,7 @@ describe("PreVote", () => {
     expect(candidate.core.status.leader).toBe("c");
   });
 
-  test("a sleeping replica wakes if a candidate with a shorter log asks for its vote", () => {
+  test("a quiescent replica wakes if a candidate with a shorter log asks for its vote", () => {
     const group = new CoreGroup();
     const longer = group.node("c");
     longer.step(append({ from: "a", to: "c", term: 1, entries: [entry(1, 1, "x")] }));
@@ -345,7 +345,7 @@ describe("lease grants", () => {
     expect(only(group.take("vote_reply")).granted).toBe(true);
   });
 
-  test("a restarted replica that granted long leases waits for the longest one, unless its group has slept since", () => {
+  test("a restarted replica that granted long leases waits for the longest one, unless its group has quiesced since", () => {
     const group = new CoreGroup();
     const voter = group.node("b");
     const grantedMs = () => {
@@ -580,7 +580,7 @@ describe("leadership transfer", () => {
     const startMs = group.nowMs;
     expect(old.act((core, nowMs) => core.transferLeadership("c", nowMs))).toBe(true);
     const [told] = group.take("timeout_now");
-    if (told === undefined) throw new Error("nobody was told");
+    if (told === undefined) throw new Error("no replica was told");
     // The old leader is gone, so the successor needs the other follower's vote.
     group.cut("a");
     group.node("c").step(told);

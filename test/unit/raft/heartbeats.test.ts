@@ -18,7 +18,7 @@ function sentBy({ journal }: Node): readonly string[] {
 }
 
 describe("a leader without clients", () => {
-  test("sends one message to each follower in a minute: the one that sends the group to sleep", () => {
+  test("sends one message to each follower in a minute: the one that quiesces the group", () => {
     const { group, leader } = idleGroup();
     group.pass(T.quiesceAfterMs - 1);
     expect([...group.nodes.values()].flatMap(sentBy)).toEqual([]);

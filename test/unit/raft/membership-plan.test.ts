@@ -114,7 +114,7 @@ describe("the next step", () => {
     ["the leader is to leave, and no heir votes yet", { listed: "d", voters: "a" }, "add_learner d"],
     ["the leader is to leave, and its heir has caught up", { listed: "d", voters: "a", learners: "d" }, "promote d"],
     ["the leader is the last that is to leave", { listed: "d", voters: "ad" }, "transfer to d"],
-    ["only the leader is to leave, and nobody can take over", { listed: "b", voters: "ab", behind: "b" }, "wait"],
+    ["only the leader is to leave, and no replica can take over", { listed: "b", voters: "ab", behind: "b" }, "wait"],
     [
       "the other of two has not confirmed that it is one of two",
       { listed: "a", voters: "ab", unheard: "b" },

@@ -91,7 +91,7 @@ describe("learners", () => {
     expect(leader.core.serveFromLease(group.nowMs)).toBe(false);
   });
 
-  test("never campaign, however long the leader is silent, and finally sleep", () => {
+  test("never campaign, however long the leader is silent, and finally quiesce", () => {
     const group = new CoreGroup(["a", "b", "c"], ["d"]);
     group.elect("a");
     group.cut("d");
@@ -295,7 +295,7 @@ describe("a removed member that returns", () => {
     expect(group.node("b").isDisowned).toBe(false);
   });
 
-  test("does not wake a group that sleeps", () => {
+  test("does not wake a group that is quiescent", () => {
     const { group, returned } = removed();
     group.pass(T.quiesceAfterMs * 4);
     const members = ["a", "b", "c"].map((id) => group.node(id).core);

@@ -3,8 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { append, CoreGroup, entry, only, T } from "./core-group.ts";
 
-/** A leader and two followers that went to sleep together. */
-function sleepingGroup(): CoreGroup {
+/** A leader and two followers that quiesced together. */
+function quiescentGroup(): CoreGroup {
   const group = new CoreGroup();
   group.elect("a");
   group.pass(T.quiesceAfterMs + T.heartbeatMs);
@@ -12,8 +12,8 @@ function sleepingGroup(): CoreGroup {
 }
 
 describe("falling quiescent", () => {
-  test("after some seconds without a client the whole group sleeps and has no deadline left", () => {
-    const group = sleepingGroup();
+  test("after some seconds without a client the whole group quiesces and has no deadline left", () => {
+    const group = quiescentGroup();
     for (const { core } of group.nodes.values()) {
       expect(core.status.quiescent).toBe(true);
       expect(core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
@@ -32,7 +32,7 @@ describe("falling quiescent", () => {
     expect(leader.core.status.quiescent).toBe(false);
   });
 
-  test("the leader gives up its lease before it sends the group to sleep", () => {
+  test("the leader gives up its lease before it quiesces the group", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.pass(T.quiesceAfterMs - 1);
@@ -46,8 +46,8 @@ describe("falling quiescent", () => {
     expect(leader.core.serveFromLease(group.nowMs)).toBe(false);
   });
 
-  test("the end of all leases is persisted, so that a sleeping replica can vote at once after a restart", () => {
-    const group = sleepingGroup();
+  test("the end of all leases is persisted, so that a quiescent replica can vote at once after a restart", () => {
+    const group = quiescentGroup();
     for (const node of group.nodes.values()) {
       expect(node.disk.content.hardState).toMatchObject({ quiesced: true, commit: node.core.status.commitIndex });
       node.restart();
@@ -77,7 +77,7 @@ describe("falling quiescent", () => {
     for (const { core } of group.nodes.values()) expect(core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test("replicas with neither leader nor client stop campaigning and sleep", () => {
+  test("replicas with neither leader nor client stop campaigning and quiesce", () => {
     const group = new CoreGroup();
     group.elect("a");
     group.cut("a", "b", "c");
@@ -91,7 +91,7 @@ describe("falling quiescent", () => {
     }
   });
 
-  test("a follower that missed the quiesce message quiesces when it asks the sleeping leader for a vote", () => {
+  test("a follower that missed the quiesce message quiesces when it asks the quiescent leader for a vote", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.pass(T.quiesceAfterMs - 1);
@@ -109,8 +109,8 @@ describe("falling quiescent", () => {
 });
 
 describe("waking up", () => {
-  test("a client's request to a sleeping leader wakes the group with one round of messages, without an election", () => {
-    const group = sleepingGroup();
+  test("a client's request to a quiescent leader wakes the group with one round of messages, without an election", () => {
+    const group = quiescentGroup();
     const leader = group.node("a");
     const startMs = group.nowMs;
     leader.propose("x");
@@ -137,7 +137,7 @@ describe("waking up", () => {
   });
 
   test("after waking the lease must be earned anew, by appends sent since then", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.nowMs += 1;
     leader.act((core, nowMs) => core.wake(nowMs));
@@ -149,14 +149,14 @@ describe("waking up", () => {
   });
 
   test("a follower persists that it is awake before it grants a lease, so that it knows of the lease after a restart", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.node("a").propose("x");
     group.deliver();
     for (const { disk } of group.nodes.values()) expect(disk.content.hardState.quiesced).toBe(false);
   });
 
-  test("a restarted follower that a client wakes follows the sleeping leader, and names it to its clients", () => {
-    const group = sleepingGroup();
+  test("a restarted follower that a client wakes follows the quiescent leader, and names it to its clients", () => {
+    const group = quiescentGroup();
     const follower = group.node("b");
     group.cut("c");
     follower.restart();
@@ -168,8 +168,8 @@ describe("waking up", () => {
     expect(follower.view).toMatchObject({ leader: "a", quiescent: true, suspectsLeader: false });
   });
 
-  test("a restarted leader that a client wakes campaigns at once: the group slept, so there is no lease", () => {
-    const group = sleepingGroup();
+  test("a restarted leader that a client wakes campaigns at once: the group was quiescent, so there is no lease", () => {
+    const group = quiescentGroup();
     const leader = group.node("a");
     leader.restart();
     const startMs = group.nowMs;
@@ -189,8 +189,8 @@ describe("waking up", () => {
     return node;
   }
 
-  test("the leader of the sleeping group asks for votes at once; other replicas ask for pre-votes first", () => {
-    const group = sleepingGroup();
+  test("the leader of the quiescent group asks for votes at once; other replicas ask for pre-votes first", () => {
+    const group = quiescentGroup();
     for (const node of group.nodes.values()) node.restart();
     askAnew(group, "a");
     expect(group.outbox.map(({ kind, term }) => [kind, term])).toEqual([
@@ -203,7 +203,7 @@ describe("waking up", () => {
   });
 
   test("a former leader without replies skips the pre-vote only once, so its term does not keep rising", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.cut("a");
     const alone = askAnew(group, "a");
     group.pass(T.campaignMs * 8);
@@ -211,8 +211,8 @@ describe("waking up", () => {
     expect(alone.core.status.term).toBe(2);
   });
 
-  test("a former leader that was replaced while it slept does not depose its successor", () => {
-    const group = sleepingGroup();
+  test("a former leader that was replaced while it was quiescent does not depose its successor", () => {
+    const group = quiescentGroup();
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).restart();
     const next = group.elect("b");
@@ -229,8 +229,8 @@ describe("waking up", () => {
     }
   });
 
-  test("a leader that was deposed while it slept does not lead when it wakes", () => {
-    const group = sleepingGroup();
+  test("a leader that was deposed while it was quiescent does not lead when it wakes", () => {
+    const group = quiescentGroup();
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.campaignMs);

@@ -1,4 +1,4 @@
-// Sleeping groups that serve lone requests: one call to one follower, no lease, and no timer.
+// Quiescent groups that serve single requests: one call to one follower, no lease, and no timer.
 
 import { describe, expect, test } from "vitest";
 import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
@@ -6,8 +6,8 @@ import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A leader `a` that holds the entry `x`, and its followers. All sleep, and their journals are empty. */
-function sleepingGroup(voters = ["a", "b", "c"], quiescentRequestsMax = 1_000): CoreGroup {
+/** A leader `a` that holds the entry `x`, and its followers. All are quiescent, and their journals are empty. */
+function quiescentGroup(voters = ["a", "b", "c"], quiescentRequestsMax = 1_000): CoreGroup {
   const group = new CoreGroup(voters, [], { quiescentRequestsMax });
   group.elect("a");
   group.node("a").propose("x");
@@ -39,36 +39,36 @@ function journals(group: CoreGroup): readonly string[] {
 }
 
 /** Checks that no timer runs anywhere. */
-function expectSleep(group: CoreGroup): void {
+function expectQuiescence(group: CoreGroup): void {
   for (const { view } of group.nodes.values()) expect(view).toMatchObject({ quiescent: true, nextDeadlineMs: NEVER });
 }
 
 describe("a leader that kept its memory", () => {
   test("confirms a read with one follower, and stores nothing", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     read(group.node("a"));
     expect(group.node("a").reads).toHaveLength(1);
     expect(journals(group)).toEqual(["a: send append b", "a: check fence", "b: check fence", "b: send append_reply a"]);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 
   test("of five replicas asks two", () => {
-    const group = sleepingGroup(["a", "b", "c", "d", "e"]);
+    const group = quiescentGroup(["a", "b", "c", "d", "e"]);
     read(group.node("a"));
     expect(group.node("a").reads).toHaveLength(1);
     expect(group.node("a").journal.filter((line) => line.startsWith("send"))).toHaveLength(2);
   });
 
   test("of one replica asks its storage", () => {
-    const group = sleepingGroup(["a"]);
+    const group = quiescentGroup(["a"]);
     read(group.node("a"));
     expect(group.node("a").reads).toHaveLength(1);
     expect(group.node("a").journal).toEqual(["check fence"]);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 
   test("asks the other follower if the first one does not answer in time, and asks the silent one last from then on", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.cut("b");
     read(leader);
@@ -82,11 +82,11 @@ describe("a leader that kept its memory", () => {
       "send append c",
       "send append c",
     ]);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 
   test("asks the other follower at once if the call to the first one fails", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.cut("b");
     read(leader);
@@ -98,7 +98,7 @@ describe("a leader that kept its memory", () => {
   });
 
   test("wakes the group if no majority answers, and then steps down", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.cut("b", "c");
     read(leader);
@@ -110,7 +110,7 @@ describe("a leader that kept its memory", () => {
   });
 
   test("gets no confirmation from a follower that has voted for another replica since", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const old = group.node("a");
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).suspectLeader();
@@ -122,7 +122,7 @@ describe("a leader that kept its memory", () => {
   });
 
   test("wakes the group once requests come often, and gets a lease", () => {
-    const group = sleepingGroup(undefined, 3);
+    const group = quiescentGroup(undefined, 3);
     const leader = group.node("a");
     for (let count = 0; count < 3; count++) read(leader);
     expect(leader.core.status.quiescent).toBe(true);
@@ -132,7 +132,7 @@ describe("a leader that kept its memory", () => {
   });
 
   test("never wakes the group for a few reads in each second", () => {
-    const group = sleepingGroup(undefined, 3);
+    const group = quiescentGroup(undefined, 3);
     const leader = group.node("a");
     for (let count = 0; count < 30; count++) {
       group.pass(400);
@@ -140,13 +140,13 @@ describe("a leader that kept its memory", () => {
     }
     expect(leader.reads).toHaveLength(30);
     expect(group.node("b").disk.content.hardState.quiesced).toBe(true);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 });
 
 describe("a leader that restarted", () => {
   test("gets the confirmation with the vote: one call, and a row for each of the two votes", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     leader.restart();
     read(leader);
@@ -158,23 +158,23 @@ describe("a leader that restarted", () => {
       "b: persist state",
       "b: send vote_reply a",
     ]);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 
   test("does so again and again, with restarted followers too", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     for (let count = 1; count <= 5; count++) {
       for (const node of group.nodes.values()) node.restart();
       read(group.node("a"));
       expect(group.node("a").reads).toHaveLength(1);
       expect(group.node("a").core.status.term).toBe(1 + count);
-      expectSleep(group);
+      expectQuiescence(group);
     }
     expect(group.node("a").log).toBe("1:noop 1:x");
   });
 
   test("asks the other voter if the first one is silent", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.cut("b");
     const leader = group.node("a");
     leader.restart();
@@ -222,7 +222,7 @@ describe("a leader that restarted", () => {
   });
 
   test("wakes its group when it has more to do, and opens its term then", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     leader.restart();
     read(leader);
@@ -231,15 +231,15 @@ describe("a leader that restarted", () => {
     expect(leader.log).toBe("1:noop 1:x 2:noop");
     expect(leader.view).toMatchObject({ commitIndex: 3, leaseHeld: true });
     group.pass(T.quiesceAfterMs + T.heartbeatMs);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 });
 
-describe("a lone write", () => {
+describe("a single write", () => {
   const persisted = (node: Node) => node.journal.filter((line) => line === "persist log").length;
 
   test("is stored by the leader and one follower: two rows, one call", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.node("a").propose("y");
     group.deliver();
     expect(group.node("a").appliedTexts).toContain("y");
@@ -248,11 +248,11 @@ describe("a lone write", () => {
       "a: send append c",
       "c: send append_reply a",
     ]);
-    expectSleep(group);
+    expectQuiescence(group);
   });
 
   test("goes to the followers in turn, each with what it lacks", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     for (let count = 0; count < 7; count++) {
       leader.propose(`${count}`);
@@ -265,7 +265,7 @@ describe("a lone write", () => {
   });
 
   test("goes to the other follower at once if the first one is silent", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.cut("c");
     leader.propose("y");
@@ -277,7 +277,7 @@ describe("a lone write", () => {
   });
 
   test("is known to be committed after a restart, by the vote of the follower that has it", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.node("a").propose("y");
     group.deliver();
     for (let count = 0; count < 3; count++) {
@@ -290,7 +290,7 @@ describe("a lone write", () => {
   });
 
   test("that only the leader had is committed by an entry of the new term", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     const leader = group.node("a");
     group.cut("b", "c");
     leader.propose("y");
@@ -306,7 +306,7 @@ describe("a lone write", () => {
 
 // Figure 8 of the Raft paper: an entry that a later leader has sent again may still be replaced, although a majority has it.
 test("a vote does not commit an entry that the voter got only from a later leader", () => {
-  const group = sleepingGroup();
+  const group = quiescentGroup();
   const [a, b, c] = ["a", "b", "c"].map((id) => group.node(id)) as [Node, Node, Node];
   group.cut("b", "c");
   a.propose("y");
@@ -335,7 +335,7 @@ describe("two clients that wake a group at once", () => {
     });
 
   test("cause one election, although a replica that lacks an entry asks the voter right after its vote", () => {
-    const group = sleepingGroup();
+    const group = quiescentGroup();
     group.node("a").propose("y");
     group.deliver();
     for (const node of group.nodes.values()) node.restart();
@@ -350,7 +350,7 @@ describe("two clients that wake a group at once", () => {
   });
 
   test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
-    const group = sleepingGroup(undefined, 0);
+    const group = quiescentGroup(undefined, 0);
     for (const node of group.nodes.values()) node.restart();
     wake(group.node("b"));
     group.deliver(({ kind }) => kind === "pre_vote_reply");
@@ -361,8 +361,8 @@ describe("two clients that wake a group at once", () => {
   });
 });
 
-test("a leader that has slept through the next term does not block the election after it", () => {
-  const group = sleepingGroup();
+test("a leader that was quiescent throughout the next term does not block the election after it", () => {
+  const group = quiescentGroup();
   group.cut("a");
   const next = group.elect("b");
   group.heal();

@@ -66,7 +66,7 @@ describe("ReadIndex", () => {
     group.deliver((message) => message.kind === "append_reply");
     expect(leader.reads).toEqual([]);
     const [first] = group.outbox;
-    if (first === undefined) throw new Error("nobody answered");
+    if (first === undefined) throw new Error("no replica answered");
     group.outbox = [];
     leader.step(first);
     expect(leader.reads).toEqual([{ id: 0, index: 1 }]);

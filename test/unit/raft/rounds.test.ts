@@ -47,7 +47,7 @@ describe("writes", () => {
     expect(group.node("b").log).toBe("1:noop 1:w 1:x 1:y");
   });
 
-  test("reach the spared follower after a pause, and then the leader is silent", () => {
+  test("reach the skipped follower after a pause, and then the leader is silent", () => {
     const { group, asked, write } = awake();
     write("x");
     group.pass(T.leaseMs);

@@ -52,7 +52,7 @@ async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes
     name: report.name,
     error: "error" in report ? report.error : null,
     states: "error" in report ? [] : (report.states ?? []),
-    isAsleep: !("error" in report) && report.quiesced,
+    isQuiescent: !("error" in report) && report.quiesced,
   }));
 }
 
@@ -66,7 +66,7 @@ export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<Ve
   const { shard } = view;
   let known = await statesOf(deps, view);
   // Lone writes leave each replica of a sleeping group at another log index.
-  const repeats = known.some(({ isAsleep }) => isAsleep) ? REPEATS_MAX : 0;
+  const repeats = known.some(({ isQuiescent }) => isQuiescent) ? REPEATS_MAX : 0;
   for (let repeat = 0; repeat < repeats && !areComparable(known); repeat++) {
     if (repeat > 0) await new Promise<void>((resolve) => deps.timers.after(REPEAT_AFTER_MS, resolve));
     known = await statesOf(deps, view, { wakes: true });

@@ -153,7 +153,7 @@ export class CallRound<Result extends CallResult> {
   }
 
   /**
-   * How much longer than usual the answer may take, because the group may be asleep and its voters far apart. A request
+   * How much longer than usual the answer may take, because the group may be quiescent and its voters far apart. A request
    * that needs a leader waits for an election, any other for one question to another replica.
    */
   #wakingMs(member: GroupMember, nowMs: number): number {

@@ -33,7 +33,7 @@ export const REPORT_EVERY_MS = 100;
 const HEDGE_QUANTILE = 0.95;
 /**
  * How long a group's objects certainly stay in memory after a leader has answered this edge. Later, the group may be
- * asleep, with its objects out of memory.
+ * quiescent, with its objects out of memory.
  */
 export const AWAKE_MS = 5_000;
 /** The earliest time for a hedge. Before that, the first answer is usually on its way already. */
