@@ -1,5 +1,5 @@
-// `npx node test/browser/screenshots.ts [<name> …]`: the pictures of the console in docs/operate/images/, or those that are named, of a real cluster under
-// load, so that they can be made anew whenever the console changes. WebP, which Chromium writes itself.
+// `npx node test/browser/screenshots.ts`: retakes the console screenshots in docs/operate/images/, from a real cluster
+// under load. Run it after changing the console.
 
 import { mkdir, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -10,7 +10,7 @@ import { newToken } from "../../tools/local/token.ts";
 import { pause, until } from "../../tools/local/until.ts";
 import { readCities, storeRecords } from "../chaos/failover/data-set.ts";
 import { launchChromium } from "./support/chromium.ts";
-import { openKey, openSignedIn, searchKeys, showView } from "./support/console-page.ts";
+import { openSignedIn, showView } from "./support/console-page.ts";
 
 const FOLDER = path.join(projectRoot, "docs", "operate", "images");
 const WEBP_QUALITY = 82;
@@ -24,11 +24,6 @@ const WAIT_MS = 180_000;
 
 const WIDE: BrowserContextOptions = { viewport: { width: 1280, height: 800 }, colorScheme: "light" };
 const DARK: BrowserContextOptions = { ...WIDE, colorScheme: "dark" };
-const PHONE: BrowserContextOptions = {
-  viewport: { width: 360, height: 740 },
-  colorScheme: "light",
-  deviceScaleFactor: 2,
-};
 
 class Load {
   #isOver = false;
@@ -61,11 +56,7 @@ class Load {
 
 const HEADERS = { "Content-Type": "application/json", "Cache-Tag": "cities, geo", "Cache-Control": "max-age=86400" };
 
-/** By name; none: all of them. */
-const WANTED = process.argv.slice(2);
-
 async function save(page: Page, name: string): Promise<void> {
-  if (WANTED.length > 0 && !WANTED.includes(name)) return;
   const session = await page.context().newCDPSession(page);
   const { data } = await session.send("Page.captureScreenshot", { format: "webp", quality: WEBP_QUALITY });
   const picture = Buffer.from(data, "base64");
@@ -88,31 +79,14 @@ function secondsOfDay(time = "0:0:0"): number {
 async function take(browser: Browser, cluster: RegionCluster): Promise<void> {
   const wide = await openSignedIn(browser, cluster, WIDE);
   const dark = await openSignedIn(browser, cluster, DARK);
-  const phone = await openSignedIn(browser, cluster, PHONE);
-  for (const { page } of [wide, dark, phone]) await untilDrawn(page);
+  await untilDrawn(wide.page);
   await save(wide.page, "console-overview");
-  await save(phone.page, "console-phone");
-  await showView(wide.page, "Maintenance");
-  await wide.page.getByRole("button", { name: "Compare", exact: true }).click();
-  await wide.page.getByRole("region", { name: "Comparison results" }).waitFor();
-  await save(wide.page, "console-maintenance");
-  await showView(dark.page, "Traffic");
-  await save(dark.page, "console-traffic");
-  await searchKeys(wide.page, "");
-  await openKey(wide.page, (await wide.page.locator("button.link").first().textContent()) ?? "");
-  await wide.page.getByRole("region", { name: "The key on each replica" }).waitFor();
-  await save(wide.page, "console-keys");
   await showView(dark.page, "Shards");
   await dark.page.getByRole("button", { name: "Add shard" }).click();
   const dialog = dark.page.getByRole("dialog");
   await dialog.getByRole("button", { name: "Preview" }).click();
   await dialog.getByTestId("plan").waitFor();
   await save(dark.page, "console-plan");
-  await dialog.getByRole("button", { name: "Add shard" }).click();
-  await dialog.waitFor({ state: "detached" });
-  await showView(wide.page, "Slots");
-  await wide.page.getByTestId("migrations").waitFor();
-  await save(wide.page, "console-slots");
 }
 
 await mkdir(FOLDER, { recursive: true });

@@ -1,6 +1,5 @@
 // The tables in docs/ that are generated from code: routes, headers and problems of the API, commands of the CLI, and
-// metrics. Each table is between two marks in its page. `npm run generate` (generate.ts) writes them, and `npm run
-// settings` (settings.ts) writes the settings.
+// metrics. Each table is between two markers in its page. `npm run generate` (generate.ts) writes them.
 
 import type { Command } from "commander";
 import { PROBLEMS } from "../../common/http/problem.ts";
@@ -14,7 +13,7 @@ import { markdownTable } from "./markdown-table.ts";
 
 const OPERATIONS = ROUTES.flatMap(operationsOf);
 
-/** The functions that write the tables, by page, then by the name in the table's marks. */
+/** The functions that write the tables, by page, then by the name in the table's markers. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
   "docs/use/api.md": { routes, headers, problems },
   "docs/operate/cli.md": { commands },

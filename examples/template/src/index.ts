@@ -1,3 +1,3 @@
-// The whole Worker is Halo: its HTTP API, its console at /console, its sweep, and the entrypoint for other Workers.
+// The whole Worker is Halo: its HTTP API, its console at /console, its health check and its entrypoint.
 
 export { default, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";

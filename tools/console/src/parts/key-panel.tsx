@@ -8,7 +8,7 @@ import { hasRoute } from "../routes.ts";
 import { Role, ShardBadge } from "./badges.tsx";
 import { ConfirmAction, Problem } from "./dialog.tsx";
 import { KeyEditor } from "./key-editor.tsx";
-import { type Item, type Lookup, look, namespaceHeaders, purge, remove } from "./keyspace.ts";
+import { type Item, type Lookup, readKey, namespaceHeaders, purge, remove } from "./keyspace.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 import { ScopedButton } from "./scoped-button.tsx";
 import { shownText } from "./value-text.ts";
@@ -34,7 +34,7 @@ export function KeyPanel({ namespace, name, item, onGone, onChanged, onClose }: 
   const [dialog, setDialog] = useState<"edit" | "delete" | "purge" | undefined>(undefined);
   useEffect(() => {
     let isGone = false;
-    Promise.all([look(namespace, name), inspect(namespace, name)])
+    Promise.all([readKey(namespace, name), inspect(namespace, name)])
       .then(([entry, where]) => !isGone && setKnown({ entry, where }))
       .catch((error: unknown) => !isGone && setProblem(messageOf(error)));
     return () => {

@@ -57,7 +57,7 @@ export async function countKeys(namespace: string, prefix: string): Promise<numb
 }
 
 /** Reads a key. Returns undefined if it does not exist. */
-export async function look(namespace: string, key: string): Promise<Lookup | undefined> {
+export async function readKey(namespace: string, key: string): Promise<Lookup | undefined> {
   const found = await single(namespace, { op: "get", key });
   if (found.status === 404) return undefined;
   if (found.problem !== undefined && found.problem !== "value-too-large") throw problemOf(found);
