@@ -8,7 +8,7 @@ import { hasRoute } from "../routes.ts";
 import { Role, ShardBadge } from "./badges.tsx";
 import { ConfirmAction, Problem } from "./dialog.tsx";
 import { KeyEditor } from "./key-editor.tsx";
-import { type Item, type Lookup, readKey, namespaceHeaders, purge, remove } from "./keyspace.ts";
+import { type Item, type Lookup, namespaceHeaders, purge, readKey, remove } from "./keyspace.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 import { ScopedButton } from "./scoped-button.tsx";
 import { shownText } from "./value-text.ts";
