@@ -52,8 +52,8 @@ export class SingleReplica {
     if (placed === undefined) throw new Error("a shard has a replica");
     this.#header.to = placed.name;
     const storage = new SqlReplicaStorage(this.#disk.open(), ownership.bootstrapMembership(0));
-    const tidy = storage.tidy.bind(storage);
-    storage.tidy = () => this.#timed(tidy, this.mergeTurns);
+    const compact = storage.compact.bind(storage);
+    storage.compact = () => this.#timed(compact, this.mergeTurns);
     const alone = () => Promise.reject(new Error("the replica has no peers"));
     const budget = { ...DEFAULT_STORAGE_OPTIONS, storageBytesMax: this.#storageBytesMax };
     this.replica = new ShardReplica(

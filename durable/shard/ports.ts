@@ -54,7 +54,7 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
    * Runs one short step of merging, which keeps reads fast and deletes old data. The visible state does not change.
    * Returns whether more is due.
    */
-  tidy(): boolean;
+  compact(): boolean;
   /** Deletes log entries up to `meta.index`, which is at most the checkpoint's index. */
   compactLog(meta: SnapshotMeta): void;
   /**

@@ -1,5 +1,5 @@
-// The pages of the checkpoint's tree, with one row each. Each segment is a table, because deleting a table costs no rows.
-// All blobs share the table of segment 0, and are deleted one by one.
+// Stores the pages of the LSM tree, one SQLite row each. Each segment is a table, because dropping a table bills no
+// rows. All blobs share the table of segment 0, and are deleted one by one.
 
 import { DamagedStorageError } from "../shard/damage.ts";
 import { blockChecksum } from "./lsm/block.ts";
@@ -33,7 +33,7 @@ export class BlockTables implements BlockStorage {
 
   read({ id, page, start, length, checksum }: BlockAddress): Uint8Array {
     const table = Math.max(0, id);
-    // A missing table would be an error of SQLite, and a restart would not help.
+    // Reports a missing table as corruption. As an SQLite error it would cause restarts that never fix it.
     if (!this.#tables.has(table)) throw new DamagedStorageError(`the checkpoint has lost its segment ${table}`);
     const query = `SELECT substr(data, ?, ?) AS data FROM segment_${table} WHERE page = ?`;
     const [row] = this.#sql.exec<{ data: ArrayBuffer }>(query, start + 1, length, page).toArray();

@@ -1,6 +1,5 @@
-// The last checkpoint: a tree of sorted blocks (store/tree/tree.ts), and the state that was saved with it. The value
-// `checkpoint` of `meta` names the parts of the tree that count. So whatever an instance leaves half written changes
-// nothing.
+// The last checkpoint: an LSM tree (lsm/tree.ts), and the state that was saved with it. The manifest (`checkpoint` in
+// the `meta` table) lists the live segments, so a partial write before a crash has no effect.
 
 import type { KeyRange } from "../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
@@ -32,7 +31,7 @@ import {
   ENTRIES,
   entryFromRow,
   headFromRow,
-  MARKS,
+  METADATA,
   metadataFromRow,
   RECORDS,
   recordFromRow,
@@ -52,7 +51,7 @@ import type { SqlPort } from "./sql-port.ts";
 export interface CheckpointStorageLimits extends TreeLimits {
   /** A chunk of a snapshot ends with the row that passes this size. */
   readonly snapshotPartBytes: number;
-  /** Size from which on a value has a block of its own. Default: BODY_BYTES_MIN. */
+  /** Minimum size of a value that gets its own block. Default: BODY_BYTES_MIN. */
   readonly bodyBytes?: number;
 }
 
@@ -71,7 +70,7 @@ interface Saved {
 
 const NO_CHECKPOINT: Saved = { index: 0, state: EMPTY_STORE_STATE, configs: [] };
 
-/** The stored form. Keys are in base64. It fits into one row, because SEGMENTS_MAX limits its size. */
+/** The manifest. Keys are in base64. SEGMENTS_MAX keeps it within one row. */
 interface StoredCheckpoint extends Saved {
   readonly runs: readonly {
     readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
@@ -80,12 +79,12 @@ interface StoredCheckpoint extends Saved {
 }
 
 /**
- * How much the tree may hold for each byte of living entries, and of remembered outcomes, before all its runs are merged.
- * The second factor is lower, so that a day's outcomes do not hide the space of deleted values.
+ * Maximum bytes on disk for each byte of live entries and of idempotency records, before a full compaction starts. The
+ * second factor is lower, so that a day of records does not mask the space that deleted values still use.
  */
 const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
 
-const START_OF_ALL = new Uint8Array([MARKS]);
+const START_OF_ALL = new Uint8Array([METADATA]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
 const START_OF_RECORDS = new Uint8Array([RECORDS]);
 
@@ -105,7 +104,7 @@ export class Checkpoint implements CheckpointReader {
   #saved: Saved = NO_CHECKPOINT;
   /** The queues of `#saved`. */
   #outcomes: OutcomeQueues;
-  /** The rows of the next checkpoint, as far as they are written. */
+  /** The rows of the next checkpoint that have been written so far. */
   #staged: RunWriter | undefined;
   #import: Import | undefined;
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
@@ -184,8 +183,8 @@ export class Checkpoint implements CheckpointReader {
   }
 
   /**
-   * Whether the record was forgotten when the checkpoint was saved. The tree may keep such a record until it is merged
-   * into the oldest run.
+   * Whether the record had expired or been dropped when the checkpoint was saved. The tree may keep such a record until
+   * it is merged into the oldest run.
    */
   #isForgotten(record: IdempotencyRecord): boolean {
     return this.#outcomes.isForgotten(record, this.#saved.state.clockMs);
@@ -208,11 +207,11 @@ export class Checkpoint implements CheckpointReader {
     this.#staged = undefined;
   }
 
-  /** Does a short part of merging and deleting. Returns whether more is due. */
-  tidy(): boolean {
+  /** Runs a bounded amount of compaction. Returns whether more is due. */
+  compact(): boolean {
     return this.#storage.transactionSync(() => {
       for (let steps = this.#tree.pace; steps > 0; steps--) {
-        const progress = this.#tree.tidy();
+        const progress = this.#tree.compact();
         if (progress === "idle") return false;
         if (progress === "changed") this.#store(this.#saved);
       }
@@ -224,21 +223,21 @@ export class Checkpoint implements CheckpointReader {
 
   /**
    * Returns the next chunk of the snapshot, with the rows from the key `from` on, and the first key of the chunk that
-   * follows. No key: this was the last chunk.
+   * follows. That key is undefined after the last chunk.
    */
   exportChunk(from: Uint8Array = START_OF_ALL): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
     const [entries, idempotency, shardMetadata]: [Entry[], IdempotencyRecord[], MetadataRecord[]] = [[], [], []];
     let bytes = 0;
     let next: Uint8Array | undefined;
     for (const row of this.#tree.scan(from)) {
-      // A chunk has room for the largest value at its end. An intent may be larger, and then begins the next chunk.
+      // The last row of a chunk may be as large as the largest value. A larger intent starts the next chunk.
       const needsOwnChunk = bytes > 0 && (row.value?.length ?? 0) > VALUE_BYTES_MAX;
       if (bytes >= this.#limits.snapshotPartBytes || needsOwnChunk) {
         next = new Uint8Array(row.key);
         break;
       }
       switch (tableOf(row)) {
-        case MARKS:
+        case METADATA:
           bytes += metadataRecordBytes(pushed(shardMetadata, metadataFromRow(row)));
           break;
         case ENTRIES:
@@ -253,7 +252,7 @@ export class Checkpoint implements CheckpointReader {
     return { bytes: encodeSnapshotChunk({ state: this.#saved.state, entries, idempotency, shardMetadata }), next };
   }
 
-  /** Begins to receive a snapshot, and gives up an earlier one that was never finished. */
+  /** Begins to receive a snapshot, and discards an unfinished earlier one. */
   beginImport(): void {
     if (this.#import !== undefined) this.#tree.discard(this.#import.writer);
     this.#import = { writer: this.#tree.newRun(), ranges: new RangeHashes(), state: undefined };
@@ -302,7 +301,7 @@ export class Checkpoint implements CheckpointReader {
     this.#store(saved);
   }
 
-  /** Stores which parts of the tree count, together with the state that they contain. */
+  /** Writes the manifest: the live segments, and the state that they contain. */
   #store(saved: Saved): void {
     const stored: StoredCheckpoint = { ...saved, runs: this.#tree.runs.map(storedRunOf) };
     this.#meta.set("checkpoint", stored);

@@ -1,6 +1,6 @@
 // The replicated log. Entries that are stored together share a row (log-row.ts), because the platform bills rows. The
-// log is divided into tables, which are deleted as a whole: a deleted table costs no rows. Entries up to `startIndex`
-// may still exist, but do not count. Reading an entry that does not match its checksum throws DamagedStorageError.
+// log is divided into tables, which are dropped whole, because that bills no rows. Entries up to `startIndex`
+// may still exist, but are ignored. Reading an entry that does not match its checksum throws DamagedStorageError.
 
 import { invariant } from "../raft/invariant.ts";
 import { entryBytes, type LogEntry } from "../raft/log/entry.ts";
@@ -11,7 +11,7 @@ import { numberedTables } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
 
 export interface LogTableLimits {
-  /** Number of entries, and size of their data, at which a table ends. */
+  /** A new table starts after this many entries, or bytes of data. */
   readonly tableEntries: number;
   readonly tableBytes: number;
   /** Maximum size of a row with several entries. The platform allows 2 MB, but reading an entry reads its whole row. */
@@ -35,7 +35,10 @@ export class LogTable {
   #startIndex: number;
   /** Index of the newest entry. If the log is empty: index of the entry before its first one. */
   lastIndex = 0;
-  /** Offsets of the log's first and last byte of data. Each row stores its own offset, so a start adds up nothing. */
+  /**
+   * Offsets of the log's first and last byte of data. Each row stores its own offset, so opening the log needs no sum
+   * over its rows.
+   */
   #startOffset = 0;
   #endOffset = 0;
 
@@ -59,13 +62,13 @@ export class LogTable {
     return index <= this.#startIndex ? this.bytes : this.#endOffset - this.#offsetOf(index, true);
   }
 
-  /** The entry at `index`, without a check of its checksum. Undefined: the log does not have it. */
+  /** The entry at `index`, without verifying its checksum. Undefined: the log does not have it. */
   record(index: number): LogRecord | undefined {
     const [record] = this.records(index, index);
     return record;
   }
 
-  /** Entries `from` to `to` of the rows that match a condition, without a check of their checksums. Default: all. */
+  /** Entries `from` to `to` of the rows that match a condition, without verifying their checksums. Default: all. */
   *records(from = 0, to = this.lastIndex, condition = "TRUE"): Generator<LogRecord> {
     const start = Math.max(from, this.#startIndex + 1);
     for (const [at, table] of this.#tables.entries()) {
@@ -84,7 +87,7 @@ export class LogTable {
     for (const record of this.records(from, to)) {
       bytes += entryBytes(record);
       if (bytes > bytesMax && entries.length > 0) return entries;
-      // Copies the data: a call would send the whole row with a view of it.
+      // Copies the data: sending a view over RPC would serialize the whole row.
       const entry = readRecord({ ...record, data: record.data.slice() });
       if (entry?.index !== next) break;
       entries.push(entry);
@@ -123,7 +126,7 @@ export class LogTable {
       const kept = this.#read(table, index, 1).filter((record) => record.index < index);
       const offset = this.#offsetOf(index) - dataBytes(kept);
       this.#sql.run(`DELETE FROM log_${table} WHERE last >= ?`, index);
-      // A damaged row may claim entries that the row before it has.
+      // A corrupt row may overlap the previous row.
       if (kept.length > 0 && this.record(index - 1) === undefined) this.#write(table, kept, offset);
     }
     this.#measure();
@@ -145,7 +148,7 @@ export class LogTable {
   /** All entries of up to `rows` rows, from the row with the entry `from` on. */
   #read(table: number, from: number, rows: number, condition = "TRUE"): readonly LogRecord[] {
     const query = `SELECT last, kinds, commit_idx, data FROM log_${table} WHERE last >= ? AND ${condition} ORDER BY last LIMIT ?`;
-    // Reads the query to its end: SQLite deletes no table while one is open.
+    // Reads the query to its end: SQLite cannot drop a table while a cursor is open.
     return [...this.#sql.exec(query, from, rows).raw<LogRow>()].flatMap(unpackRow);
   }
 

@@ -1,17 +1,17 @@
-// Stores the replica's own few values by name. Each is JSON with a checksum.
+// Stores the replica's metadata by name. Each is JSON with a checksum.
 
 import { hash32 } from "../../routing/hash.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 
 export type MetaName =
-  /** Term, vote and other promises of the replica (`HardState`). */
+  /** Term, vote and the rest of the persistent Raft state (`HardState`). */
   | "hard_state"
   /** The entry before the first one of the log, with the members at that point (`SnapshotMeta`). */
   | "compacted"
-  /** The last checkpoint: its index, its state, and the parts of the tree that count (`StoredCheckpoint`). */
+  /** The manifest of the last checkpoint: its index, its state and its live segments (`StoredCheckpoint`). */
   | "checkpoint"
-  /** Present: damage was found, and the next instance must begin anew. */
+  /** Set when corruption was found. The next instance must reset the storage. */
   | "condemned";
 
 export class MetaTable {

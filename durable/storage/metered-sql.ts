@@ -1,12 +1,12 @@
-// The object's SQLite with counts of the rows read and written, as the platform bills them.
+// Wraps the object's SQLite, and counts the rows read and written as the platform bills them.
 
 import type { SqlCursor, SqlDatabase, SqlValue } from "./sql-port.ts";
 
 export class MeteredSql {
   readonly #sql: SqlDatabase;
   /**
-   * The newest cursor. A cursor knows its count of rows only when it has been read to its end. So the count is added
-   * when the next statement begins.
+   * The newest cursor. Its row count is final only after it has been consumed, so the count is added when the next
+   * statement begins.
    */
   #newest: Pick<SqlCursor<unknown>, "rowsRead"> | undefined;
   #rowsRead = 0;

@@ -1,10 +1,10 @@
 // The tables of one replica:
 //
-//   meta         the replica's own values, by name (meta-table.ts)
+//   meta         the replica's metadata, by name (meta-table.ts)
 //   log_N        a part of the log, from index N on (log-table.ts)
 //   segment_N    pages of the checkpoint (block-tables.ts)
 //
-// The last two kinds are created as they are needed, and deleted as a whole. WITHOUT ROWID makes an upsert of a text key
+// The last two kinds are created on demand and dropped whole. WITHOUT ROWID makes an upsert of a text key
 // cost one written row instead of two.
 
 import type { MeteredSql } from "./metered-sql.ts";

@@ -1,9 +1,9 @@
-// ReplicaStorage on a Durable Object's SQLite: log, checkpoint and the replica's own values. Everything is synchronous,
+// ReplicaStorage on a Durable Object's SQLite: log, checkpoint and metadata. Everything is synchronous,
 // because the platform commits what is written between two awaits as one transaction.
 //
-// Everything has a checksum, which is checked whenever it is read. Opening the storage reads the log from the checkpoint
-// on, and nothing else that grows with the data. If a read finds damage, the instance ends, and the next one repairs the
-// storage when it opens it (`#recover`).
+// Everything has a checksum, which is checked whenever it is read. Opening the storage reads the log from the
+// checkpoint on, and nothing else that grows with the data. If a read finds corruption, the instance aborts, and the
+// next one repairs the storage when it opens it (`#recover`).
 
 import type { KeyRange } from "../../common/keys/keyspace.ts";
 import { invariant } from "../raft/invariant.ts";
@@ -49,9 +49,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
   readonly recovered: Recovery | undefined;
 
   /**
-   * Opens the storage, and repairs damage (`#recover`). `bootstrap`: the first members, used only if the storage is
-   * empty. `onDamage` is called when a read finds damage: the instance must then end. Throws DamagedStorageError if the
-   * hard state or the start of the log is damaged: such a replica does not know what it has promised, so it must be
+   * Opens the storage, and repairs damage (`#recover`). `bootstrap`: the initial members, used only if the storage is
+   * empty. `onDamage` is called when a read finds corruption: the instance must then abort. Throws DamagedStorageError
+   * if the hard state or the start of the log is damaged: such a replica has lost its term and vote, so it must be
    * replaced.
    */
   constructor(
@@ -198,8 +198,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#checkpoint.save({ state, index, configs: this.#configs(index) });
   }
 
-  tidy(): boolean {
-    return this.#checked(() => this.#checkpoint.tidy());
+  compact(): boolean {
+    return this.#checked(() => this.#checkpoint.compact());
   }
 
   // --- snapshots ---
@@ -230,9 +230,12 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#commitIndex = meta.index;
   }
 
-  // --- opening, and damage ---
+  // --- opening and recovery ---
 
-  /** Stores the first members at once: later starts use them, even if the deployment's settings name others by then. */
+  /**
+   * Stores the bootstrap configuration immediately: later starts use them, even if the deployment's settings name
+   * others by then.
+   */
   #bootstrap(membership: Membership): SnapshotMeta {
     const start: SnapshotMeta = { index: 0, term: 0, membership };
     this.#meta.set("compacted", start);
@@ -284,8 +287,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   /**
-   * Runs a read. If it finds damage, the instance ends. `isCheckedAtStart`: whether the next instance will find the damage
-   * by itself. Otherwise the fact is stored.
+   * Runs a read. If it finds corruption, the instance aborts. `isCheckedAtStart`: whether the next instance will find
+   * the damage by itself. If not, a flag is stored for it.
    */
   #checked<T>(read: () => T, isCheckedAtStart = false): T {
     try {

@@ -30,8 +30,8 @@ import type {
   StoredRow,
   StoreState,
 } from "./entry.ts";
+import { IdempotencyRecords } from "./idempotency/idempotency-records.ts";
 import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
-import { RememberedOutcomes } from "./idempotency/remembered-outcomes.ts";
 import { isRetryable } from "./outcomes.ts";
 import { mayConcern, ShardMetadata } from "./shard-metadata.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
@@ -73,7 +73,7 @@ export class Store implements MoveWorkspace {
   #shardMetadata!: ShardMetadata;
   #usage!: UsageCounter;
   #outcomeQueues!: OutcomeQueues;
-  #outcomes!: RememberedOutcomes;
+  #outcomes!: IdempotencyRecords;
   #ranges!: RangeHashes;
   readonly #reader: CheckpointReader;
   readonly #cache: LRUCache<string, Entry>;
@@ -113,7 +113,7 @@ export class Store implements MoveWorkspace {
     this.#revision = state.revision;
     this.#clockMs = state.clockMs;
     this.#outcomeQueues = new OutcomeQueues(state.outcomes);
-    this.#outcomes = new RememberedOutcomes(this.#reader, this.#outcomeQueues);
+    this.#outcomes = new IdempotencyRecords(this.#reader, this.#outcomeQueues);
   }
 
   get shardMetadata(): ShardMetadata {

@@ -5,6 +5,7 @@ export { encodeBatch } from "../store/codec/codec.ts";
 export { isCount } from "../store/codec/framing.ts";
 export type {
   Comparison,
+  DeleteMutation,
   GetOperation,
   KeyMutation,
   Outcome,

@@ -1,5 +1,5 @@
 // Pure. The hit ratio of each namespace over the last minutes: how many reads found a value, and how many an edge
-// answered from its copies.
+// answered from its near cache.
 
 import { isSystemKey, namespaceOf } from "../../common/keys/keyspace.ts";
 
@@ -8,7 +8,7 @@ export interface HitCounts {
   readonly reads: number;
   /** Number of reads that found a value. */
   readonly hits: number;
-  /** Number of reads that edges answered from copies, as far as edges have reported them. */
+  /** Number of reads that edges have reported as near cache hits. */
   readonly copied: number;
 }
 
@@ -28,16 +28,16 @@ export class HitCounter {
   #last: Counted = new Map();
 
   /**
-   * Counts a read. `alsoFor`: number of further reads that an edge answered from a copy of this value, with the same
+   * Counts a read. `nearCacheHits`: number of further reads that an edge answered from its near cache, with the same
    * result.
    */
-  note(key: string, isHit: boolean, nowMs: number, alsoFor = 0): void {
+  note(key: string, isHit: boolean, nowMs: number, nearCacheHits = 0): void {
     if (isSystemKey(key)) return;
     this.#turn(nowMs);
     const counts = this.#countsOf(namespaceOf(key));
-    counts.reads += 1 + alsoFor;
-    counts.copied += alsoFor;
-    if (isHit) counts.hits += 1 + alsoFor;
+    counts.reads += 1 + nearCacheHits;
+    counts.copied += nearCacheHits;
+    if (isHit) counts.hits += 1 + nearCacheHits;
   }
 
   list(nowMs: number): readonly HitCounts[] {

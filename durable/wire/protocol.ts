@@ -87,10 +87,10 @@ export interface ReadRequest extends RequestHeader, Freshness {
   /** Leaves the value out of the reply if the entry has one of these versions (`If-None-Match`). */
   readonly omitValueOfVersions?: readonly number[] | undefined;
   /**
-   * Number of reads of this key that the sender has answered from its own copy since its last request. The replica
-   * counts them, and replies with `hot` if the sender should keep a copy. Absent: the sender cannot keep copies.
+   * Number of reads of this key that the sender has answered from its near cache since its last request. The replica
+   * counts them, and replies with `hot` if the sender should cache the reply. Absent: the sender has no near cache.
    */
-  readonly alsoFor?: number | undefined;
+  readonly nearCacheHits?: number | undefined;
   /**
    * The region whose read replica would be nearer to the sender than this replica. Absent: a replica is near, or the
    * sender already asks the read replica.
@@ -144,7 +144,7 @@ export interface ReadEntry {
   readonly isAccessDue?: boolean | undefined;
 }
 
-/** Tells the edge to keep a copy of the reply, because many clients read the key. */
+/** Tells the edge to put the reply into its near cache, because many clients read the key. */
 export interface HotHint {
   /**
    * The reply reflects every write that was acknowledged at least this many milliseconds before the reply. Absent: not
@@ -189,9 +189,9 @@ export type Refusal =
    */
   | { readonly status: "overloaded"; readonly retryAfterMs: number; readonly shedFrom?: number | undefined }
   /**
-   * The write needs more room than the namespace's quota or the shard's budget has left, and nothing can be evicted.
-   * `isTable`: the caller has used up its share of one of the shard's tables (purges, fills). It gets room when its own
-   * rows there end.
+   * The write needs more space than the namespace's quota or the shard's budget has left, and nothing can be evicted.
+   * `isTable`: the caller has used up its share of one of the shard's tables (purges, fills). Its share is freed when
+   * its own rows there expire.
    */
   | { readonly status: "full"; readonly reason: string; readonly isTable?: true | undefined }
   /** The request is wrong: it names another replica, has an unknown protocol version, or is too large. */
@@ -200,7 +200,7 @@ export type Refusal =
 /**
  * Why a request is `invalid`. `bootstrap_mismatch`: the deployment's settings are wrong, not the request. `value_too_large`:
  * the value is larger than its namespace allows. `foreign_bookmark`: `after` is a position that this cluster's log
- * never reached. `too_many_shards`: of a transaction. Absent: another reason.
+ * never reached. `too_many_shards`: a transaction spans too many shards. Absent: another reason.
  */
 export type InvalidCode = "bootstrap_mismatch" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
 
@@ -213,7 +213,7 @@ export interface ReadOk {
   /** The shard's clock when it made the reply. `Age` and the remaining TTL follow from it. */
   readonly clockMs: number;
   readonly from: Provenance;
-  /** Advice to keep a copy of the reply. Present if the key is hot and the request has `alsoFor`. */
+  /** Tells the edge to cache the reply. Present if the key is hot and the request has `nearCacheHits`. */
   readonly hot?: HotHint | undefined;
   /** Whether the sender should ask the read replica in the request's `region` from now on. Absent: no. */
   readonly hasReadReplica?: true | undefined;
@@ -253,7 +253,7 @@ export interface BatchRequest extends ShardHeader, Freshness {
 export type BatchItem =
   /** The result of a read. `entry` is absent if the entry does not exist. */
   | { readonly kind: "entry"; readonly entry?: ReadEntry | undefined }
-  /** The reply has no room for this value, which has `size` bytes. */
+  /** This value of `size` bytes does not fit into the reply. */
   | { readonly kind: "left_out"; readonly size: number }
   | { readonly kind: "outcome"; readonly outcome: Outcome }
   | { readonly kind: "unknown" | "full"; readonly reason: string }
@@ -276,8 +276,8 @@ export interface BatchOk {
 export type BatchReply = BatchOk | Refusal;
 
 /**
- * Reads a key. If its value is missing or stale, the caller gets the right to load it, or waits while another caller
- * does. This keeps many callers from loading the same value at once.
+ * Reads a key. If its value is missing or stale, the caller gets a fill lease, or waits while another caller holds one.
+ * This keeps many callers from loading the same value at once.
  */
 export interface FillRequest extends RequestHeader {
   readonly key: string;
@@ -285,16 +285,16 @@ export interface FillRequest extends RequestHeader {
   readonly leaseMs: number;
   /** Milliseconds for which the caller waits at most while another caller loads the value. */
   readonly waitMs: number;
-  /** Asks for the right to load even if the value is fresh. */
+  /** Requests a fill lease even if the value is fresh. */
   readonly isEarly: boolean;
-  /** Id of the caller. A caller that repeats its request, because the reply was lost, gets the same right again. */
+  /** Id of the caller. A caller that repeats its request, because the reply was lost, gets the same lease again. */
   readonly holder: string;
   /** Id of the caller's token, whose share of the shard's tables this uses (shares.ts). Absent: an administrator. */
   readonly owner?: string | undefined;
 }
 
 export interface FillOk extends ReadOk {
-  /** Who may load the value. Absent: the entry is fresh and need not be loaded. */
+  /** The state of the fill lease. Absent: the entry is fresh and need not be loaded. */
   readonly fill?: FillState | undefined;
 }
 

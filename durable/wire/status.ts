@@ -32,7 +32,7 @@ export interface StatusRequest {
   readonly isolate?: string | undefined;
   /** Asks the replica to include `states` in its status. */
   readonly wantsStates?: true | undefined;
-  /** Asks the leader of a sleeping group to wake it, so that all replicas soon apply the whole log. */
+  /** Asks the leader of a quiescent group to wake it, so that all replicas soon apply the whole log. */
   readonly wakes?: true | undefined;
 }
 
@@ -55,8 +55,8 @@ export interface StateSummary {
  */
 export interface ReplicaStatus {
   /**
-   * The slots that the applied log owns, as a bitmap in hexadecimal: digit n has slots 4n to 4n + 3, the lowest bit first.
-   * Absent: no slot has ever moved, and the topology alone decides.
+   * The slots that the applied log owns, as a bitmap in hexadecimal: digit n has slots 4n to 4n + 3, the lowest bit
+   * first. Absent: no slot has ever moved, and the topology alone decides.
    */
   readonly ownedSlots?: string | undefined;
   readonly name: string;
@@ -88,13 +88,16 @@ export interface ReplicaStatus {
    */
   readonly isolate?: string | undefined;
   readonly logBytes: number;
-  /** Number of changes that the next checkpoint has to write: entries, removals, outcomes and marks. */
+  /**
+   * Number of changes that the next checkpoint has to write: entries, removals, idempotency records and metadata
+   * records.
+   */
   readonly dirtyKeys: number;
   /** Estimated number of rows that the platform will bill for writing these changes and merging them later. */
   readonly rowsOwed: number;
   /**
-   * Whether a checkpoint is due, is being written, or is being merged with earlier ones. That takes many turns, and goes
-   * on without requests.
+   * Whether a checkpoint is due, is being written, or is being merged with earlier ones. That takes many turns, and
+   * goes on without requests.
    */
   readonly isCheckpointing: boolean;
   /** Member ids (`<replica>.<generation>`) by the newest entry of the log, committed or not. */
@@ -139,7 +142,7 @@ export interface StandbyStatus {
   readonly region: string;
   /** How long ago the oldest write was applied that the standby may lack. 0: this replica knows of none. */
   readonly behindMs: number;
-  /** What `behindMs` may be at most, by HALO_STANDBY_SECONDS. */
+  /** The limit for `behindMs`, from HALO_STANDBY_SECONDS. */
   readonly behindMsMax: number;
 }
 
@@ -147,7 +150,7 @@ export interface StandbyStatus {
 export interface ReadReplicaReport {
   /** When a client last read there. After a pause, this is up to an hour too early. */
   readonly readMs: number;
-  /** Absent: it sleeps. The next read brings it up to date. */
+  /** Absent: it is quiescent. The next read brings it up to date. */
   readonly status?: ReplicaStatus | undefined;
 }
 
@@ -157,9 +160,9 @@ export interface MoveStatus {
   readonly pending: number;
   /** Longest time in milliseconds for which a move made writes to its slot wait. */
   readonly longestPauseMs: number;
-  /** The first few of the moves that wait until their target has room. */
+  /** The first few of the moves that wait until their target has capacity. */
   readonly waiting?: readonly WaitingMove[] | undefined;
-  /** Number of all moves that wait until their target has room. */
+  /** Number of all moves that wait until their target has capacity. */
   readonly waitingSlots?: number | undefined;
 }
 
@@ -176,14 +179,14 @@ export interface StoredStandby {
   /** When the last stored write was made, by the leader's clock. All earlier writes are stored, too. */
   readonly writtenMs: number;
   readonly keys: number;
-  /** What the copy has of each slot. */
+  /** The state of each slot in the read replica. */
   readonly claims: readonly SlotClaim[];
   /** The newest topology that the object has stored. Null: it knows only the one that follows from the variables. */
   readonly topology: Topology | null;
 }
 
 export interface Standbys {
-  /** The newest topology that any of the copies knows. */
+  /** The newest topology that any of the read replicas knows. */
   readonly topology: Topology;
   /** By shard. */
   readonly copies: ReadonlyMap<number, StoredStandby>;

@@ -282,7 +282,7 @@ export class SimStorage implements ReplicaStorage {
     this.#write(saveCheckpoint(state, index));
   }
 
-  tidy(): boolean {
+  compact(): boolean {
     this.assertNotFenced();
     return false;
   }

@@ -129,10 +129,10 @@ export class SqlMirror implements ReplicaStorage {
   saveCheckpoint(state: StoreState, index: number): void {
     this.#write("saveCheckpoint", (storage) => storage.saveCheckpoint(state, index));
   }
-  tidy(): boolean {
-    // The stand-in has nothing to tidy. What SQLite writes here becomes durable or is lost like any other write.
+  compact(): boolean {
+    // The stand-in has nothing to compact. What SQLite writes here becomes durable or is lost like any other write.
     this.#model.noteWrite();
-    return this.#sql.tidy();
+    return this.#sql.compact();
   }
   compactLog(meta: SnapshotMeta): void {
     this.#write("compactLog", (storage) => storage.compactLog(meta));

@@ -8,6 +8,6 @@ export function saveCheckpoint(storage: ReplicaStorage, delta: CheckpointDelta, 
 }
 
 /** Merges checkpoints until nothing is left to do. */
-export function tidyAll(storage: ReplicaStorage): void {
-  while (storage.tidy());
+export function compactAll(storage: ReplicaStorage): void {
+  while (storage.compact());
 }

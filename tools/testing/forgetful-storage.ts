@@ -61,7 +61,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     condemn: unused,
     stageRows: unused,
     saveCheckpoint: unused,
-    tidy: unused,
+    compact: unused,
     compactLog: unused,
     exportChunk: unused,
     beginImport: unused,

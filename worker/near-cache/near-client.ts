@@ -262,7 +262,7 @@ class NearReads {
 
   async #ask(read: ClientRead, hotKey: HotKey | undefined): Promise<ReadResult> {
     const startedMs = this.#deps.now();
-    const asked = hotKey === undefined ? { ...read, alsoFor: 0 } : this.#hotRead(read, hotKey);
+    const asked = hotKey === undefined ? { ...read, nearCacheHits: 0 } : this.#hotRead(read, hotKey);
     const answer = await this.#client.read(asked);
     if (answer.status !== "ok") return answer;
     const { hot, tookMs: _, ...kept } = answer;
@@ -285,9 +285,9 @@ class NearReads {
    * clients get the copy too.
    */
   #hotRead(read: ClientRead, hotKey: HotKey): ClientRead {
-    const alsoFor = hotKey.served;
+    const nearCacheHits = hotKey.served;
     hotKey.served = 0;
-    const spread = { ...read, alsoFor, balance: read.balance ?? HOT_BALANCE };
+    const spread = { ...read, nearCacheHits, balance: read.balance ?? HOT_BALANCE };
     return isPlain(read) && !hotKey.isUncacheable ? { ...spread, omitValueOfVersions: undefined } : spread;
   }
 

@@ -145,7 +145,7 @@ export interface ClientRead
    * The number of reads of this key that a copy at the edge has answered since the last call. Absent: the edge keeps no
    * copies.
    */
-  readonly alsoFor?: number | undefined;
+  readonly nearCacheHits?: number | undefined;
 }
 
 export type WriteOptions = Pick<ClientRead, "balance" | "urgency" | "trace">;

@@ -329,7 +329,7 @@ function readRequest(
     ...traceField(read.trace),
     ...(read.omitValue === undefined ? {} : { omitValue: read.omitValue }),
     ...(read.omitValueOfVersions === undefined ? {} : { omitValueOfVersions: read.omitValueOfVersions }),
-    ...(read.alsoFor === undefined ? {} : { alsoFor: read.alsoFor }),
+    ...(read.nearCacheHits === undefined ? {} : { nearCacheHits: read.nearCacheHits }),
     ...(region === undefined ? {} : { region }),
   };
 }

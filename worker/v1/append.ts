@@ -41,7 +41,6 @@ export const appendRoutes = [
         contentType,
       } as const;
       return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind !== "stored") return undefined;
         const status = outcome.created ? 201 : 204;
         return new Response(null, { status, headers: { ...headers, ETag: entityTag(outcome.version) } });
       });

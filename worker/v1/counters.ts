@@ -43,7 +43,6 @@ export const counterRoutes = [
       const refused = mutationProblem(mutation);
       if (refused !== undefined) return problemReply(refused);
       return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind !== "number") return undefined;
         const { value, version, created, expiresMs } = outcome;
         return jsonReply({ value, version, created, expiresMs }, { ...headers, ETag: entityTag(version) });
       });

@@ -33,7 +33,6 @@ export const limitRoutes = [
       const refused = mutationProblem(mutation);
       if (refused !== undefined) return problemReply(refused);
       return change(c, mutation, ({ outcome, clockMs }, headers) => {
-        if (outcome.kind !== "limited") return undefined;
         const { isAllowed, remaining, resetMs } = outcome;
         // Says when to try again. A cost above the whole limit never fits, so it gets no Retry-After.
         if (!isAllowed && cost <= limit) {

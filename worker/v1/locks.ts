@@ -3,12 +3,13 @@
 
 import { type Parsed, parsed, problem, refused } from "../../common/http/problem.ts";
 import type { Conditions } from "../../common/keys/conditions.ts";
-import { jsonReply, orThrow, problemReply, refusalReply } from "../router/replies.ts";
+import type { Failure } from "../../durable/wire/commands.ts";
+import { jsonReply, orThrow, problemReply, type ReplyHeaders, refusalReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { NAMESPACE, PROVENANCE, WRITE } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS, WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
-import { change } from "./kv/write-reply.ts";
+import { change, failureReply } from "./kv/write-reply.ts";
 import { lockRenewalSchema, lockReplySchema, lockSchema } from "./schemas/schemas.ts";
 
 /**
@@ -41,14 +42,12 @@ export const lockRoutes = [
         ttlMs: body.ttlMs,
         ifNoneMatch: "any",
       } as const;
-      return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind === "stored") {
-          return jsonReply({ token: outcome.version, expiresMs: outcome.expiresMs }, headers, 201);
-        }
-        if (outcome.kind !== "precondition_failed") return undefined;
-        const held = problem("lock-held", "the lock has a holder whose time is not over");
-        return problemReply(held, { ...headers, "Retry-After": HELD_RETRY_AFTER_SECONDS });
-      });
+      return change(
+        c,
+        mutation,
+        ({ outcome }, headers) => jsonReply({ token: outcome.version, expiresMs: outcome.expiresMs }, headers, 201),
+        heldReply,
+      );
     },
   }),
   route({
@@ -65,10 +64,12 @@ export const lockRoutes = [
       const target = orThrow(readSystemTarget(c.req.raw, "lock"));
       const { token, ttlMs } = c.req.valid("json");
       const mutation = { kind: "touch", ...target, ...holding(token), ttlMs } as const;
-      return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind === "touched") return jsonReply({ token, expiresMs: outcome.expiresMs }, headers);
-        return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
-      });
+      return change(
+        c,
+        mutation,
+        ({ outcome }, headers) => jsonReply({ token, expiresMs: outcome.expiresMs }, headers),
+        lostReply,
+      );
     },
   }),
   route({
@@ -84,10 +85,7 @@ export const lockRoutes = [
       const target = orThrow(readSystemTarget(c.req.raw, "lock"));
       const token = orThrow(parseToken(c.req.raw.headers.get("Halo-Lock-Token")));
       const mutation = { kind: "delete", ...target, ...holding(token) } as const;
-      return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind === "deleted") return new Response(null, { status: 204, headers });
-        return outcome.kind === "precondition_failed" ? problemReply(LOST, headers) : undefined;
-      });
+      return change(c, mutation, (_result, headers) => new Response(null, { status: 204, headers }), lostReply);
     },
   }),
   route({
@@ -113,6 +111,16 @@ export const lockRoutes = [
 ];
 
 const LOST = problem("lock-lost", "the lock is not held under this token any more; nothing was changed");
+
+function lostReply(failure: Failure, headers: ReplyHeaders): Response {
+  return failure.kind === "precondition_failed" ? problemReply(LOST, headers) : failureReply(failure, headers);
+}
+
+function heldReply(failure: Failure, headers: ReplyHeaders): Response {
+  if (failure.kind !== "precondition_failed") return failureReply(failure, headers);
+  const held = problem("lock-held", "the lock is held, and its lease has not expired");
+  return problemReply(held, { ...headers, "Retry-After": HELD_RETRY_AFTER_SECONDS });
+}
 
 function holding(token: number): Conditions {
   return { ifMatch: [token] };

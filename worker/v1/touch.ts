@@ -24,7 +24,6 @@ export const touchRoutes = [
       const lifetime = orThrow(readLifetime(c.req.raw.headers));
       const mutation = { kind: "touch", ...target, ...conditions, ...lifetime } as const;
       return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind !== "touched") return undefined;
         return new Response(null, { status: 204, headers: { ...headers, ETag: entityTag(outcome.version) } });
       });
     },

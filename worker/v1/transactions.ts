@@ -8,6 +8,7 @@ import {
   TRANSACTION_OPERATIONS_MAX,
   TRANSACTION_VALUE_BYTES_MAX,
 } from "../../common/keys/limits.ts";
+import type { Failure } from "../../durable/wire/commands.ts";
 import {
   keysOf,
   mutationBytes,
@@ -17,12 +18,13 @@ import {
   type TransactionOperation,
 } from "../../durable/wire/commands.ts";
 import { parseNamespace } from "../http/namespace.ts";
+import type { ReplyHeaders } from "../router/replies.ts";
 import { jsonListReply, orThrow, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { PROVENANCE, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
-import { problemOfOutcome } from "./kv/outcomes.ts";
-import { change } from "./kv/write-reply.ts";
+import { problemOfFailure } from "./kv/outcomes.ts";
+import { change, failureReply } from "./kv/write-reply.ts";
 import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfOutcome } from "./schemas/results.ts";
@@ -64,23 +66,30 @@ export const transactionRoutes = [
         all("else", onFailure, (one) => operationOf(namespace, one)),
       );
       if (!mutation.ok) return problemReply(mutation.problem);
-      return change(c, mutation.value, ({ outcome }, headers) => {
-        if (outcome.kind === "transaction") {
-          const { succeeded, results } = outcome;
-          return jsonListReply(
+      return change(
+        c,
+        mutation.value,
+        ({ outcome: { succeeded, results } }, headers) =>
+          jsonListReply(
             deps.memory,
             { name: "results", list: [...results], jsonOf: resultOfOutcome },
             { succeeded },
             headers,
-          );
-        }
-        const found = outcome.kind === "transaction_failed" ? problemOfOutcome(outcome) : undefined;
-        if (outcome.kind !== "transaction_failed" || found === undefined) return undefined;
-        return problemReply(found.problem, headers, { at: outcome.at, result: resultOfOutcome(outcome.outcome) });
-      });
+          ),
+        abortedReply,
+      );
     },
   }),
 ];
+
+/** If an operation has failed, the reply has its position and its result. */
+function abortedReply(failure: Failure, headers: ReplyHeaders): Response {
+  if (failure.kind !== "transaction_failed") return failureReply(failure, headers);
+  return problemReply(problemOfFailure(failure).problem, headers, {
+    at: failure.at,
+    result: resultOfOutcome(failure.outcome),
+  });
+}
 
 function transactionOf(
   compare: Parsed<TransactionMutation["compare"]>,

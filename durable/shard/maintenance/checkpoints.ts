@@ -259,7 +259,7 @@ export class Checkpoints {
     this.#isMerging = true;
     ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
-        if (ports.storage.tidy()) this.#mergeLater();
+        if (ports.storage.compact()) this.#mergeLater();
         else this.#isMerging = false;
       });
     });

@@ -22,7 +22,7 @@ export type MoveTask =
    * The move was cancelled before it was decided. Write into the log that the slot will never make this move, and have
    * the target delete the imported rows.
    */
-  | { readonly kind: "call_off"; readonly move: SlotMove };
+  | { readonly kind: "cancel"; readonly move: SlotMove };
 
 /**
  * All tasks of the shard's leader. Tasks for decided moves come first: no shard serves such a slot until the target
@@ -39,7 +39,7 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
   for (const move of view.cancelledFrom(shard)) {
     listed.add(move.slot);
     if (isDecided(move)) finish.push({ kind: "finish", move });
-    else others.push({ kind: "call_off", move });
+    else others.push({ kind: "cancel", move });
   }
   for (const move of view.movesFrom(shard)) {
     listed.add(move.slot);
@@ -52,7 +52,7 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
     const move: SlotMove = { slot, from: shard, to: peer, epoch };
     // The topology is older than the move, so it cannot say that the move is finished.
     if (state === "moved" && view.epoch < epoch) finish.push({ kind: "finish", move });
-    if (view.epoch >= epoch && (state === "copying" || state === "frozen")) others.push({ kind: "call_off", move });
+    if (view.epoch >= epoch && (state === "copying" || state === "frozen")) others.push({ kind: "cancel", move });
   }
   return [...finish, ...others];
 }

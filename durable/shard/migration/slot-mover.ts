@@ -292,9 +292,9 @@ export class SlotMover {
       case "finish":
         await this.#finish(steps, task.move);
         break;
-      case "call_off": {
+      case "cancel": {
         const { slot, epoch: move } = task.move;
-        const outcome = await steps.own({ step: "call_off", slot, move });
+        const outcome = await steps.own({ step: "cancel", slot, move });
         // If `isDone` is false, the move was decided before it was cancelled. A later task then finishes the move.
         if (!outcome.isDone) break;
         await steps.target({ kind: "move", step: "drop", slot, move });

@@ -122,9 +122,9 @@ export class HotKeys {
     this.#writes = new HotStream(perSecond, ~seed);
   }
 
-  /** Counts a read. `alsoFor`: number of further reads that an edge has answered from its near cache. */
-  noteRead(key: string, nowMs: number, alsoFor = 0): void {
-    this.#reads.note(key, nowMs, alsoFor === 0 ? 1 : Math.min(1 + alsoFor, WEIGHT_MAX));
+  /** Counts a read. `nearCacheHits`: number of further reads that an edge has answered from its near cache. */
+  noteRead(key: string, nowMs: number, nearCacheHits = 0): void {
+    this.#reads.note(key, nowMs, nearCacheHits === 0 ? 1 : Math.min(1 + nearCacheHits, WEIGHT_MAX));
   }
 
   noteWrite(key: string, nowMs: number): void {

@@ -117,7 +117,7 @@ export class ReadPath {
     const claim = readClaim([request.key], request.level);
     const wait = this.unlocked(claim, (met, atMs) => this.#answer(request, met, atMs), request.maxStaleMs);
     if (intent === undefined || request.level !== "eventual") return wait(level, nowMs);
-    const pass = () => this.#answer({ ...request, alsoFor: undefined }, "eventual", ports.timers.now());
+    const pass = () => this.#answer({ ...request, nearCacheHits: undefined }, "eventual", ports.timers.now());
     if (nowMs - intent.preparedMs < INTENT_TIMEOUT_MS) return pass();
     return Promise.resolve(wait(level, nowMs)).then((reply) => (reply.status === "unavailable" ? pass() : reply));
   }
@@ -320,20 +320,20 @@ export class ReadPath {
       return this.#deps.leadership.notLeader();
     }
     eviction.noteRead(request.key, entry !== undefined, store.usage.keys);
-    hotKeys.noteRead(request.key, nowMs, request.alsoFor);
+    hotKeys.noteRead(request.key, nowMs, request.nearCacheHits);
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
-    hits.note(request.key, found !== undefined, nowMs, request.alsoFor);
+    hits.note(request.key, found !== undefined, nowMs, request.nearCacheHits);
     if (found === undefined) telemetry.count("reads_missed");
     else telemetry.count("reads_hit");
-    if (request.alsoFor !== undefined) telemetry.count("reads_copied", request.alsoFor);
+    if (request.nearCacheHits !== undefined) telemetry.count("reads_copied", request.nearCacheHits);
     const from = this.#deps.guard.provenance(request.epoch);
     let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from };
-    const { region, alsoFor = 0 } = request;
-    if (region !== undefined && this.#regions.note(region, 1 + alsoFor, nowMs)) {
+    const { region, nearCacheHits = 0 } = request;
+    if (region !== undefined && this.#regions.note(region, 1 + nearCacheHits, nowMs)) {
       reply = { ...reply, hasReadReplica: true };
     }
-    if (request.alsoFor === undefined || !hotKeys.isReadHot(request.key, nowMs)) return reply;
+    if (request.nearCacheHits === undefined || !hotKeys.isReadHot(request.key, nowMs)) return reply;
     return { ...reply, hot: this.#hint(reply, nowMs) };
   }
 

@@ -4,11 +4,11 @@
 //   │ count │ start of each row │ rows: length of the key and flags,  key,  value │
 //   └───────┴───────────────────┴────────────────────────────────────────────┘
 
-/** A row as a block stores it. `isApart`: the value begins with the place of the row's body. */
+/** A row as a block stores it. `hasSeparateBody`: the value begins with the location of the row's body. */
 export interface BlockRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
-  readonly isApart?: boolean | undefined;
+  readonly hasSeparateBody?: boolean | undefined;
 }
 
 const COUNT_BYTES = 4;
@@ -28,10 +28,14 @@ export function encodeBlock(rows: readonly BlockRow[]): Uint8Array {
   const view = new DataView(bytes.buffer);
   view.setUint32(0, rows.length, true);
   let end = COUNT_BYTES + START_BYTES * rows.length;
-  for (const [at, { key, value, isApart }] of rows.entries()) {
+  for (const [at, { key, value, hasSeparateBody }] of rows.entries()) {
     if (key.length > KEY_BYTES_MAX) throw new RangeError(`halo: a key of ${key.length} bytes is too long for a block`);
     view.setUint32(COUNT_BYTES + START_BYTES * at, end, true);
-    view.setUint16(end, key.length | (value === undefined ? REMOVED : 0) | (isApart === true ? APART : 0), true);
+    view.setUint16(
+      end,
+      key.length | (value === undefined ? REMOVED : 0) | (hasSeparateBody === true ? APART : 0),
+      true,
+    );
     bytes.set(key, end + LENGTH_BYTES);
     end += LENGTH_BYTES + key.length;
     if (value === undefined) continue;
@@ -57,7 +61,10 @@ export class Block {
     return this.#bytes.byteLength;
   }
 
-  /** The last row, which in an index is the filter. It is kept, because every read needs it of every run. */
+  /**
+   * The last row. In an index block this is the Bloom filter, which is cached because every read checks it for each
+   * run.
+   */
   get last(): BlockRow {
     this.#last ??= this.row(this.count - 1);
     return this.#last;
@@ -72,7 +79,7 @@ export class Block {
     return {
       key: this.#bytes.subarray(start + LENGTH_BYTES, keyEnd),
       value: (lengthAndFlags & REMOVED) === 0 ? this.#bytes.subarray(keyEnd, end) : undefined,
-      isApart: (lengthAndFlags & APART) !== 0,
+      hasSeparateBody: (lengthAndFlags & APART) !== 0,
     };
   }
 
@@ -87,7 +94,7 @@ export class Block {
     return low;
   }
 
-  /** Compares the key of a row with `key`, without a view of the row: a search compares many. */
+  /** Compares the key of a row with `key`, without allocating a view, because a binary search compares many rows. */
   #compare(at: number, key: Uint8Array): number {
     const start = this.#start(at);
     const from = start + LENGTH_BYTES;

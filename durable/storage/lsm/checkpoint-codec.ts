@@ -1,6 +1,6 @@
 // Pure. Encodes the rows of a checkpoint as rows of the tree. Their keys sort by table, slot and key:
 //
-//   0  kind of the mark  name                 marks, all of which are read when a replica starts
+//   0  kind              name                 metadata records, all of which are read at start-up
 //   1  slot (2 bytes)    key                  entries
 //   2  slot (2 bytes)    key  00  id          idempotency records
 
@@ -26,14 +26,14 @@ import type {
 import { compareBytes, type Row } from "./row.ts";
 import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./utf8.ts";
 
-export const MARKS = 0;
+export const METADATA = 0;
 export const ENTRIES = 1;
 export const RECORDS = 2;
 
 /** First byte of each encoded value. */
 const VALUE_CODEC_VERSION = 1;
 
-/** Size from which on a value has a block of its own. Scans then read only the entry's other fields. */
+/** Minimum size of a value that gets its own block. Scans then read only the entry's other fields. */
 export const BODY_BYTES_MIN = 8 * 1024;
 
 /** Content types that take one byte. The index of a type is its number in stored rows, so only append to this list. */
@@ -69,7 +69,7 @@ const STORED_ENTRY = layoutOf({
 
 const POSITION_BYTES = 3;
 
-/** Room in which most keys are encoded. Allocating it for each key would cost more than the encoding. */
+/** A reusable buffer for encoding keys. Allocating one for each key would cost more than the encoding. */
 const scratch = new Uint8Array(1_024);
 
 export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, key: string): Uint8Array {
@@ -80,8 +80,8 @@ export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, ke
 }
 
 /**
- * Key of an idempotency record. Records sort by their entry's key first, also if keys contain NUL: the last code point
- * follows it there, and an id never starts with that.
+ * Key of an idempotency record. NUL separates key and id. A NUL inside the key is escaped as NUL U+10FFFF, with which
+ * no id starts, so records still sort by key first.
  */
 export function recordKey(slot: number, key: string, id: string): Uint8Array {
   return slotKey(RECORDS, slot, `${key.replaceAll("\u0000", "\u0000\u{10ffff}")}\u0000${id}`);
@@ -89,12 +89,12 @@ export function recordKey(slot: number, key: string, id: string): Uint8Array {
 
 export function metadataKey({ kind, name }: Pick<MetadataRecord, "kind" | "name">): Uint8Array {
   const bytes = new Uint8Array(2 + BYTES_PER_UNIT_MAX * name.length);
-  bytes[0] = MARKS;
+  bytes[0] = METADATA;
   bytes[1] = METADATA_RECORD.numberOf(kind);
   return bytes.slice(0, writeUtf8(name, bytes, 2));
 }
 
-/** Compares marks in the order of the tree. */
+/** Compares metadata records in the order of the tree. */
 export function compareRecords(
   left: Pick<MetadataRecord, "kind" | "name">,
   right: Pick<MetadataRecord, "kind" | "name">,
@@ -111,7 +111,7 @@ function writePosition(bytes: Uint8Array, table: number, slot: number): void {
 }
 
 export function tableOf({ key }: Row): number {
-  return key[0] ?? MARKS;
+  return key[0] ?? METADATA;
 }
 
 export function slotOfRow({ key }: Row): number {
@@ -135,19 +135,19 @@ export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): re
 
 function entryToRow(entry: Entry, bodyBytes: number): Row {
   const { slot, key, value, contentType, createdMs, modifiedMs } = entry;
-  const isApart = value.byteLength >= bodyBytes;
+  const hasSeparateBody = value.byteLength >= bodyBytes;
   const knownType = CONTENT_TYPES.indexOf(contentType);
   const wire = STORED_ENTRY.toWire({
     ...entry,
-    value: isApart ? value.byteLength : value,
+    value: hasSeparateBody ? value.byteLength : value,
     type: knownType === -1 ? contentType : knownType,
     modifiedMs: modifiedMs === createdMs ? undefined : modifiedMs,
-    checksum: isApart ? rowChecksum(entry) : undefined,
+    checksum: hasSeparateBody ? rowChecksum(entry) : undefined,
   });
   return {
     key: slotKey(ENTRIES, slot, key),
     value: encodeFrame(VALUE_CODEC_VERSION, wire),
-    body: isApart ? () => value : undefined,
+    body: hasSeparateBody ? () => value : undefined,
   };
 }
 

@@ -1,5 +1,5 @@
-// Pure. A Bloom filter tells which keys a segment cannot have (Bloom 1970), so that a read skips most runs without the
-// key. For about one absent key in a hundred it says wrongly that the segment may have it.
+// Pure. A Bloom filter tells which keys a segment cannot have (Bloom 1970), so that a read skips most runs that lack
+// the key. Its false positive rate is about 1%.
 
 const BITS_PER_KEY = 10;
 const PROBES = 6;

@@ -1,11 +1,11 @@
 // Pure. The rows of the tree: keys and values are bytes, and rows are sorted by the bytes of their keys.
 
-/** Where a block is: in which segment or blob, in which page, and at which bytes of the page. */
+/** The location of a block: its segment or blob, its page, and its byte range in the page. */
 export type BlockAddress = Readonly<Record<"id" | "page" | "start" | "length" | "checksum", number>>;
 
 export interface Row {
   readonly key: Uint8Array;
-  /** Undefined: the key was removed. Such a row hides the rows that older runs have for the key. */
+  /** Undefined: the row is a tombstone. It hides the rows that older runs have for the key. */
   readonly value: Uint8Array | undefined;
   /** Reads the part of the value that has a block of its own, so that scans can skip it. Absent: there is none. */
   readonly body?: (() => Uint8Array) | undefined;
@@ -34,7 +34,7 @@ export function successor(key: Uint8Array): Uint8Array {
  * returned.
  */
 export function* mergeRows(runs: readonly Iterator<Row, void>[]): Generator<Row, void> {
-  /** The next row of each run, with the one that comes first at the end. */
+  /** The next row of each run, in descending order. */
   const heads: Head[] = [];
   const advance = (run: number): void => {
     const row = runs[run]?.next().value;

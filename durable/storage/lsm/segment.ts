@@ -1,12 +1,13 @@
-// Pure. A run of the tree consists of segments, and a segment of blocks: those with rows, those with the body of one row,
-// and at last the index. The index has the first key and the place of each block with rows, and the filter.
+// Pure. A run of the tree consists of segments, and a segment of blocks: data blocks, blocks with the body of one row,
+// and finally the index. The index has the first key and location of each data block, and the Bloom filter.
 //
 //   page 1: block block body block │ page 2: block block … │ last page: block index
 //
 // The platform bills a page as one row, whatever its size. A read checks and keeps only one block. So pages are large,
 // and blocks are small. A segment never changes. It is written page by page, and deleted as a whole.
 //
-// A large body is a blob: it lies outside the segments, and merges pass on its place (Lu et al., "WiscKey", FAST 2016).
+// A large body is a blob: it is stored outside the segments, and compaction copies only its location (Lu et al.,
+// "WiscKey", FAST 2016).
 
 import { type BlockRow, blockChecksum, encodeBlock, rowBytes } from "./block.ts";
 import { filterHash, filterOf } from "./filter.ts";
@@ -14,7 +15,7 @@ import { type BlockAddress, compareBytes, type Row } from "./row.ts";
 
 /** Stores segments, whose ids are positive, and blobs, whose ids are negative. A blob has one page. */
 export interface BlockStorage {
-  /** Ids of everything stored, also of segments that were never finished. */
+  /** Ids of everything stored, including unfinished segments. */
   ids(): readonly number[];
   write(id: number, page: number, bytes: Uint8Array): void;
   /** Returns the block as it was written, in a buffer of its own. Throws if it is damaged or missing. */
@@ -33,7 +34,7 @@ export interface Segment {
   readonly blobs: readonly number[];
   /** Its size, blobs included. */
   readonly bytes: number;
-  /** Number of its rows, and of those among them that remove a key. */
+  /** Number of its rows, and of the tombstones among them. */
   readonly rows: number;
   readonly removals: number;
 }
@@ -44,7 +45,7 @@ export interface SegmentLimits {
   readonly pageBytes: number;
   /** Size at which a segment ends, without its blobs. Deleting a segment takes about a millisecond for each MiB. */
   readonly segmentBytes: number;
-  /** Size from which on a body is a blob. The manifest names every blob, so they must be few. */
+  /** Minimum size of a body that is stored as a blob. The manifest names every blob, so they must be few. */
   readonly blobBytes: number;
 }
 
@@ -122,7 +123,7 @@ class SegmentWriter {
       this.blobs.push(place.id);
       this.#blobBytes += place.length;
     }
-    const row: BlockRow = { key, value: place ? withPlace(place, value) : value, isApart: place !== undefined };
+    const row: BlockRow = { key, value: place ? withPlace(place, value) : value, hasSeparateBody: place !== undefined };
     this.#block.rows.push(row);
     this.#block.bytes += rowBytes(row);
     this.#hashes.push(filterHash(key));
@@ -175,7 +176,7 @@ class SegmentWriter {
   }
 }
 
-/** Puts a place in front of a value. */
+/** Prefixes a value with a block's location. */
 function withPlace({ id, page, start, length, checksum }: BlockAddress, value: Uint8Array = NOTHING): Uint8Array {
   const bytes = new Uint8Array(PLACE_BYTES + value.length);
   const view = new DataView(bytes.buffer);
@@ -184,7 +185,7 @@ function withPlace({ id, page, start, length, checksum }: BlockAddress, value: U
   return bytes;
 }
 
-/** The place in a row of an index, or in a row whose body is apart. */
+/** Reads the block location from an index row, or from a row with a separate body. */
 export function placeIn({ value = NOTHING }: BlockRow): BlockAddress {
   const view = new DataView(value.buffer, value.byteOffset);
   const at = (field: number) => view.getInt32(4 * field);
@@ -193,7 +194,7 @@ export function placeIn({ value = NOTHING }: BlockRow): BlockAddress {
 
 /** Returns a row of a block for readers. */
 export function rowOf(row: BlockRow, storage: BlockStorage): Row {
-  if (row.isApart !== true) return row;
+  if (row.hasSeparateBody !== true) return row;
   const place = placeIn(row);
   const blob = place.id < 0 ? place : undefined;
   return { key: row.key, value: row.value?.subarray(PLACE_BYTES), body: () => storage.read(place), blob };

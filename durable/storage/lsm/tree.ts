@@ -1,10 +1,11 @@
-// Pure. A log-structured merge tree (O'Neil, Cheng, Gawlick and O'Neil 1996). Changed rows are written together, sorted,
-// as a new run. A read asks the newest run first. Merges replace several runs by one, so that there are few runs.
+// Pure. A log-structured merge tree (O'Neil, Cheng, Gawlick and O'Neil 1996). Changed rows are written together,
+// sorted, as a new run. A read checks the newest run first. Compaction merges several runs into one, so that there are
+// few runs.
 //
 //   newest run ──▶ run ──▶ oldest run           of each run: index and filter ──▶ block ──▶ row
 //
-// The tree is what `runs` names. Its owner stores this list, with everything that must change together with it. Segments
-// that the stored list does not name are unused: an instance has ended while it wrote them, or they were merged.
+// `runs` is the manifest. The tree's owner stores it atomically with its own state. Segments that the stored manifest
+// does not list are garbage: they were compacted, or an instance crashed while writing them.
 
 import { LRUCache } from "lru-cache";
 import { Block } from "./block.ts";
@@ -24,23 +25,23 @@ export interface Run {
   /** In order of their keys. */
   readonly segments: readonly Segment[];
   /**
-   * First key of the run that still counts. Rows before it were already merged into the next older run without this
-   * field. Absent: all rows count.
+   * The run's first live key. An unfinished compaction has already merged the rows before it into its output run.
+   * Absent: all rows are live.
    */
   readonly from?: Uint8Array | undefined;
 }
 
 export interface TreeLimits extends SegmentLimits {
   /**
-   * Maximum sizes of the blocks with rows, and of the indexes, that are kept in memory. Every read needs several indexes,
-   * so other blocks must not push them out. Those of a million small values have 2 MB.
+   * Sizes of the caches for data blocks and for indexes. They are separate because every read needs several indexes,
+   * which data blocks must not evict. The indexes of a million small values take 2 MB.
    */
   readonly cacheBytes: number;
   readonly indexCacheBytes: number;
   /** Number of rows, and size of the blocks, after which one step of a merge ends. */
   readonly mergeRows: number;
   readonly mergeBytes: number;
-  /** Number of runs from which on they are merged. */
+  /** Number of runs at which compaction starts. */
   readonly runsMerged: number;
 }
 
@@ -58,24 +59,27 @@ export const DEFAULT_TREE_LIMITS: TreeLimits = {
 
 /**
  * A run is merged with all newer ones once it has at most this many times their size. So each row is written about four
- * times while a tree grows to a million rows, and replaced rows take at most half as much room as the others.
+ * times while a tree grows to a million rows, and replaced rows take at most half as much space as live rows.
  */
 const SIZE_RATIO = 2;
 
 /**
- * Number of segments from which on new ones get larger (2 GiB). Every checkpoint stores the list of all in one row, with the first
- * key of each.
+ * Above this many segments (2 GiB), new segments get larger. The manifest lists every segment with its first key, and
+ * must fit into one row.
  */
 const SEGMENTS_MAX = 512;
 
-/** All runs are merged once this share of their rows are removals. Removals are too small to cause a merge by size. */
+/**
+ * All runs are merged once this share of their rows are tombstones. Tombstones are too small to trigger compaction by
+ * size.
+ */
 const REMOVALS_SHARE = 1 / 3;
 
 /** What the owner of a tree knows about its rows. */
 export interface TreeContent {
   /** Whether a row may be left out when it is merged into the oldest run. Readers must treat such a row as absent. */
   isForgotten(row: Row): boolean;
-  /** Size from which on the tree has so many replaced, removed and forgotten rows that all runs should be merged. */
+  /** The size in bytes above which obsolete rows waste so much space that a full compaction is due. */
   bytesMax(): number;
 }
 
@@ -84,18 +88,18 @@ const UNKNOWN_CONTENT: TreeContent = { isForgotten: () => false, bytesMax: () =>
 /** After a merge of all runs, the tree must grow by at least this factor before its size causes the next one. */
 const GROWTH_MIN = 9 / 8;
 
-/** Merges are behind once there are this many times `runsMerged` runs. Each further run adds two steps to a turn. */
+/** Compaction is behind once there are this many times `runsMerged` runs. Each further run adds two steps to a turn. */
 const BACKLOG_FACTOR = 2;
-/** The most steps of a merge in one turn. They take about 30 ms. */
+/** Maximum number of compaction steps in one turn. They take about 30 ms. */
 const PACE_MAX = 24;
 
 interface Merge {
   readonly rows: Iterator<Row, void>;
   readonly writer: RunWriter;
-  /** Number of runs that are merged, and of runs that are older than these and the result. */
+  /** Number of input runs, and number of older runs that the compaction does not touch. */
   readonly inputs: number;
   readonly older: number;
-  /** The segments of the result that `runs` already names. */
+  /** The output segments that are already in the manifest. */
   readonly written: readonly Segment[];
   /** The size limit when the merge began. */
   readonly bytesMax: number;
@@ -115,7 +119,7 @@ export class Tree {
   #nextId = 0;
   /**
    * Factor on the owner's size limit. Above 1 if the last merge of all runs could not meet the limit, because rows are
-   * larger than the owner assumes. Otherwise such a tree would be merged for ever.
+   * larger than the owner assumes. Otherwise such a tree would be compacted forever.
    */
   #correction = 1;
 
@@ -140,9 +144,9 @@ export class Tree {
   }
 
   /**
-   * How often a turn should call `tidy`. A bulk load leaves a merge one turn for a thousand new rows. At one step a turn,
-   * runs would pile up without limit, and every read would ask all of them. Longer turns slow the writers instead, like
-   * the write stalls of RocksDB.
+   * How often a turn should call `compact`. During a bulk load, compaction gets one turn for each thousand new rows. At
+   * one step a turn, runs would pile up without limit, and every read would check all of them. Longer turns slow the
+   * writers instead, like the write stalls of RocksDB.
    */
   get pace(): number {
     const excess = Math.max(0, this.#runs.length - BACKLOG_FACTOR * this.#limits.runsMerged);
@@ -181,7 +185,7 @@ export class Tree {
 
   // --- changes ---
 
-  /** Begins a new run, which counts once it is given to `add` or `replaceBy`. */
+  /** Begins a new run, which becomes visible when it is passed to `add` or `replaceBy`. */
   newRun(): RunWriter {
     this.#findUnused();
     const segmentBytes = Math.max(this.#limits.segmentBytes, sumOf(this.#runs, "bytes") / SEGMENTS_MAX);
@@ -202,16 +206,16 @@ export class Tree {
     this.#setRuns(writer === undefined || writer.segments.length === 0 ? [] : [{ segments: writer.segments }]);
   }
 
-  /** Gives up a run that was begun. */
+  /** Discards an unfinished run. */
   discard(writer: RunWriter): void {
     for (const id of writer.ids) this.#unused.add(id);
   }
 
   /**
-   * Does a short part of what is due: deletes an unused segment, or continues a merge. `changed`: the caller must now
+   * Runs one compaction step: deletes an unused segment, or continues a merge. `changed`: the caller must now
    * store `runs`, before it calls this method again. `idle`: nothing is due.
    */
-  tidy(): "idle" | "working" | "changed" {
+  compact(): "idle" | "working" | "changed" {
     this.#findUnused();
     const [unused] = this.#unused;
     if (unused !== undefined) {
@@ -223,7 +227,7 @@ export class Tree {
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
   }
 
-  /** Looks at what earlier instances have left, before the first change. An instance that only reads starts faster. */
+  /** Finds the segments that earlier instances left unused. Deferred to the first change, so that a start is faster. */
   #findUnused(): void {
     if (this.#nextId > 0) return;
     const used = idsOf(this.#runs);
@@ -243,12 +247,12 @@ export class Tree {
         if (older === 0) this.#correction = Math.max(1, (GROWTH_MIN * sumOf([writer], "bytes")) / merge.bytesMax);
         return "changed";
       }
-      // Nothing is left that a removed key would have to hide.
+      // No older run remains, so tombstones can be dropped.
       if (older === 0 && (row.value === undefined || this.#content.isForgotten(row))) continue;
       writer.add(row);
       if (writer.segments.length === merge.written.length) continue;
-      // Counts a finished segment at once. So merging a large run takes little room, and an instance that ends loses
-      // little work.
+      // Adds each finished segment to the manifest immediately. So compacting a large run needs little extra space, and
+      // a crash loses little work.
       this.#replaceInputs(merge, successor(row.key));
       this.#merge = { ...merge, written: [...writer.segments] };
       return "changed";
@@ -291,7 +295,7 @@ export class Tree {
     return due;
   }
 
-  /** Puts the result of a merge in the place of its inputs, up to the key `from`. Undefined: completely. */
+  /** Replaces the inputs of a merge with its output, up to the key `from`. Undefined: completely. */
   #replaceInputs({ inputs, older, written, writer }: Merge, from: Uint8Array | undefined): void {
     const runs = this.#runs;
     const end = runs.length - older;
@@ -309,7 +313,7 @@ export class Tree {
 
   // --- reading ---
 
-  /** The run's rows that count, from the key `from` on, removed ones included. */
+  /** The run's live rows from the key `from` on, including tombstones. */
   *#rowsOf(run: Run, from: Uint8Array, isCached: boolean): Generator<Row, void> {
     const start = run.from !== undefined && compareBytes(run.from, from) > 0 ? run.from : from;
     const next = successor(start);

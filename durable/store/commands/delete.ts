@@ -28,8 +28,7 @@ function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
   if (refusal !== undefined) return refusal;
   const previous = returned(work, mutation.returnPrevious, current);
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
-  // The change is noted even if there is no entry. Otherwise a value that was loaded before the deletion could be stored
-  // after it.
+  // Records the change even if there is no entry, so that a fill that started before the delete is rejected.
   work.noteChange(mutation.key, work.nextVersion());
   if (present !== undefined) work.remove(present);
   return { kind: "deleted", existed: current !== undefined, previous };

@@ -1,21 +1,21 @@
 // Pure. Rate limits. An allowed request takes a part of the budget. Both algorithms store the time and the cost of each
-// such take, and add up the costs in the window.
+// allowed request (a `Take`), and add up the costs in the window.
 //
 //   fixed_window     at most `limit` in each window. Windows are aligned to the epoch.
 //   sliding_window   at most `limit` in any span of `windowMs` less the slack below. This is the "sliding log"
 //                    (Guanlan Dai, "How to Design a Scalable Rate Limiting Algorithm", Kong, 2017). To bound the log,
-//                    takes of a limit above GRAINS_MAX are added up by grains of the window (Nikrad Mahdi, "An
+//                    takes of a limit above BUCKETS_MAX are summed in time buckets (Nikrad Mahdi, "An
 //                    alternative approach to rate limiting", Figma, 2017).
 //
-// A caller that keeps to the limit is never refused. Requests reach the log with varying delay. So two requests that
+// A caller that stays within the limit is never denied. Requests reach the log with varying delay. So two requests that
 // were sent a window apart may arrive closer together, and the slack allows for that.
 //
 // Each combination of name, limit, window and algorithm has its own row, and is counted separately.
 //
-// While many requests come, the leader logs an allowance for those of the next second, and takes from it without a log
-// entry. A later entry settles the allowance: it lists what was taken, and releases the rest. If the leader fails before
-// that, the whole allowance counts as taken, at the latest possible time. So after a failover, a request may be refused
-// early, but the limit is never exceeded.
+// Under load, the leader reserves an allowance for the next second in the log, and grants requests from it without
+// further log entries. A later entry settles the allowance: it lists what was taken, and releases the rest. If the
+// leader fails before that, the whole allowance counts as taken, at the latest possible time. So after a failover, a
+// request may be refused early, but the limit is never exceeded.
 
 import { isPinnedKey, limitKey } from "../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
@@ -26,15 +26,15 @@ import type { Workspace } from "../workspace.ts";
 import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 import { capacityRefusal, targetOf } from "./target.ts";
 
-/** How long a leader may take from an allowance. */
+/** How long an allowance is valid. */
 export const ALLOWANCE_MS = 1_000;
 
 /**
- * Maximum number of takes stored for one limit. The window of a higher limit is divided into this many grains, and the
- * costs in one grain are added up. So a row stays within about 2 kB.
+ * Maximum number of takes stored for one limit. The window of a higher limit is divided into this many buckets, and the
+ * costs in one bucket are added up. So a row stays within about 2 kB.
  */
-export const GRAINS_MAX = 256;
-/** How much shorter than the window each take counts. In a short window, a tenth of the window replaces this slack. */
+export const BUCKETS_MAX = 256;
+/** A take stops counting this long before its window ends, or a tenth of the window if that is shorter. */
 const SLACK_MS = 50;
 
 export interface Take {
@@ -42,7 +42,7 @@ export interface Take {
   readonly cost: number;
 }
 
-/** What a row says about a limit. */
+/** The decoded row of a rate limit. */
 interface Counted {
   readonly takes: Take[];
   /** Size of the allowance, which its leader may use before `untilMs`. */
@@ -63,12 +63,12 @@ export interface LimitDecision {
 type Limit = Pick<LimitMutation, "limit" | "windowMs" | "cost" | "algorithm">;
 
 // Format of a row: the time of the first take as a double, then the size of the allowance, and its end as milliseconds
-// since that time. Then each take has its time since the first one, and its cost. All but the first have 32 bits. That is
-// enough: a window has fewer than 2³² milliseconds, and a limit is below 2³².
+// since that time. Then each take has its time since the first one, and its cost. All but the first have 32 bits. That
+// is enough: a window has fewer than 2³² milliseconds, and a limit is below 2³².
 const START_BYTES = 16;
 const TAKE_BYTES = 8;
-/** One take for each grain of the window, and two that are cut by its ends. */
-const SPENT_BYTES_MAX = START_BYTES + TAKE_BYTES * (GRAINS_MAX + 2);
+/** One take for each bucket of the window, plus the two partial buckets at its ends. */
+const SPENT_BYTES_MAX = START_BYTES + TAKE_BYTES * (BUCKETS_MAX + 2);
 
 const fields = {
   limit: count(1, LIMIT_MAX),
@@ -143,23 +143,23 @@ export function hasAllowance(entry: Entry): boolean {
   return decodeTakes(entry.value).ahead > 0;
 }
 
-/** First millisecond at which the leader may not take from an allowance any more: it ends with a fixed window. */
+/** When a new allowance expires. It never outlasts the current fixed window. */
 function allowanceEndMs({ windowMs, algorithm }: LimitMutation, nowMs: number): number {
   const endMs = nowMs + ALLOWANCE_MS;
   return algorithm === "fixed_window" ? Math.min(endMs, (Math.floor(nowMs / windowMs) + 1) * windowMs) : endMs;
 }
 
-/** How takes are counted. Those within one grain (`grainMs`) are counted as one. Each counts for `spanMs`. */
+/** How takes are counted. Those within one bucket (`bucketMs`) are counted as one. Each counts for `spanMs`. */
 export function measuresOf({ limit, windowMs, algorithm }: Omit<Limit, "cost">): {
-  readonly grainMs: number;
+  readonly bucketMs: number;
   readonly spanMs: number;
 } {
-  if (algorithm === "fixed_window") return { grainMs: windowMs, spanMs: windowMs };
-  const grainMs = limit <= GRAINS_MAX ? 1 : Math.ceil(windowMs / GRAINS_MAX);
-  // All takes in one grain count from the time of the last of them. So the slack is at least as long as a grain (less 1
-  // ms). Otherwise a take could count for longer than the window.
-  const slackMs = Math.max(grainMs - 1, Math.min(SLACK_MS, Math.floor(windowMs / 10)));
-  return { grainMs, spanMs: windowMs - slackMs };
+  if (algorithm === "fixed_window") return { bucketMs: windowMs, spanMs: windowMs };
+  const bucketMs = limit <= BUCKETS_MAX ? 1 : Math.ceil(windowMs / BUCKETS_MAX);
+  // All takes in one bucket count from the time of the last of them. So the slack is at least as long as a bucket (less
+  // 1 ms). Otherwise a take could count for longer than the window.
+  const slackMs = Math.max(bucketMs - 1, Math.min(SLACK_MS, Math.floor(windowMs / 10)));
+  return { bucketMs, spanMs: windowMs - slackMs };
 }
 
 /**
@@ -214,16 +214,16 @@ function fitsMs(takes: readonly Take[], used: number, mutation: Limit): number {
 }
 
 /**
- * Adds a take to those before it. A take never counts as earlier than one before it: after a failover, the allowance of
- * the last leader counts as taken up to ALLOWANCE_MS later than now.
+ * Appends a take, keeping the times in order. After a failover, the last take may be up to ALLOWANCE_MS in the future,
+ * because the previous leader's allowance counts as used at its expiry.
  */
 export function add(takes: Take[], mutation: Omit<Limit, "cost">, { atMs, cost }: Take): void {
-  const { grainMs } = measuresOf(mutation);
+  const { bucketMs } = measuresOf(mutation);
   const last = takes.at(-1);
   const timeMs = Math.max(atMs, last?.atMs ?? 0);
-  const grain = Math.floor(timeMs / grainMs);
-  const countsAtMs = mutation.algorithm === "fixed_window" ? grain * grainMs : timeMs;
-  if (last === undefined || Math.floor(last.atMs / grainMs) < grain) takes.push({ atMs: countsAtMs, cost });
+  const bucket = Math.floor(timeMs / bucketMs);
+  const countsAtMs = mutation.algorithm === "fixed_window" ? bucket * bucketMs : timeMs;
+  if (last === undefined || Math.floor(last.atMs / bucketMs) < bucket) takes.push({ atMs: countsAtMs, cost });
   else takes[takes.length - 1] = { atMs: countsAtMs, cost: last.cost + cost };
 }
 

@@ -38,8 +38,8 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotRecord | "re
       return thaw(work, mutation);
     case "out":
       return out(work, mutation);
-    case "call_off":
-      return callOff(work, mutation.slot, mutation.move);
+    case "cancel":
+      return cancel(work, mutation.slot, mutation.move);
     case "import":
       return importBegin(work, mutation, mutation.from);
     case "seal": {
@@ -100,7 +100,7 @@ function out(work: MoveWorkspace, id: MoveId): SlotRecord | "refused" | "done" {
   return { ...moved, revision: work.revision };
 }
 
-function callOff({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
+function cancel({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
   const { slots } = shardMetadata;
   const known = slots.record(slot);
   if (known?.state === "moved" && known.move === move) return "refused";
@@ -153,7 +153,7 @@ export function importRows(
   };
   for (const row of rows) {
     const present = take(row.key);
-    // With this revision, only later purges of this shard concern the row. The source has already applied its own
+    // With this revision, only later purges of this shard apply to the row. The source has already applied its own
     // purges.
     work.put({ ...row, slot, extras: { ...row.extras, purgeRevision: revision } }, present);
     count += 1;
@@ -174,7 +174,7 @@ function own(
   { revision, past, records = [] }: OwnStep,
 ): SlotRecord | "refused" | "done" {
   const known = work.shardMetadata.slots.record(id.slot);
-  // The step was applied before. The slot may have been given to another shard since.
+  // The step was applied before. The slot may have moved on since.
   if (known !== undefined && (known.since >= id.move || known.move > id.move)) return "done";
   const owned = advance(work, id, ["sealed"], "owned");
   if (typeof owned === "string") return owned;

@@ -51,7 +51,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
 }
 
 /**
- * Whether the row may be deleted. Race: a put that names the upload may have been under way while the leader looked at
+ * Whether the row may be deleted. Race: a put that names the upload may have been in flight while the leader scanned
  * its parts.
  */
 function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
@@ -60,8 +60,8 @@ function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   // The target counts the rows of an arriving slot until the move is decided, so they must stay.
   if (slots.isArriving(row.slot)) return false;
   if (!slots.owns(row.slot)) return true;
-  // The target has a copy of every row of a frozen slot, even of expired ones, except of rows that a purge has deleted.
-  // So these rows must stay here, too.
+  // The target has every row of a frozen slot, including expired ones, except purged rows. Both sides must keep the
+  // same rows.
   if (slots.stateOf(row.slot) === "frozen") return work.shardMetadata.survivor(row) === undefined;
   const part = parsePartKey(row.key);
   // A transaction has read this value. It may extend its lifetime, and then needs the parts.

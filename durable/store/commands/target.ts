@@ -1,4 +1,4 @@
-// Pure. Finds the entry that a command changes, and does what several commands on values have in common.
+// Pure. Finds the entry that a command changes, and has the helpers that commands share.
 
 import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
@@ -43,7 +43,9 @@ export function refusalOf(
   return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
 }
 
-/** Returns the failure if a new row would exceed the limit of namespaces. `present`: the row that the new one replaces. */
+/**
+ * Returns the failure if a new row would exceed the limit of namespaces. `present`: the row that the new one replaces.
+ */
 export function capacityRefusal(work: Workspace, key: string, present: StoredRow | undefined): Failure | undefined {
   return present !== undefined || work.hasCapacityFor(key) ? undefined : { kind: "table_full" };
 }
@@ -72,7 +74,7 @@ export function rewrite(
     );
     return { kind: "stored", version, created: true, expiresMs };
   }
-  // The new value is made from the old one. If the old one was purged softly, the entry stays stale, although its new
+  // The new value is made from the old one. If the old one was soft-purged, the entry stays stale, although its new
   // version is above the purge: `current` reflects soft purges.
   const own = withoutPurgeRevision(current.extras);
   const extras = sourceVersion === undefined ? own : { ...own, sourceVersion };

@@ -50,7 +50,7 @@ function apply(work: Workspace, mutation: TouchMutation): Result<"touched"> {
   const { present, current } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
-  // The purge is noted even if there is no entry, because a value may be on its way that was loaded before.
+  // Records the purge even if there is no entry, so that a fill that started before it is rejected.
   if (mutation.softens === true) work.noteChange(mutation.key, work.nextVersion());
   if (current === undefined) return { kind: "not_found" };
   const { version } = current;

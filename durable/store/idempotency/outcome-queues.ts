@@ -1,12 +1,11 @@
-// Pure. Counts the bytes of idempotency records by namespace and caller, and decides which are forgotten when the leader
-// wants fewer. The caller with the most bytes loses its oldest records ("longest queue drop": Suter et al., "Design
+// Pure. Counts the bytes of idempotency records by namespace and caller, and decides which are dropped when the leader
+// needs space. The caller with the most bytes loses its oldest records ("longest queue drop": Suter et al., "Design
 // Considerations for Supporting TCP with Per-flow Queueing", 1998). So a caller that floods a shard shortens only the
 // time in which its own retries are safe.
 //
 //   0 ── forgotten ──▶ `forgotten` ── remembered ──▶ `end`        a record's `sequence` is the position of its last byte
 //
-// No record is read for this, and the decision depends only on the log. A forgotten record stays forgotten, even if a
-// replica's table still has it.
+// Dropping reads no records, and depends only on the log. A dropped record is ignored even if it is still on disk.
 
 import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
 import { hash32 } from "../../../routing/hash.ts";
@@ -29,7 +28,7 @@ export const OUTCOME_QUEUES_MAX = 512;
  */
 const LARGE_OUTCOME_QUEUES_MAX = 4;
 const LARGE_OUTCOME_BYTES = 8 * 1024;
-/** Expired records stop counting at the next multiple of this time. So a queue needs only a few times of expiry. */
+/** Expired records stop counting at the next multiple of this time. So a queue stores only a few expiry times. */
 export const OUTCOME_EXPIRY_STEP_MS = 12 * 60 * 60 * 1000;
 
 /**
@@ -43,7 +42,7 @@ export function groupOfOwner(owner: string | undefined): number {
 export class OutcomeQueues {
   /** By `nameOf`. Queues are replaced, never modified. */
   readonly #queues = new Map<string, OutcomeQueue>();
-  /** The key undefined has the bytes of the shared queues. */
+  /** The shared queues are counted under the key `undefined`. */
   readonly #bytesByNamespace = new Map<string | undefined, number>();
   #bytes = 0;
 
@@ -51,12 +50,12 @@ export class OutcomeQueues {
     for (const queue of queues) this.#set(queue);
   }
 
-  /** In the order in which they were made. */
+  /** All queues, in creation order. */
   all(): readonly OutcomeQueue[] {
     return [...this.#queues.values()];
   }
 
-  /** Size of all remembered records, by `accountedRecordBytes`. */
+  /** Size of all live records, by `accountedRecordBytes`. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -79,7 +78,7 @@ export class OutcomeQueues {
       expiries: [],
     };
     const end = queue.end + bytes;
-    // A record that comes with a slot may expire before those in front of it.
+    // A migrated record may expire before those in front of it.
     const [lastMs = 0] = queue.expiries.at(-1) ?? [];
     const atMs = Math.max(lastMs, Math.ceil(expiresMs / OUTCOME_EXPIRY_STEP_MS) * OUTCOME_EXPIRY_STEP_MS);
     this.#set({ ...queue, end, expiries: [...queue.expiries.filter(([ms]) => ms < atMs), [atMs, end]] });
@@ -92,7 +91,9 @@ export class OutcomeQueues {
     return expiresMs <= clockMs || sequence <= (queue?.forgotten ?? 0);
   }
 
-  /** Stops counting expired records. A queue is deleted only when all have expired, so its positions may begin again. */
+  /**
+   * Stops counting expired records. A queue is deleted only when all have expired, so its positions may begin again.
+   */
   expire(clockMs: number): void {
     for (const [name, queue] of this.#queues) {
       const [, position] = queue.expiries.findLast(([ms]) => ms <= clockMs) ?? [];
@@ -104,7 +105,7 @@ export class OutcomeQueues {
   }
 
   /**
-   * Forgets records until at most `bytesMax` are left, in the namespace or, without one, in the shard. A record stays
+   * Drops records until at most `bytesMax` are left, in the namespace or, without one, in the shard. A record stays
    * while one of its bytes is left, so every caller keeps its newest one.
    */
   trim(bytesMax: number, namespace?: string): void {
@@ -149,7 +150,7 @@ export class OutcomeQueues {
   }
 }
 
-/** Size of the remembered records in these queues. */
+/** Size of the live records in these queues. */
 export function outcomeBytesOf(queues: readonly OutcomeQueue[]): number {
   return queues.reduce((sum, queue) => sum + sizeOf(queue), 0);
 }
@@ -162,7 +163,9 @@ function nameOf(namespace: string | undefined, group: number): string {
   return namespace === undefined ? `${group}` : `${group} ${namespace}`;
 }
 
-/** The highest level to which `sizes` can be cut so that their sum is at most `total`. Infinite: none must be cut. */
+/**
+ * The highest cap on `sizes` at which their sum is at most `total` (max-min fairness). Infinite if no cap is needed.
+ */
 function levelOf(sizes: readonly number[], total: number): number {
   let left = total;
   for (const [at, size] of sizes.toSorted((one, other) => one - other).entries()) {

@@ -25,7 +25,7 @@ const STEP = union("step", {
   // Source: gives up ownership. This step commits the move.
   3: variant("out", MOVE_ID),
   // Source: cancels the move permanently, unless it is already committed.
-  4: variant("call_off", MOVE),
+  4: variant("cancel", MOVE),
   // Target: discards what it still has of the slot, and starts to accept rows.
   5: variant("import", { ...MOVE_ID, from: count() }),
   // Target: confirms that all rows have arrived. Rejected if the target's own counts or digest differ.

@@ -4,7 +4,7 @@
 //
 //   source   owned ──begin──▶ copying ──freeze──▶ frozen ──out──▶ moved          begin again: another attempt
 //              ▲                 │                  │
-//              └──── thaw, call_off ───────────────┘
+//              └──── thaw, cancel ───────────────┘
 //
 //   target   (anything not owned) ──import──▶ importing ──seal──▶ sealed ──own──▶ owned
 //                     ▲                          │                  │

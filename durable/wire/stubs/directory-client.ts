@@ -20,7 +20,8 @@ export interface DirectoryClient extends MoveRecord {
   /** Replaces the document if its epoch is still `expectedEpoch`. The new document must have the next epoch. */
   publish(topology: Topology, expectedEpoch: number): Promise<PublishReply>;
   /**
-   * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
+   * Stores the variables with which the cluster is bootstrapped, unless some are stored already. Returns the stored
+   * ones.
    */
   bootstrap(bootstrapConfig: BootstrapConfig): Promise<BootstrapConfig>;
   health(): Promise<HealthView>;
@@ -48,12 +49,14 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
   };
 }
 
-/** Each cluster has its own Directory, and a new one in each era, because the old one may be lost with the home. */
+/**
+ * Each cluster has its own Directory, and a new one in each incarnation, because the old one may be lost with the home.
+ */
 export function directoryName(cluster: string, incarnation = 1): string {
   return `halo:${cluster}:directory${incarnation === 1 ? "" : `:${incarnation}`}`;
 }
 
-/** Number of the era in the Worker's variables, which are checked elsewhere. */
+/** Number of the incarnation in the Worker's variables, which are checked elsewhere. */
 function incarnationIn(env: HaloEnv): number {
   const read = readSetting("HALO_INCARNATION", (env as Variables).HALO_INCARNATION);
   return read.ok ? (read.value as Incarnation).number : 1;

@@ -23,7 +23,7 @@ import type { StoredStandby } from "../status.ts";
  */
 export type RetireReply = "wiped" | "ending" | "refused";
 
-/** A part of the copy. `ending`: the object is about to restart; ask again. */
+/** A chunk of the read replica's data. `ending`: the object is about to restart; ask again. */
 export type HandOverReply = ({ readonly status: "ok" } & StandbyPart) | { readonly status: "ending" };
 
 export interface ReplicaRpc extends Rpc.DurableObjectBranded {
@@ -69,8 +69,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   /** What this read replica has stored. */
   storedStandby(name: string): Promise<StoredStandby>;
   /**
-   * Gives a part of this read replica's copy to the first replica of a new era. From the first call on, the copy never
-   * changes again, and this object answers nothing else.
+   * Returns a chunk of this read replica's data to the first replica of a new incarnation. After the first call, the
+   * data never changes again, and this object answers nothing else.
    */
   handOver(name: string, after: SnapshotCursor | undefined): Promise<HandOverReply>;
 }

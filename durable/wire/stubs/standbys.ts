@@ -1,5 +1,5 @@
-// What a region still has of a cluster that may have lost its home: the read replica of each shard there. The topology
-// also comes from them, because the Directory may be lost too.
+// Reaches the standbys of a cluster whose home region may be lost: the read replica of each shard in another region.
+// The topology also comes from them, because the Directory may be lost too.
 
 import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
@@ -9,7 +9,7 @@ import type { Standbys, StoredStandby } from "../status.ts";
 import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
-/** The read replica of a shard in `region`, with the methods that read its copy. */
+/** The read replica of a shard in `region`, with the methods that read its data. */
 export function copyIn(env: HaloEnv, region: Region, shard: { cluster: string; shard: number; epoch: number }) {
   const placed = readReplicaIn(region, shard);
   const namespace = replicaNamespace(env, placed);
@@ -17,7 +17,7 @@ export function copyIn(env: HaloEnv, region: Region, shard: { cluster: string; s
   return { name: placed.name, stub: stub as unknown as Pick<ReplicaRpc, "storedStandby" | "handOver"> };
 }
 
-/** Asks for the copies of all shards in `region`. Rejects if one does not answer. */
+/** Queries the standbys of all shards in `region`. Rejects if one does not answer. */
 export async function readStandbys(env: HaloEnv, known: Topology, region: Region): Promise<Standbys> {
   const copies = new Map<number, StoredStandby>();
   let topology = known;

@@ -131,8 +131,8 @@ export function majorityProblem(
 }
 
 /**
- * Wakes the source shards of unfinished moves. A source falls asleep if its target or the Directory does not answer.
- * Every request for the state of the moves calls this, so that they continue. `others`: further shards to wake.
+ * Wakes the source shards of unfinished moves. A source becomes quiescent if its target or the Directory does not
+ * answer. Every request for the state of the moves calls this, so that they continue. `others`: further shards to wake.
  */
 export async function tellSources(
   tell: TellReplica,

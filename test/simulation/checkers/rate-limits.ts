@@ -1,8 +1,8 @@
 // A rate limit never allows more than its limit in any window by the shard's clock, whatever other limits have its name. The
 // moment at which the budget is whole again says when the request was counted: one window before that. A sliding window is
-// promised to be as long as said less 50 ms, or a tenth. A limit above GRAINS_MAX counts by grains, and may lose one.
+// promised to be as long as said less 50 ms, or a tenth. A limit above BUCKETS_MAX counts by grains, and may lose one.
 
-import { GRAINS_MAX } from "../../../durable/store/commands/limit.ts";
+import { BUCKETS_MAX } from "../../../durable/store/commands/limit.ts";
 import type { CommandOperation } from "../workload/history.ts";
 import type { Report } from "./report.ts";
 
@@ -10,7 +10,7 @@ export function checkRateLimit(name: string, operations: readonly CommandOperati
   const allowed = operations.flatMap(({ command, told }) => {
     if (command.kind !== "limit" || told?.kind !== "limited" || !told.isAllowed) return [];
     const { cost, limit, windowMs, algorithm } = command;
-    const slackMs = Math.max(Math.min(50, windowMs / 10), limit > GRAINS_MAX ? windowMs / GRAINS_MAX : 0);
+    const slackMs = Math.max(Math.min(50, windowMs / 10), limit > BUCKETS_MAX ? windowMs / BUCKETS_MAX : 0);
     const spanMs = algorithm === "fixed_window" ? windowMs : windowMs - slackMs;
     return [{ atMs: told.resetMs - spanMs, cost, limit, spanMs, of: `${limit} ${windowMs} ${algorithm}` }];
   });

@@ -13,7 +13,7 @@ export const IDEMPOTENCY: readonly Mutant[] = [
   {
     name: "idempotency-forgotten-at-checkpoint",
     mistake: "a checkpoint drops the idempotency records",
-    file: "durable/store/idempotency/remembered-outcomes.ts",
+    file: "durable/store/idempotency/idempotency-records.ts",
     find: "return this.#unwritten.get(recordKey(key, id)) ?? this.#reader.idempotency(slot, key, id);",
     replace: "return this.#unwritten.get(recordKey(key, id));",
   },

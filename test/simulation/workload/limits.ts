@@ -3,7 +3,7 @@
 import { systemKey } from "../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
-import { GRAINS_MAX } from "../../../durable/store/commands/limit.ts";
+import { BUCKETS_MAX } from "../../../durable/store/commands/limit.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
@@ -23,7 +23,7 @@ export class RateLimit implements WorkloadObject {
     this.#key = systemKey("limit", "", name);
     this.keys = [this.#key];
     this.#limits = windowsMs.map((windowMs) => ({
-      limit: random.orBoundary(2 + random.below(limitMax - 1), [1, GRAINS_MAX, GRAINS_MAX + 1, LIMIT_MAX]),
+      limit: random.orBoundary(2 + random.below(limitMax - 1), [1, BUCKETS_MAX, BUCKETS_MAX + 1, LIMIT_MAX]),
       windowMs,
       algorithm: random.pick(["fixed_window", "sliding_window"]),
     }));

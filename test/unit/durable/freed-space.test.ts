@@ -17,7 +17,7 @@ function remove(key: string, returnPrevious?: true): Mutation {
 function bytesAfter(replica: SqlReplica, mutations: readonly Mutation[], stampMs = 1_000): number {
   replica.append({ stampMs, mutations });
   replica.finishCheckpoint();
-  for (let steps = 0; replica.storage.tidy(); steps++) expect(steps).toBeLessThan(10_000);
+  for (let steps = 0; replica.storage.compact(); steps++) expect(steps).toBeLessThan(10_000);
   const copy = replica.disk.copy();
   const { sql } = copy.open();
   const tables = sql.exec<{ name: string }>("SELECT name FROM sqlite_master WHERE name LIKE 'segment_%'").toArray();

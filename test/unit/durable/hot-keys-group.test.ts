@@ -47,25 +47,25 @@ describe("a replica", () => {
     const follower = group.host(1);
     await group.clock.until(group.host(0).put("k", "v", { ttlMs: 60_000 }));
     await group.clock.pass(200);
-    expect(await read(group, follower, "k", { alsoFor: 0 })).not.toHaveProperty("hot");
+    expect(await read(group, follower, "k", { nearCacheHits: 0 })).not.toHaveProperty("hot");
     await heat(group, follower, "k");
-    const { hot, level } = await read(group, follower, "k", { alsoFor: 0 });
+    const { hot, level } = await read(group, follower, "k", { nearCacheHits: 0 });
     expect(level).toBe("eventual");
     expect(hot?.staleMs).toBeGreaterThanOrEqual(0);
     expect(hot?.sameForMs).toBeLessThan(60_000);
     expect(hot?.sameForMs).toBeGreaterThan(50_000);
     expect(await read(group, follower, "k")).not.toHaveProperty("hot");
-    expect(await read(group, follower, "other", { alsoFor: 0 })).not.toHaveProperty("hot");
+    expect(await read(group, follower, "other", { nearCacheHits: 0 })).not.toHaveProperty("hot");
   });
 
   test("counts reads that edges answered from copies, and lists its hot keys in its status", async () => {
     const group = await hotGroup();
     const leader = group.host(0);
     for (let at = 0; at < 20; at++) {
-      await read(group, leader, "k", { alsoFor: 4 * HOT });
+      await read(group, leader, "k", { nearCacheHits: 4 * HOT });
       await group.clock.pass(100);
     }
-    expect((await read(group, leader, "k", { alsoFor: 0 })).hot).toEqual({ staleMs: 0 });
+    expect((await read(group, leader, "k", { nearCacheHits: 0 })).hot).toEqual({ staleMs: 0 });
     expect(leader.replica.status().hotKeys).toEqual([
       { key: "k", readsPerSecond: expect.any(Number), writesPerSecond: 0 },
     ]);
@@ -80,7 +80,7 @@ describe("a replica", () => {
     for (const host of [group.host(0), group.host(2), follower]) host.crash();
     follower.restart();
     for (let at = 0; at < 20 * HOT; at++) follower.read("k", "eventual");
-    expect((await read(group, follower, "k", { alsoFor: 0 })).hot).toEqual({ staleMs: undefined });
+    expect((await read(group, follower, "k", { nearCacheHits: 0 })).hot).toEqual({ staleMs: undefined });
   });
 });
 

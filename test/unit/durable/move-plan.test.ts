@@ -54,13 +54,13 @@ describe("the tasks of a source", () => {
 
   it("are to call off cancelled moves that are not decided, whether they have begun or not", () => {
     const cancelled = withLists(FIRST, [], [move(A), move(B)]);
-    expect(tasks(cancelled)).toEqual([`call_off ${A}`, `call_off ${B}`]);
-    expect(tasks(cancelled, record(A, "frozen"))).toEqual([`call_off ${A}`, `call_off ${B}`]);
+    expect(tasks(cancelled)).toEqual([`cancel ${A}`, `cancel ${B}`]);
+    expect(tasks(cancelled, record(A, "frozen"))).toEqual([`cancel ${A}`, `cancel ${B}`]);
   });
 
   it("are to unfreeze a slot whose move no topology lists any more", () => {
     const later = { ...FIRST, epoch: 3 };
-    expect(tasks(later, record(A, "frozen"))).toEqual([`call_off ${A}`]);
+    expect(tasks(later, record(A, "frozen"))).toEqual([`cancel ${A}`]);
     expect(tasks(later, record(A, "moved"))).toEqual([]);
   });
 

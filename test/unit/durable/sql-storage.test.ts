@@ -40,10 +40,10 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
       .slice(0, upTo)
       .map((part) => ({ does: "a part comes", run: ({ storage }: SqlReplica) => storage.importChunk(part) })),
   ];
-  const tidying = (turns: number) =>
+  const compacting = (turns: number) =>
     Array.from({ length: turns }, () => ({
       does: "a turn that merges or deletes",
-      run: ({ storage }: SqlReplica) => void storage.tidy(),
+      run: ({ storage }: SqlReplica) => void storage.compact(),
     }));
   return [
     { does: "it votes", run: ({ storage }) => storage.saveHardState({ term: 1, vote: "1.1", quiesced: false }) },
@@ -55,7 +55,7 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
       run: (replica: SqlReplica) => replica.checkpoint(),
     })),
     { does: "the log is compacted", run: (replica) => replica.compact() },
-    ...tidying(8),
+    ...compacting(8),
     { does: "an entry after that", run: (replica) => replica.append({ stampMs: 3_000, mutations: writes(5, 3) }) },
     ...importing(one, 2),
     // The stream breaks off, and another leader starts one with another state.
@@ -67,7 +67,7 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
         replica.snapshotTaken();
       },
     },
-    ...tidying(12),
+    ...compacting(12),
     { does: "an entry behind it", run: (replica) => replica.append({ stampMs: 7_000, mutations: writes(0, 9) }, 8) },
     { does: "a turn of another checkpoint", run: (replica) => replica.checkpoint() },
     { does: "and one more", run: (replica) => replica.checkpoint() },
@@ -288,7 +288,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
     storage.stageRows(store.checkpointDelta());
   },
   saveCheckpoint: (storage) => storage.saveCheckpoint(EMPTY_STORE_STATE, 2),
-  tidy: (storage) => storage.tidy(),
+  compact: (storage) => storage.compact(),
   compactLog: (storage) => storage.compactLog({ index: 1, term: 1, membership: MEMBERS }),
   exportChunk: (storage) => storage.exportChunk(undefined),
   beginImport: (storage) => storage.beginImport(),
@@ -325,8 +325,8 @@ test("runs do not pile up if a bulk load leaves merges two turns for each checkp
   for (let run = 0; run < 80; run++) {
     replica.append({ stampMs: 1, mutations: Array.from({ length: 20 }, (_, at) => put(`key ${at} ${run}`, "v")) });
     replica.finishCheckpoint();
-    replica.storage.tidy();
-    replica.storage.tidy();
+    replica.storage.compact();
+    replica.storage.compact();
   }
   const query = "SELECT json_array_length(value, '$.runs') AS runs FROM meta WHERE name = 'checkpoint'";
   expect(replica.disk.open().sql.exec(query).one().runs).toBeLessThan(20);

@@ -64,7 +64,7 @@ class Life {
   }
 
   mergeTurns(seed: number): void {
-    for (let turns = 0; turns <= seed % 4; turns++) this.replica.storage.tidy();
+    for (let turns = 0; turns <= seed % 4; turns++) this.replica.storage.compact();
   }
 
   compact(): void {
@@ -101,7 +101,7 @@ class Life {
     storage.beginImport();
     for (const part of NO_ROWS) storage.importChunk(part);
     this.#finishImport();
-    while (storage.tidy());
+    while (storage.compact());
     const { sql } = disk.observe();
     const tables = sql.exec("SELECT name FROM sqlite_master WHERE type = 'table' AND name != 'meta'").toArray();
     const rows = tables.map(({ name }) => Number(sql.exec(`SELECT count(*) AS rows FROM ${name}`).one().rows));

@@ -82,7 +82,7 @@ describe("no log entry breaks an invariant", () => {
         { step: "import", ...id, from: 1 },
         { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 },
         { step: "own", ...id, revision: 0, past: [] },
-        ...(["freeze", "thaw", "out", "call_off", "drop"] as const).map((step) => ({ step, ...id })),
+        ...(["freeze", "thaw", "out", "cancel", "drop"] as const).map((step) => ({ step, ...id })),
       ];
     });
     const states = new Set<unknown>();

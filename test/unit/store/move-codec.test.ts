@@ -39,7 +39,7 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   ["a freeze", step({ step: "freeze", ...ID }), [15, 1, 5, 2, 3]],
   ["a thaw", step({ step: "thaw", ...ID }), [15, 2, 5, 2, 3]],
   ["a decision", step({ step: "out", ...ID }), [15, 3, 5, 2, 3]],
-  ["a calling off", step({ step: "call_off", slot: 5, move: 2 }), [15, 4, 5, 2]],
+  ["a calling off", step({ step: "cancel", slot: 5, move: 2 }), [15, 4, 5, 2]],
   ["an import", step({ step: "import", ...ID, from: 0 }), [15, 5, 5, 2, 3, 0]],
   ["a seal", step({ step: "seal", ...ID, chunks: 8, rows: 6, digest: 7 }), [15, 6, 5, 2, 3, 8, 6, 7]],
   [

@@ -333,7 +333,7 @@ class World {
         this.#finish(id);
         return;
       case "call off": {
-        const outcome = this.#own({ step: "call_off", slot: SLOT, move: this.#move });
+        const outcome = this.#own({ step: "cancel", slot: SLOT, move: this.#move });
         if (!outcome.isDone) return;
         from.copy = undefined;
         this.#send({ kind: "move", step: "drop", slot: SLOT, move: this.#move });

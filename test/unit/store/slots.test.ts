@@ -164,19 +164,19 @@ describe("the source of a move", () => {
     const shard = source();
     const id = begin(shard);
     take(shard, { step: "freeze", ...id });
-    expect(take(shard, { step: "call_off", slot: SLOT, move: MOVE })).toMatchObject({ isDone: true, state: "owned" });
+    expect(take(shard, { step: "cancel", slot: SLOT, move: MOVE })).toMatchObject({ isDone: true, state: "owned" });
     expect(take(shard, { step: "out", ...id }).isDone).toBe(false);
     expect(take(shard, { step: "begin", slot: SLOT, move: MOVE, to: T }).isDone).toBe(false);
     expect(shard.do(put("k", "x"))).toMatchObject({ kind: "stored" });
     const later = begin(shard, MOVE + 1);
     take(shard, { step: "freeze", ...later });
     take(shard, { step: "out", ...later });
-    expect(take(shard, { step: "call_off", slot: SLOT, move: MOVE + 1 }).isDone).toBe(false);
+    expect(take(shard, { step: "cancel", slot: SLOT, move: MOVE + 1 }).isDone).toBe(false);
   });
 
   it("can cancel a move that has not begun", () => {
     const shard = source();
-    expect(take(shard, { step: "call_off", slot: SLOT, move: MOVE }).isDone).toBe(true);
+    expect(take(shard, { step: "cancel", slot: SLOT, move: MOVE }).isDone).toBe(true);
     expect(take(shard, { step: "begin", slot: SLOT, move: MOVE, to: T }).isDone).toBe(false);
   });
 

@@ -67,7 +67,7 @@ const change = fc.record({ key: keys, value: values, hasBody: fc.boolean() });
 const steps = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: fc.record({ write: fc.array(change, { maxLength: 25 }) }) },
-    { weight: 5, arbitrary: fc.record({ tidy: fc.integer({ min: 1, max: 12 }) }) },
+    { weight: 5, arbitrary: fc.record({ compact: fc.integer({ min: 1, max: 12 }) }) },
     { weight: 1, arbitrary: fc.record({ endAfter: fc.nat({ max: 12 }) }) },
   ),
   { minLength: 10, maxLength: 40 },
@@ -91,16 +91,16 @@ describe("the tree", () => {
         const disk = new Disk();
         let tree = new Tree(disk, disk.runs, LIMITS);
         let model = new Map<string, Row>();
-        const tidy = () => {
+        const compact = () => {
           const before = disk.runs.length;
-          const progress = tree.tidy();
+          const progress = tree.compact();
           if (progress === "changed") disk.save(tree.runs);
           if (disk.runs.length < before) merges += 1;
           return progress !== "idle";
         };
         const run = (step: (typeof all)[number]) => {
           if ("endAfter" in step) disk.writesLeft = step.endAfter;
-          else if ("tidy" in step) for (let turn = 0; turn < step.tidy; turn++) tidy();
+          else if ("compact" in step) for (let turn = 0; turn < step.compact; turn++) compact();
           else {
             const rows = rowsOf(step.write);
             const writer = tree.newRun();
@@ -135,7 +135,7 @@ describe("the tree", () => {
           check();
         }
         disk.writesLeft = Number.POSITIVE_INFINITY;
-        for (let turn = 0; tidy(); turn++) expect(turn).toBeLessThan(1_000);
+        for (let turn = 0; compact(); turn++) expect(turn).toBeLessThan(1_000);
         check();
         // Nothing is stored that is not used.
         const used = tree.runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs]));
@@ -153,7 +153,7 @@ function addRun(tree: Tree, prefix: number, row: Omit<Row, "key">): void {
   const writer = tree.newRun();
   for (let key = 0; key < 100; key++) writer.add({ key: new Uint8Array([prefix, key]), ...row });
   tree.add(writer);
-  while (tree.tidy() !== "idle");
+  while (tree.compact() !== "idle");
 }
 
 const LARGE = { value: new Uint8Array(1), body: () => new Uint8Array(1_000) };

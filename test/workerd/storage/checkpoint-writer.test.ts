@@ -11,7 +11,7 @@ import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
-import { saveCheckpoint, tidyAll } from "../../support/save-checkpoint.ts";
+import { compactAll, saveCheckpoint } from "../../support/save-checkpoint.ts";
 import { CheckpointLife, happenings } from "../../unit/durable/checkpoint-life.ts";
 import { aimed, anyMutations, KEYS, logOf, slotOfTestKey } from "../../unit/store/arbitraries.ts";
 import { CheckpointTable } from "../../unit/store/checkpoint-table.ts";
@@ -94,7 +94,7 @@ describe("a checkpoint in slices", () => {
       const next = new SqlReplicaStorage(storage, members);
       expect([next.checkpointIndex, next.recovered, next.lastIndex]).toEqual([0, undefined, 1]);
       expect(next.headsAfter({ slot: -1, key: "" }, 1_000)).toEqual([]);
-      tidyAll(next);
+      compactAll(next);
       expect(segments(storage)).toBe(0);
     });
   });
@@ -116,7 +116,7 @@ describe("a checkpoint in slices", () => {
         expect([instance.checkpointIndex, instance.checkpointState.keys]).toEqual([9, 1]);
         expect(instance.headsAfter({ slot: -1, key: "" }, 1_000).map(({ key }) => key)).toEqual(["key 500"]);
       }
-      tidyAll(replica);
+      compactAll(replica);
       expect(segments(storage)).toBe(1);
       // The same instance can write its next one.
       const store = new Store(replica, replica.checkpointState);

@@ -13,7 +13,7 @@ import type { CheckpointReader, MetadataRecord } from "../../../durable/store/en
 import { PURGE_NAMES_CHARS_MAX } from "../../../durable/store/shard-metadata.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
-import { saveCheckpoint, tidyAll } from "../../support/save-checkpoint.ts";
+import { compactAll, saveCheckpoint } from "../../support/save-checkpoint.ts";
 import { aimed, anyMutations, KEYS, logOf, slotOfTestKey } from "../../unit/store/arbitraries.ts";
 import { CheckpointTable } from "../../unit/store/checkpoint-table.ts";
 import { prefix, purge, put, remove, SLOT, stage, tag } from "../../unit/store/one-shard.ts";
@@ -197,11 +197,11 @@ describe("rows written", () => {
       const keys = Array.from({ length: 20_000 }, (_, at) => `key ${at}`);
       for (let from = 0; from < keys.length; from += 2_000) {
         sql.apply({ stampMs: 1_000, mutations: keys.slice(from, from + 2_000).map((key) => put(key, "value")) });
-        tidyAll(sql.replica);
+        compactAll(sql.replica);
       }
       sql.apply({ stampMs: 1_000, mutations: keys.slice(0, 15_000).map((key) => remove(key)) });
       expect(sql.replica.rowsWritten - before).toBeLessThan(35_000 / 50);
-      tidyAll(sql.replica);
+      compactAll(sql.replica);
       expect(sql.replica.headsAfter(FIRST, 20_000)).toHaveLength(5_000);
     });
   });

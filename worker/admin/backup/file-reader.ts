@@ -82,7 +82,8 @@ export class FileReader {
         return this.#refuse("is a header before the segment's end");
       case "content":
         return this.#keep(bytes, text);
-      default:
+      case "check":
+      case "end":
         return this.#confirm(text, kind);
     }
   }

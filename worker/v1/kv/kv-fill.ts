@@ -103,7 +103,6 @@ export const fillRoutes = [
       if (token === undefined) return problemReply(problem("malformed-fill", "Halo-Fill-Token: expected the token"));
       const mutation = { kind: "release_fill", ...target, token } as const;
       return change(c, mutation, ({ outcome }, headers) => {
-        if (outcome.kind !== "fill_released") return undefined;
         return new Response(null, { status: 204, headers: { ...headers, "Halo-Existed": String(outcome.existed) } });
       });
     },

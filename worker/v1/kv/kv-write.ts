@@ -8,7 +8,7 @@ import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { parseTags } from "../../../common/http/tags.ts";
 import { METADATA_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { metadataField, metadataOf } from "../../../common/keys/metadata.ts";
-import type { KeyMutation, ReturnedValue } from "../../../durable/wire/commands.ts";
+import type { DeleteMutation, PutMutation, ReturnedValue } from "../../../durable/wire/commands.ts";
 import { parseBalance } from "../../http/balance.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
@@ -25,6 +25,8 @@ import { parseFillToken } from "./kv-fill.ts";
 import { receiveValue } from "./large-value.ts";
 import { releaseRefusedFill } from "./refused-fill.ts";
 import { type WriteOk, writeReply } from "./write-reply.ts";
+
+type ValueMutation = PutMutation | DeleteMutation;
 
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /** The longest content type. It is stored with every entry. Usual content types have fewer than 100 characters. */
@@ -95,14 +97,14 @@ export async function handleWrite(c: EdgeContext): Promise<Response> {
   const written = isLarge(mutation) ? writePatiently(deps, mutation, options) : deps.client.write(mutation, options);
   // The write must finish even if the client disconnects.
   waitUntil(written);
-  return writeReply(deps, bookmark, await written, outcomeReply);
+  return writeReply(deps, bookmark, mutation, await written, outcomeReply);
 }
 
-function isLarge(mutation: KeyMutation): boolean {
+function isLarge(mutation: ValueMutation): boolean {
   return mutation.kind === "put" && (mutation.parts?.bytes ?? mutation.value.byteLength) >= LARGE_BYTES_MIN;
 }
 
-async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Promise<Parsed<KeyMutation>> {
+async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Promise<Parsed<ValueMutation>> {
   const { headers, method } = request;
   const conditions = orThrow(readConditions(headers));
   const returnsPrevious = orThrow(parseReturn(headers.get("Halo-Return")));
@@ -162,7 +164,7 @@ function parseReturn(header: string | null): Parsed<boolean> {
   return refused("malformed-condition", 'Halo-Return: expected "previous"');
 }
 
-function outcomeReply({ outcome }: WriteOk, headers: ReplyHeaders): Response | undefined {
+function outcomeReply({ outcome }: WriteOk<ValueMutation>, headers: ReplyHeaders): Response {
   switch (outcome.kind) {
     case "stored":
       headers.ETag = entityTag(outcome.version);
@@ -172,8 +174,6 @@ function outcomeReply({ outcome }: WriteOk, headers: ReplyHeaders): Response | u
       headers["Halo-Existed"] = String(outcome.existed);
       if (outcome.previous !== undefined) return previousReply(outcome.previous, headers);
       return new Response(null, { status: 204, headers });
-    default:
-      return undefined;
   }
 }
 

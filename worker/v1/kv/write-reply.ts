@@ -1,8 +1,13 @@
 // Sends a write, and builds the parts of its reply that do not depend on the command. The write finishes even if the
 // client disconnects.
 
-import { problem } from "../../../common/http/problem.ts";
-import type { KeyMutation } from "../../../durable/wire/commands.ts";
+import {
+  type Failure,
+  isFailure,
+  isSuccessOf,
+  type KeyMutation,
+  type SuccessOf,
+} from "../../../durable/wire/commands.ts";
 import type { Bookmark } from "../../http/bookmark.ts";
 import {
   orThrow,
@@ -16,37 +21,52 @@ import type { EdgeContext } from "../../router/route.ts";
 import type { WriteResult } from "../../shards/operations.ts";
 import { withIdempotency } from "./idempotency.ts";
 import { bookmarkAfter, type KvDeps, readBookmark } from "./kv-context.ts";
-import { problemOfOutcome } from "./outcomes.ts";
+import { problemOfFailure } from "./outcomes.ts";
 
-export type WriteOk = Extract<WriteResult, { status: "ok" }>;
-/** Builds the route's reply to a success. Returns undefined if the outcome is a failure. */
-export type WriteAnswer = (result: WriteOk, headers: ReplyHeaders) => Response | undefined;
+/** The result of the mutation `M` if it succeeded. */
+export interface WriteOk<M extends KeyMutation> {
+  readonly outcome: SuccessOf<M>;
+  readonly clockMs: number;
+}
+/** Builds the route's reply to a success. It must return one, so an applied write is never reported as an error. */
+type OnSuccess<M extends KeyMutation> = (result: WriteOk<M>, headers: ReplyHeaders) => Response;
 
 /** Handles a write of one mutation, from the headers to the reply. */
-export async function change(c: EdgeContext, mutation: KeyMutation, answer: WriteAnswer): Promise<Response> {
+export async function change<M extends KeyMutation>(
+  c: EdgeContext,
+  mutation: M,
+  onSuccess: OnSuccess<M>,
+  onFailure = failureReply,
+): Promise<Response> {
   const { deps, waitUntil } = c.var;
   const bookmark = orThrow(readBookmark(deps, c.req.raw.headers));
   const recognisable = orThrow(await withIdempotency(mutation, c.req.raw.headers));
   const write = deps.client.write(recognisable);
   // The write must finish even if the client disconnects.
   waitUntil(write);
-  return writeReply(deps, bookmark, await write, answer);
+  return writeReply(deps, bookmark, mutation, await write, onSuccess, onFailure);
 }
 
-export function writeReply(
+export function writeReply<M extends KeyMutation>(
   deps: KvDeps,
   bookmark: Bookmark | undefined,
+  mutation: M,
   result: WriteResult,
-  answer: WriteAnswer,
+  onSuccess: OnSuccess<M>,
+  onFailure = failureReply,
 ): Response {
   if (result.status === "unknown") return unknownReply(result.reason);
   if (result.status !== "ok") return refusalReply(result);
   // The level of the reply is `strong`, because an acknowledged write is on a majority.
   const headers = provenanceHeaders(result.from, "strong");
   headers["Halo-Bookmark"] = bookmarkAfter(deps, bookmark, result.from);
-  const done = answer(result, headers);
-  if (done !== undefined) return done;
-  const found = problemOfOutcome(result.outcome);
-  if (found !== undefined) return problemReply(found.problem, { ...headers, ...found.headers });
-  return problemReply(problem("internal", `the shard answered with ${result.outcome.kind}`));
+  const { outcome, clockMs } = result;
+  if (isFailure(outcome)) return onFailure(outcome, headers);
+  if (isSuccessOf(mutation, outcome)) return onSuccess({ outcome, clockMs }, headers);
+  throw new Error(`halo: a ${mutation.kind} cannot have the outcome ${result.outcome.kind}`);
+}
+
+export function failureReply(failure: Failure, headers: ReplyHeaders): Response {
+  const found = problemOfFailure(failure);
+  return problemReply(found.problem, { ...headers, ...found.headers });
 }

@@ -5,9 +5,9 @@ import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../../common/keys/limits.t
 import type { LimitMutation, Outcome } from "../../../../durable/store/command.ts";
 import {
   ALLOWANCE_MS,
+  BUCKETS_MAX,
   decideLimit,
   encodeTakes,
-  GRAINS_MAX,
   measuresOf,
 } from "../../../../durable/store/commands/limit.ts";
 import { limit, OneShard } from "../one-shard.ts";
@@ -97,10 +97,10 @@ describe("a sliding window", () => {
     expect(outcomes.filter((outcome) => outcome?.kind !== "limited" || !outcome.isAllowed)).toEqual([]);
   });
 
-  /** Pauses and costs, in windows of all lengths and with limits on both sides of GRAINS_MAX. */
+  /** Pauses and costs, in windows of all lengths and with limits on both sides of BUCKETS_MAX. */
   const calls = fc.record({
     windowMs: fc.oneof(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: 10_000 })),
-    most: fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: GRAINS_MAX - 5, max: 4 * GRAINS_MAX })),
+    most: fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: BUCKETS_MAX - 5, max: 4 * BUCKETS_MAX })),
     takes: fc.array(
       fc.tuple(fc.double({ min: 0, max: 0.6, noNaN: true }), fc.double({ min: 0, max: 1, noNaN: true })),
       {
@@ -150,7 +150,7 @@ describe("a sliding window", () => {
   it("has a row of 2 kB at most, whatever the limit", () => {
     const mutation = limit("l", { limit: LIMIT_MAX, windowMs: 10_000, algorithm: "sliding_window" });
     for (let at = 0; at < 10_000; at += 3) shard.apply(START_MS + at, mutation);
-    expect(shard.row(limitKey(mutation))?.value.byteLength).toBeLessThanOrEqual(8 * (GRAINS_MAX + 2));
+    expect(shard.row(limitKey(mutation))?.value.byteLength).toBeLessThanOrEqual(8 * (BUCKETS_MAX + 2));
   });
 
   it("returns the first millisecond at which a refused cost fits", () => {

@@ -32,10 +32,10 @@ class Cluster extends NearWorld {
     this.port.onRead = (_, request) => this.reply(request);
   }
 
-  reply({ key, alsoFor }: Pick<ReadRequest, "key" | "alsoFor">): ReadReply {
+  reply({ key, nearCacheHits }: Pick<ReadRequest, "key" | "nearCacheHits">): ReadReply {
     const value = new TextEncoder().encode(this.value);
     const entry = { version: 1, contentType: "text/plain", value, size: value.byteLength, modifiedMs: 0 };
-    const hint = alsoFor !== undefined && this.hot.has(key) ? { hot: { staleMs: 20 } } : {};
+    const hint = nearCacheHits !== undefined && this.hot.has(key) ? { hot: { staleMs: 20 } } : {};
     return { status: "ok", level: "eventual", clockMs: 0, from: from(1, "follower"), entry, ...hint };
   }
 
@@ -63,7 +63,7 @@ describe("reads", () => {
   test("of a key that no replica calls hot all go to the shard, and only say that the edge could keep the answer", async () => {
     const world = new Cluster();
     for (let at = 0; at < 5; at++) expect(textOf(await world.near.read(want("cold")))).toBe("v1");
-    expect(world.reads.map(({ alsoFor }) => alsoFor)).toEqual([0, 0, 0, 0, 0]);
+    expect(world.reads.map(({ nearCacheHits }) => nearCacheHits)).toEqual([0, 0, 0, 0, 0]);
   });
 
   test("of a hot key are answered from one copy until it is too old, and the replica learns how many there were", async () => {
@@ -74,7 +74,7 @@ describe("reads", () => {
     expect(world.reads).toHaveLength(asked);
     await world.clock.advance(EVENTUAL_MS);
     await world.near.read(want());
-    expect(world.reads.slice(asked)).toMatchObject([{ alsoFor: 100 }]);
+    expect(world.reads.slice(asked)).toMatchObject([{ nearCacheHits: 100 }]);
   });
 
   test("that a copy answers return without a promise", async () => {
@@ -92,7 +92,7 @@ describe("reads", () => {
     const asked = world.reads.length;
     for (let at = 0; at < 3; at++) await world.near.read(want("k", { level: "strong" }));
     expect(world.reads.slice(asked)).toHaveLength(3);
-    for (const request of world.reads.slice(asked)) expect(request).not.toHaveProperty("alsoFor");
+    for (const request of world.reads.slice(asked)) expect(request).not.toHaveProperty("nearCacheHits");
   });
 
   test("that wait for the same copy send one request", async () => {
@@ -105,7 +105,7 @@ describe("reads", () => {
     await world.clock.advance(20);
     expect(world.reads.slice(asked)).toHaveLength(1);
     world.value = "v2";
-    answer(world.reply({ alsoFor: 0, key: "k" }));
+    answer(world.reply({ nearCacheHits: 0, key: "k" }));
     await world.clock.advance(50);
     expect(new Set((await waiting).map(textOf))).toEqual(new Set(["v2"]));
     expect(world.reads.slice(asked)).toHaveLength(1);
@@ -203,7 +203,7 @@ describe("a write", () => {
     await world.warm();
     await world.clock.advance(EVENTUAL_MS);
     const answer = world.answersLater();
-    const old = world.reply({ alsoFor: 0, key: "k" });
+    const old = world.reply({ nearCacheHits: 0, key: "k" });
     const fetching = world.near.read(want());
     await settle();
     world.value = "v2";

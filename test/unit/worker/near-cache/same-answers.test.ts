@@ -19,7 +19,12 @@ class Replica {
   #entry: Entry | undefined;
   #version = 0;
 
-  read({ omitValue, omitValueOfVersions, maxStaleMs, alsoFor }: Partial<ReadRequest>): ReadReply & { status: "ok" } {
+  read({
+    omitValue,
+    omitValueOfVersions,
+    maxStaleMs,
+    nearCacheHits,
+  }: Partial<ReadRequest>): ReadReply & { status: "ok" } {
     const entry = this.#entry;
     const isOmitted =
       omitValue === true || (entry !== undefined && omitValueOfVersions?.includes(entry.version) === true);
@@ -29,7 +34,7 @@ class Replica {
       clockMs: 0,
       from: from(1, "follower", 1, this.#version),
       entry: entry === undefined ? undefined : shown(entry, isOmitted, maxStaleMs, 0),
-      ...(alsoFor === undefined ? {} : { hot: { staleMs: 0 } }),
+      ...(nearCacheHits === undefined ? {} : { hot: { staleMs: 0 } }),
     };
   }
 

@@ -6,7 +6,7 @@ import type { CheckpointReader, IdempotencyRecord, RowPosition } from "../entry.
 import { idempotencyRecordBytes } from "../sizes.ts";
 import type { OutcomeQueues } from "./outcome-queues.ts";
 
-export class RememberedOutcomes {
+export class IdempotencyRecords {
   readonly #reader: Pick<CheckpointReader, "idempotency">;
   readonly #queues: OutcomeQueues;
   /** Records since the last checkpoint. */
@@ -33,7 +33,7 @@ export class RememberedOutcomes {
     return this.#bytes;
   }
 
-  /** The stored record, even if it counts as forgotten. */
+  /** The stored record, even if it has expired or was dropped. */
   find({ slot, key }: RowPosition, id: string): IdempotencyRecord | undefined {
     return this.#unwritten.get(recordKey(key, id)) ?? this.#reader.idempotency(slot, key, id);
   }
