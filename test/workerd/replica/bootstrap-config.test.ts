@@ -13,7 +13,8 @@ import { put, request, shardOf, statusesOf, stubOf, TOKEN, text, until } from ".
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 const client = createDirectoryClient(env, bindings.HALO_CLUSTER);
-const shard = shardOf("bootstrapped");
+// This key belongs to one of the first three shards, which also exist with the variables of `other`.
+const shard = shardOf("founded");
 
 afterEach(async () => {
   await reset();
@@ -37,7 +38,7 @@ function remembered(name: string): Promise<BootstrapConfig | undefined> {
 
 test("objects and the Directory remember the variables with which they came to be", async () => {
   await until(
-    () => put("bootstrapped", "here"),
+    () => put("founded", "here"),
     ({ ok }) => ok,
   );
   for (const { name } of shard.replicas) {
@@ -53,7 +54,7 @@ test("objects and the Directory remember the variables with which they came to b
 
 test("a Worker whose variables are others is told which, by every object of before; put back, all is as it was", async () => {
   await until(
-    () => put("bootstrapped", "here"),
+    () => put("founded", "here"),
     ({ ok }) => ok,
   );
   const set = async (bootstrapConfig: BootstrapConfig) => {
@@ -66,7 +67,7 @@ test("a Worker whose variables are others is told which, by every object of befo
   };
   await set(other());
   for (const method of ["GET", "PUT", "DELETE"]) {
-    const reply = await request(method, "bootstrapped", method === "PUT" ? { body: "lost" } : {});
+    const reply = await request(method, "founded", method === "PUT" ? { body: "lost" } : {});
     expect(reply.status).toBe(500);
     expect(await reply.json()).toMatchObject({
       type: "/problems/misconfigured",
@@ -78,7 +79,7 @@ test("a Worker whose variables are others is told which, by every object of befo
   await set(variables());
   expect(
     await until(
-      () => text("bootstrapped"),
+      () => text("founded"),
       (found) => found !== 503,
     ),
   ).toBe("here");
@@ -88,7 +89,7 @@ test("an object that comes to be by edited variables learns it from the Director
   await client.bootstrap(other());
   // Nothing that is acknowledged here would ever be found again.
   const replies = await Promise.all(
-    ["PUT", "GET", "PUT"].map((method) => request(method, "bootstrapped", method === "PUT" ? { body: "lost" } : {})),
+    ["PUT", "GET", "PUT"].map((method) => request(method, "founded", method === "PUT" ? { body: "lost" } : {})),
   );
   expect(replies.map(({ status }) => status)).toEqual([500, 500, 500]);
   expect(await replies[0]?.json()).toMatchObject({ type: "/problems/misconfigured" });
@@ -104,11 +105,11 @@ test("the Directory goes on with the epoch 0 with which the cluster was founded"
 test("another home in the variables changes nothing, and operators see where the cluster was founded", async () => {
   await client.bootstrap({ ...variables(), regions: ["enam"] });
   await until(
-    () => put("bootstrapped", "here"),
+    () => put("founded", "here"),
     ({ ok }) => ok,
   );
   await evictAllDurableObjects();
-  expect(await text("bootstrapped")).toBe("here");
+  expect(await text("founded")).toBe("here");
   const reply = await SELF.fetch("https://halo.test/admin/v1/cluster", {
     headers: { Authorization: `Bearer ${TOKEN}` },
   });
