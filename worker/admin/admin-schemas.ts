@@ -53,7 +53,7 @@ export const replicaViewSchema = named(
         .check(z.meta({ description: "Of transactions over several shards that have not ended" })),
       logBytes: known(z.int()),
       bytes: known(z.int()).check(z.meta({ description: "Of all values, keys and what is kept with them" })),
-      quiesced: known(z.boolean()).check(z.meta({ description: "Asleep: runs nothing until the next request" })),
+      quiesced: known(z.boolean()).check(z.meta({ description: "Whether the replica runs no timers until a request" })),
       leaseRemainingMs: known(z.number()),
       counters: known(z.record(z.string(), z.number())).check(z.meta({ description: "Since the object woke" })),
     })
@@ -431,7 +431,7 @@ export const regionsSchema = named(
           region: z.string(),
           shards: z.int(),
           readMs: time.check(z.meta({ description: "The last read there; after a pause, up to an hour too early" })),
-          lag: known(z.int()).check(z.meta({ description: "Most entries behind a leader; null: all of them sleep" })),
+          lag: known(z.int()).check(z.meta({ description: "Maximum lag in entries; null if all are quiescent" })),
           usdPerDay: known(dollars).check(
             z.meta({
               description: "Beyond the reads themselves; null: awake for less than ten minutes",
