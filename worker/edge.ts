@@ -1,7 +1,7 @@
 // Builds the edge from the Worker's environment, once per isolate, and connects it to the platform. If a setting is
 // invalid, the whole deployment refuses requests and names the setting.
 
-import { waitUntil } from "cloudflare:workers";
+import { env as startupEnv, waitUntil } from "cloudflare:workers";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
@@ -17,7 +17,7 @@ import { regionNear } from "../routing/regions/region-distance.ts";
 import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
 import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
-import { readSettings, type Variables } from "../settings/read.ts";
+import { readSettings, type Settings, type Variables } from "../settings/read.ts";
 import type { EdgeApp } from "./app.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
@@ -73,13 +73,18 @@ const timers: Timers = platform === undefined ? ownTimers : new SharedTimers(pla
 /** Looks up the global `fetch` on each call, because the platform requires it to be called by that name. */
 const fetchPlainly = (url: string, init: RequestInit) => fetch(url, init);
 
-/** The edge of this isolate. The first request creates it, because only a request brings the environment. */
+/** The edge of this isolate. The first request creates it, because only a request tells the region. */
 let edge: Edge | undefined;
 /** The region of this isolate, which never moves. Undefined until a request says where it is. */
 let region: Region | undefined;
 
 /** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
 let bootstrapped: BootstrapRegions | undefined;
+
+// A request may have only 10 ms of CPU, and start-up a second. So start-up builds the services once and discards them:
+// that caches the placement of the slots and compiles the code. The first request reports invalid settings.
+const startupSettings = readSettings(startupEnv as Variables);
+if (startupSettings.ok) servicesOf(startupEnv as Env, startupSettings.settings, "start-up");
 
 /** Answers a request with `app`, which gets the services of this isolate as its environment. */
 export async function serve(app: EdgeApp, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
@@ -105,7 +110,11 @@ function createEdge(env: Env): Edge {
     for (const problem of problems) console.error(`halo: ${problem}`);
     return createClosedEdge(env, problems);
   }
-  const { settings } = read;
+  return servicesOf(env, read.settings, isolateId());
+}
+
+/** Also runs at start-up, where the platform allows no I/O, timers or random bytes. */
+function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices {
   const config = edgeConfigOf(settings, bootstrapped);
   const loads = new ReplicaLoads();
   const from = region ?? firstRegionOf(config);
@@ -158,7 +167,7 @@ function createEdge(env: Env): Edge {
     readStandbys: (topology, region) => readStandbys(env, topology, region),
     findReadReplica: (address) => port.readReplica(address),
     telemetry: {
-      isolate: isolateId(),
+      isolate,
       version: VERSION,
       log: (line) => console.log(line),
       background: (work) => waitUntil(work),

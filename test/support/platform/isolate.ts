@@ -87,7 +87,9 @@ class Isolate {
       Object.defineProperty(exports, name, { get: () => this.scope.ports.exports[name] });
     }
     const waitUntil = (work: Promise<unknown>) => this.scope.waitUntil(work);
-    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil };
+    // Tests pass the variables with each event. Invalid ones at start-up save placing the slots of a default cluster.
+    const env = { HALO_SHARDS: "0" };
+    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
     const log = (line: string) => this.scope.log(line);
     const module = { exports: {} };
     const globals: Record<(typeof GLOBALS)[number], unknown> = {
