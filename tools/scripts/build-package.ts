@@ -56,6 +56,9 @@ const builds = await Promise.all([
   build({
     ...COMMON,
     entryPoints: LIBRARY,
+    // Wrangler keeps the name of every function by default, so long names would add to each Worker.
+    minifyIdentifiers: true,
+    minifySyntax: true,
     platform: "neutral",
     mainFields: ["module", "main"],
     external: ["http", "url"],

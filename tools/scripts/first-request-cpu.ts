@@ -18,11 +18,9 @@ const CLASSES = ["HaloReplica", "HaloDirectory"];
 const EMPTY_WORKER = `${CLASSES.map((name) => `export class ${name} {}`).join("\n")}
 export default { fetch: () => Response.json({}) };`;
 
-  const { code } = await transform(readFileSync(await buildWorker(), "utf8"), { minify: true, format: "esm" });
-  const [empty, halo] = [await medianCpuMs(EMPTY_WORKER), await medianCpuMs(code)];
-  console.log(
-    `first request: ${halo.toFixed(1)} ms of CPU (limit ${CPU_MS_MAX}); empty Worker: ${empty.toFixed(1)} ms`,
-  );
+const { code } = await transform(readFileSync(await buildWorker(), "utf8"), { minify: true, format: "esm" });
+const [empty, halo] = [await medianCpuMs(EMPTY_WORKER), await medianCpuMs(code)];
+console.log(`first request: ${halo.toFixed(1)} ms of CPU (limit ${CPU_MS_MAX}); empty Worker: ${empty.toFixed(1)} ms`);
 process.exitCode = halo <= CPU_MS_MAX ? 0 : 1;
 
 async function medianCpuMs(code: string): Promise<number> {
