@@ -94,8 +94,8 @@ class Isolate {
     const module = { exports: {} };
     const globals: Record<(typeof GLOBALS)[number], unknown> = {
       module,
-      // The other imports are the console's files, and an HTTP server that is never started.
-      require: (name: string) => (name === "cloudflare:workers" ? workers : {}),
+      // The other imports are the console's files, as JSON text, and an HTTP server that is never started.
+      require: (name: string) => (name === "cloudflare:workers" ? workers : name.endsWith(".txt") ? "{}" : {}),
       setTimeout: (run: () => void, ms = 0) => this.scope.setTimer(ms, run),
       clearTimeout: (timer: number) => this.scope.endTimer(timer),
       console: { log, warn: log, error: log },
