@@ -11,7 +11,6 @@ import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.t
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
-import { ReplicaLoads } from "../routing/balancing/replica-loads.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { regionNear } from "../routing/regions/region-distance.ts";
 import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
@@ -28,7 +27,7 @@ import { createServices } from "./services.ts";
 import type { Timers } from "./shards/ports.ts";
 import { RegionCheck } from "./shards/rpc/region-check.ts";
 import { createReplicaPort } from "./shards/rpc/replica-port.ts";
-import { SharedTimers, type TimerPlatform } from "./shards/rpc/shared-timers.ts";
+import type { BatcherPlatform } from "./shards/rpc/request-batcher.ts";
 import { TopologyHolder } from "./shards/topology-holder.ts";
 import type { Analytics } from "./telemetry/edge-telemetry.ts";
 
@@ -46,29 +45,19 @@ const WAKE_INTERVAL_MS = 1_000;
 /** The services of the isolate or, if its settings are invalid, the function that refuses every request. */
 type Edge = EdgeServices | ((request: Request) => Response);
 
-/**
- * Timers that are never cleared: a cancelled timer still fires, and does nothing. Clearing costs as much as arming, in
- * nearly every request, and a pending timer does not keep the request alive.
- */
-const ownTimers: Timers = {
+const timers: Timers = {
   after(delayMs, callback) {
-    let isCancelled = false;
-    setTimeout(() => {
-      if (!isCancelled) callback();
-    }, delayMs);
-    return () => {
-      isCancelled = true;
-    };
+    const timer = setTimeout(callback, delayMs);
+    return () => clearTimeout(timer);
   },
 };
 
 /** Whether a promise that one request resolves continues in another. Without this compatibility flag, it does not. */
 const { handle_cross_request_promise_resolution: isResolvedAcrossRequests } = Cloudflare.compatibilityFlags;
 
-const platform: TimerPlatform | undefined = isResolvedAcrossRequests
-  ? { ...ownTimers, now: () => Date.now(), keepAlive: waitUntil }
+const platform: BatcherPlatform | undefined = isResolvedAcrossRequests
+  ? { ...timers, now: () => Date.now(), keepAlive: waitUntil }
   : undefined;
-const timers: Timers = platform === undefined ? ownTimers : new SharedTimers(platform);
 
 /** Looks up the global `fetch` on each call, because the platform requires it to be called by that name. */
 const fetchPlainly = (url: string, init: RequestInit) => fetch(url, init);
@@ -116,9 +105,8 @@ function createEdge(env: Env): Edge {
 /** Also runs at start-up, where the platform allows no I/O, timers or random bytes. */
 function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices {
   const config = edgeConfigOf(settings, bootstrapped);
-  const loads = new ReplicaLoads();
   const from = region ?? firstRegionOf(config);
-  const balancers = new Balancers({ from, loads, weights: settings.HALO_REGION_WEIGHTS });
+  const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
   const { regions, leadsFromFirst } = config.cluster;
   const topology = new TopologyHolder(new TopologyView(bootstrapTopologyOf(config.cluster)));
   const regionCheck = new RegionCheck({ regions, leadsFromFirst }, (correction) => {
@@ -141,7 +129,6 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
     topology,
     admin: createTopologyAdmin(env, config.cluster.cluster, directory),
     timers,
-    loads,
     balancer: balancers.of(settings.HALO_BALANCE),
     policies: {
       balancers,

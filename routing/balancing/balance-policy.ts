@@ -1,5 +1,4 @@
-// Pure. The load-balancing policies by name, and one instance of each per isolate. The policies share the measurements
-// of the replicas. Each policy remembers by itself whose turn is next.
+// Pure. The load-balancing policies by name, and one instance of each per isolate.
 
 import type { Region } from "../regions/region.ts";
 import {
@@ -10,7 +9,6 @@ import {
   RoundRobin,
   SmoothWeightedRoundRobin,
 } from "./load-balancer.ts";
-import type { ReplicaLoads } from "./replica-loads.ts";
 
 export const BALANCE_POLICIES = ["nearest", "round-robin", "weighted-round-robin", "p2c"] as const;
 export type BalancePolicy = (typeof BALANCE_POLICIES)[number];
@@ -28,22 +26,21 @@ export function balancePolicyOf(name: string): BalancePolicy | undefined {
 
 export const EXPECTED_BALANCE_POLICY = `expected one of ${BALANCE_POLICIES.join(", ")}`;
 
-/** The isolate's region and the data that the policies use. */
 export interface BalancerOptions {
+  /** The isolate's region. */
   readonly from: Region;
-  readonly loads: ReplicaLoads;
   readonly weights: RegionWeights;
 }
 
 export class Balancers {
   readonly #balancers: Readonly<Record<BalancePolicy, LoadBalancer>>;
 
-  constructor({ from, loads, weights }: BalancerOptions) {
+  constructor({ from, weights }: BalancerOptions) {
     this.#balancers = {
-      nearest: new Nearest(from, loads),
+      nearest: new Nearest(from),
       "round-robin": new RoundRobin(),
       "weighted-round-robin": new SmoothWeightedRoundRobin(weights),
-      p2c: new PowerOfTwoChoices(loads),
+      p2c: new PowerOfTwoChoices(),
     };
   }
 
@@ -52,6 +49,6 @@ export class Balancers {
   }
 
   retain(names: ReadonlySet<string>): void {
-    for (const policy of BALANCE_POLICIES) this.#balancers[policy].retain(names);
+    for (const policy of BALANCE_POLICIES) this.#balancers[policy].retain?.(names);
   }
 }

@@ -1,16 +1,18 @@
-// Pure. The order in which to ask replicas that can all answer: one interface, four policies. Time and random numbers
-// are passed in with each call. The policies do not know which replicas are down (circuit-breaker.ts) or which one
-// leads (preference-list.ts).
+// Pure. Load-balancing policies: the order in which to ask replicas that can all answer. The caller leaves out
+// replicas that are down, and passes in measurements and randomness.
 
 import type { Region } from "../regions/region.ts";
 import { regionRoundTripMs } from "../regions/region-distance.ts";
-import type { ReplicaLoads } from "./replica-loads.ts";
 
 export interface Candidate {
   readonly name: string;
   readonly region: Region;
   /** Share of the requests, for policies with weights. Default: the weight of its region. */
   readonly weight?: number | undefined;
+  /** Recent mean latency. Absent: not measured recently. */
+  readonly latencyMs?: number | undefined;
+  /** Number of calls in flight. Default: 0. */
+  readonly inFlight?: number | undefined;
 }
 
 /** Shares of the requests by region. A missing region has weight 1. */
@@ -18,17 +20,11 @@ export type RegionWeights = ReadonlyMap<Region, number>;
 
 const EQUAL_WEIGHTS: RegionWeights = new Map();
 
-export interface Moment {
-  readonly nowMs: number;
-  /** A random number in [0, 1), new for each call. */
-  readonly random: number;
-}
-
 export interface LoadBalancer {
-  /** Returns each candidate once, in the order in which to ask them. Each call counts as one request. */
-  order<C extends Candidate>(candidates: readonly C[], moment: Moment): readonly C[];
+  /** Returns each candidate once, in the order in which to ask them. `random` is in [0, 1). */
+  order<C extends Candidate>(candidates: readonly C[], random: number): readonly C[];
   /** Forgets all candidates except these. Must be called with the names in each new topology, to bound the memory. */
-  retain(names: ReadonlySet<string>): void;
+  retain?(names: ReadonlySet<string>): void;
 }
 
 /**
@@ -95,23 +91,16 @@ const UNMEASURED_BUSY_MS = 60_000;
 /**
  * Picks two candidates at random and asks the less loaded one first. This is nearly as good as always asking the least
  * loaded one. But isolates with outdated measurements do not all rush to the same replica (Mitzenmacher 2001). Load is
- * peak latency times queue length. Stores nothing of its own.
+ * latency times queue length.
  */
 export class PowerOfTwoChoices implements LoadBalancer {
-  readonly #loads: ReplicaLoads;
-
-  constructor(loads: ReplicaLoads) {
-    this.#loads = loads;
-  }
-
-  order<C extends Candidate>(candidates: readonly C[], { nowMs, random }: Moment): readonly C[] {
+  order<C extends Candidate>(candidates: readonly C[], random: number): readonly C[] {
     const count = candidates.length;
     if (count < 2) return [...candidates];
     // One random number selects an ordered pair of different candidates.
     const draw = Math.floor(random * count * (count - 1));
     const first = draw % count;
     const second = (first + 1 + Math.floor(draw / count)) % count;
-    const loadOf = ({ name }: C) => this.loadOf(name, nowMs);
     const isChosen = (index: number) => index === first || index === second;
     const chosen = sortBy(
       candidates.filter((_, index) => isChosen(index)),
@@ -119,40 +108,25 @@ export class PowerOfTwoChoices implements LoadBalancer {
     );
     return [...chosen, ...candidates.filter((_, index) => !isChosen(index))];
   }
-
-  /** The load by which two candidates are compared. */
-  loadOf(name: string, nowMs: number): number {
-    const inFlight = this.#loads.inFlight(name, nowMs);
-    const peakMs = this.#loads.peakMs(name, nowMs);
-    const latencyMs = peakMs ?? (inFlight === 0 ? UNMEASURED_LATENCY_MS : UNMEASURED_BUSY_MS);
-    // Prevents a latency of 0 ms, with which the length of the queue would not count.
-    return Math.max(latencyMs, UNMEASURED_LATENCY_MS) * (inFlight + 1);
-  }
-
-  retain(): void {}
 }
 
-/**
- * Asks the nearest candidate first: by measured latency, or by distance if there is no measurement. Stores nothing of
- * its own.
- */
+function loadOf({ latencyMs, inFlight = 0 }: Candidate): number {
+  const expectedMs = latencyMs ?? (inFlight === 0 ? UNMEASURED_LATENCY_MS : UNMEASURED_BUSY_MS);
+  // With a latency of 0 ms, the queue length would not count.
+  return Math.max(expectedMs, UNMEASURED_LATENCY_MS) * (inFlight + 1);
+}
+
+/** Asks the nearest candidate first: by measured latency, or by distance if there is no measurement. */
 export class Nearest implements LoadBalancer {
   readonly #from: Region;
-  readonly #loads: ReplicaLoads;
 
-  constructor(from: Region, loads: ReplicaLoads) {
+  constructor(from: Region) {
     this.#from = from;
-    this.#loads = loads;
   }
 
-  order<C extends Candidate>(candidates: readonly C[], { nowMs }: Moment): readonly C[] {
-    return sortBy(
-      candidates,
-      ({ name, region }) => this.#loads.latencyMs(name, nowMs) ?? regionRoundTripMs(this.#from, region),
-    );
+  order<C extends Candidate>(candidates: readonly C[]): readonly C[] {
+    return sortBy(candidates, ({ latencyMs, region }) => latencyMs ?? regionRoundTripMs(this.#from, region));
   }
-
-  retain(): void {}
 }
 
 function forgetOthers(table: Map<string, number>, names: ReadonlySet<string>): void {

@@ -3,17 +3,16 @@
 import type { ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
 import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
 import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
-import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
-import type { HealthPorts } from "../../worker/shards/call/health-watch.ts";
+import type { HealthPorts } from "../../worker/shards/call/health-pings.ts";
 import type { ShardClient } from "../../worker/shards/operations.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../../worker/shards/ports.ts";
+import type { BatcherPlatform } from "../../worker/shards/rpc/request-batcher.ts";
 import { RequestBatcher } from "../../worker/shards/rpc/request-batcher.ts";
-import type { TimerPlatform } from "../../worker/shards/rpc/shared-timers.ts";
 import { createShardClient } from "../../worker/shards/shard-client.ts";
 import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
 import type { Resting } from "./checkers/at-rest.ts";
@@ -34,7 +33,7 @@ const GATHERING_MS = 8;
 
 /** Of one isolate. */
 class Gatherers {
-  readonly #platform: TimerPlatform;
+  readonly #platform: BatcherPlatform;
   readonly #byHost = new Map<ReplicaHost, RequestBatcher<ReadRequest, ReadReply>>();
 
   constructor(caller: EdgeInstance, timers: Timers, now: () => number) {
@@ -55,26 +54,10 @@ class Gatherers {
   }
 }
 
-/** Counts calls that have begun and not ended. ReplicaLoads itself forgets them after a while. */
-class CountedLoads extends ReplicaLoads {
-  open = 0;
-
-  override begin(name: string, nowMs: number): void {
-    this.open++;
-    super.begin(name, nowMs);
-  }
-
-  override end(name: string, startedMs: number, nowMs: number, latencyMs?: number): void {
-    this.open--;
-    super.end(name, startedMs, nowMs, latencyMs);
-  }
-}
-
 /** One life of an edge's isolate. */
 class EdgeInstance implements Caller {
   readonly name: string;
   readonly busyUntilMs = 0;
-  readonly loads = new CountedLoads();
   isAlive = true;
   /** Number of timers that have neither fired nor been cancelled. */
   timers = 0;
@@ -145,13 +128,12 @@ export class Edge {
 
   /** All counts are 0 a minute after the last request. */
   get resting(): Resting {
-    const { loads, timers, keptAlive } = this.#instance;
+    const { timers, keptAlive } = this.#instance;
     const shut = this.client.breakers().filter(({ state }) => state === "open");
     const waiting = {
       timers,
-      "calls in flight": loads.open,
       "requests kept alive": keptAlive,
-      // A breaker lets a call through after OPEN_MS_MAX at the latest.
+      // A breaker lets a call through after COOLDOWN_MS_MAX at the latest.
       "breakers that let nobody try": shut.length,
     };
     return { name: this.name, waiting };
@@ -166,7 +148,6 @@ export class Edge {
   #createClient(): ShardClient {
     const { loop } = this.#world;
     const caller = this.#instance;
-    const { loads } = caller;
     const { topology } = this;
     const now = (): number => this.#clock.at(loop.nowMs);
     const timers: Timers = {
@@ -188,7 +169,7 @@ export class Edge {
       },
     };
     const background = (work: Promise<unknown>): void => caller.keepAlive(work);
-    const balancers = new Balancers({ from: this.#region, loads, weights: REGION_WEIGHTS });
+    const balancers = new Balancers({ from: this.#region, weights: REGION_WEIGHTS });
     const client = createShardClient({
       port: this.#port(caller, timers, now),
       topology,
@@ -199,7 +180,6 @@ export class Edge {
         ofNamespace: new Map(),
         readEverywhere: this.#world.config.readEverywhere,
       },
-      loads,
       health: this.#world.config.watchesHealth ? { ping: this.#ping(caller), background } : undefined,
       now,
       random: () => this.#random.next(),

@@ -12,13 +12,11 @@ export function createRequestPlatform() {
   let request = "A";
   const armed = new Set<Armed>();
   const keptAlive: { readonly request: string; isOver: boolean }[] = [];
-  const startedBy: string[] = [];
   return {
     platform: {
       after(delayMs: number, callback: () => void) {
         const timer = { atMs: nowMs + delayMs, request, callback };
         armed.add(timer);
-        startedBy.push(request);
         return () => void armed.delete(timer);
       },
       now: () => nowMs,
@@ -32,7 +30,6 @@ export function createRequestPlatform() {
     },
     armed,
     keptAlive,
-    startedBy,
     as(name: string) {
       request = name;
     },

@@ -7,7 +7,6 @@ import { Ownership } from "../../durable/shard/ownership.ts";
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import { pack, unpack } from "../../durable/wire/codec.ts";
 import { RoundRobin } from "../../routing/balancing/load-balancer.ts";
-import { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
 import { bootstrapTopologyOf } from "../../routing/topology/bootstrap-topology.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
@@ -16,7 +15,7 @@ import { createApp } from "../../worker/app.ts";
 import { edgeConfigOf } from "../../worker/config.ts";
 import { answerBinding } from "../../worker/entrypoint.ts";
 import { createServices } from "../../worker/services.ts";
-import type { ReplicaPort, Timers } from "../../worker/shards/ports.ts";
+import type { ReplicaPort } from "../../worker/shards/ports.ts";
 import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
 import { CLIENT_ROUTES } from "../../worker/v1/routes.ts";
 import type { SkippingClock } from "./clock.ts";
@@ -39,9 +38,10 @@ export function createCluster(clock: SkippingClock): HaloBinding {
     config,
     port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),
     topology: new TopologyHolder(new TopologyView(topology)),
-    timers: edgeTimers(clock),
+    timers: clock,
     balancer: new RoundRobin(),
-    loads: new ReplicaLoads(),
+    // With timeouts, a test that skips an hour would fail every call that waits for a few seconds of that hour.
+    alwaysAnswers: true,
     now: clock.now,
     random: Math.random,
     admin: { read: async () => topology, change: unsupported, pauseBackground: unsupported },
@@ -49,14 +49,6 @@ export function createCluster(clock: SkippingClock): HaloBinding {
     onInternalError: (name) => console.error(`halo: unexpected ${name} in the test Halo`),
   });
   return { request: (request) => answerBinding((sent) => app.fetch(sent, services, CONTEXT), request) };
-}
-
-/**
- * The timers of the edge, except those that end a call to a silent replica: this replica always answers. With those
- * timers, a test that skips an hour would end every call that waits for a few seconds of that hour.
- */
-function edgeTimers(clock: SkippingClock): Timers {
-  return { after: (ms, run, isCalling) => (isCalling === true ? () => undefined : clock.after(ms, run)) };
 }
 
 function createReplica(

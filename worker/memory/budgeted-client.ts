@@ -36,7 +36,7 @@ export function budgetedClient(client: ShardClient, memory: RequestMemory): Shar
     write(mutation, options) {
       const write = () => client.write(mutation, options);
       if (!returnsValues(mutation)) return write();
-      if (isReadOnly(mutation)) return Promise.resolve(keeping(memory, write, bytesOfWrite));
+      if (isReadOnly(mutation)) return keeping(memory, write, bytesOfWrite);
       return reserving(memory, VALUE_BYTES_MAX, write, bytesOfWrite);
     },
     batch: (operations, wanted) => batchWithin(client, memory, operations, wanted),
@@ -51,16 +51,15 @@ export function budgetedClient(client: ShardClient, memory: RequestMemory): Shar
 /** Reads, and keeps the result if it fits. Otherwise reads again, when the largest result fits. */
 function keeping<Result>(
   memory: RequestMemory,
-  read: () => Result | Promise<Result>,
+  read: () => Promise<Result>,
   bytesOf: (result: Result) => number,
-): Result | Promise<Result | FinalRefusal> {
+): Promise<Result | FinalRefusal> {
   const keep = (result: Result) => {
     const bytes = bytesOf(result);
     const fits = bytes <= CHUNK_BYTES || memory.tryReserve("reply", bytes);
     return fits ? result : reserving(memory, ENTRY_BYTES_MAX, read, bytesOf);
   };
-  const result = read();
-  return result instanceof Promise ? result.then(keep) : keep(result);
+  return read().then(keep);
 }
 
 /** Reserves `bytesMax` for the time of the call, and then the bytes of its result. */

@@ -14,7 +14,7 @@ import { LRUCache } from "lru-cache";
 import { operationsOf } from "../../durable/wire/commands.ts";
 import type { HotHint, Provenance, ReadOk } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
-import { AnswerTimer } from "../../routing/health/answer-timer.ts";
+import { LatencyEstimator } from "../../routing/health/latency-estimator.ts";
 import type { ClientRead, ReadResult, ShardClient } from "../shards/operations.ts";
 import type { Timers } from "../shards/ports.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
@@ -143,7 +143,7 @@ class NearReads {
   /** By shard: the log index of the write that was last acknowledged to this isolate. */
   readonly #written = new Map<number, number>();
   /** How long replicas take to answer reads of hot keys. */
-  readonly #answers = new AnswerTimer(JOIN_WAIT_MS, 0);
+  readonly #answers = new LatencyEstimator(JOIN_WAIT_MS, 0);
   /** Copies from reads that began at this time or earlier are not served, whatever their key. */
   #allDroppedMs = Number.NEGATIVE_INFINITY;
 
@@ -152,8 +152,7 @@ class NearReads {
     this.#deps = deps;
   }
 
-  /** Returns the result without a promise if a copy answers: a promise would cost as much as finding the copy. */
-  read(read: ClientRead): ReadResult | Promise<ReadResult> {
+  async read(read: ClientRead): Promise<ReadResult> {
     const beganMs = this.#deps.now();
     const hotKey = this.#hotKeys.get(read.key);
     if (hotKey === undefined || beganMs >= hotKey.untilMs) return this.#ask(read, undefined);
@@ -268,7 +267,7 @@ class NearReads {
     const { hot, tookMs: _, ...kept } = answer;
     if (hot === undefined) return answer;
     const nowMs = this.#deps.now();
-    this.#answers.onAnswer(nowMs - startedMs, nowMs);
+    this.#answers.onReply(nowMs - startedMs, nowMs);
     const marked = this.#hotKey(read.key);
     // The answer to a special read may lack the value, or be staler than other reads allow. So it is not kept as a
     // copy.

@@ -29,7 +29,7 @@ export interface Forbidden {
 }
 export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
 /**
- * The result of a read. `nearCacheAgeMs`: the age of the copy at the edge that has answered. Absent: a replica has answered.
+ * The result of a read. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a replica has answered.
  */
 export type ReadResult = (ReadOk & { readonly nearCacheAgeMs?: number | undefined }) | FinalRefusal;
 export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
@@ -108,8 +108,8 @@ export interface FillOptions {
 }
 
 export interface Operations {
-  batch(operations: readonly BatchOperation[], wanted: ShardCallOptions): Promise<BatchAnswer>;
-  fill(wish: FillOptions): Promise<FillOk | FinalRefusal>;
+  batch(operations: readonly BatchOperation[], options: ShardCallOptions): Promise<BatchAnswer>;
+  fill(options: FillOptions): Promise<FillOk | FinalRefusal>;
   scan(query: ScanQuery): Promise<ScanPage | FinalRefusal>;
   /** Returns the number of entries. It is no snapshot, because each page of each shard is counted at its own time. */
   count(query: Omit<ScanQuery, "start" | "limit" | "withValues">): Promise<number | FinalRefusal>;
@@ -120,7 +120,7 @@ export interface Operations {
    */
   purge(scopes: readonly PurgeScope[], isSoft: boolean, owner?: string, id?: string): Promise<readonly ShardPurge[]>;
   /**
-   * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a sleeping
+   * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a quiescent
    * group.
    */
   leader(shard: number): Promise<Provenance | FinalRefusal>;
@@ -142,8 +142,8 @@ export interface ClientRead
   /** The `traceparent` header for the calls, if the request's trace is recorded. */
   readonly trace?: string | undefined;
   /**
-   * The number of reads of this key that a copy at the edge has answered since the last call. Absent: the edge keeps no
-   * copies.
+   * The number of reads of this key that the near cache has answered since the last call. Absent: the edge has no near
+   * cache.
    */
   readonly nearCacheHits?: number | undefined;
 }
@@ -151,8 +151,7 @@ export interface ClientRead
 export type WriteOptions = Pick<ClientRead, "balance" | "urgency" | "trace">;
 
 export interface ShardClient extends Operations {
-  /** Returns the result itself, without a promise, if a copy at the edge answers. */
-  read(read: ClientRead): ReadResult | Promise<ReadResult>;
+  read(read: ClientRead): Promise<ReadResult>;
   /**
    * Carries out a write. The result `unknown` means that the write may have been applied. With an idempotency key, the
    * write is repeated until the deadline before it ends that way.
@@ -160,11 +159,6 @@ export interface ShardClient extends Operations {
   write(mutation: KeyMutation, options?: WriteOptions): Promise<WriteResult>;
   /** The circuit breakers of all replicas in shards that this client has called. */
   breakers(): readonly BreakerView[];
-}
-
-/** A client without copies: every read asks a replica. */
-export interface AskingClient extends ShardClient {
-  read(read: ClientRead): Promise<ReadResult>;
 }
 
 /**

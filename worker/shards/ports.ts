@@ -64,9 +64,6 @@ export interface AdminPort {
 }
 
 export interface Timers {
-  /**
-   * Runs `callback` once, about `delayMs` later. The returned function cancels it. `isCalling`: the request has a call
-   * in flight until then. That call keeps the request alive, so the timer does not have to.
-   */
-  after(delayMs: number, callback: () => void, isCalling?: boolean): () => void;
+  /** Runs `callback` once, about `delayMs` later. The returned function cancels it. */
+  after(delayMs: number, callback: () => void): () => void;
 }

@@ -9,7 +9,7 @@ import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { LogPosition, Refusal } from "../../durable/wire/protocol.ts";
 import { epochOf } from "../http/bookmark.ts";
-import type { AskingClient, Operations } from "./operations.ts";
+import type { Operations, ShardClient } from "./operations.ts";
 import type { Timers } from "./ports.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
@@ -98,7 +98,7 @@ const IMPOSSIBLE: Refusal & { readonly status: "invalid" } = {
 };
 
 /** Wraps `client` so that `session` reads wait until the edge knows the epoch of their bookmark. */
-export function withSessionEpochs(client: AskingClient, deps: SessionEpochDeps): AskingClient {
+export function withSessionEpochs(client: ShardClient, deps: SessionEpochDeps): ShardClient {
   const epochs = new SessionEpochs(deps);
   const ask = async <Wish extends Session, Reply>(
     wish: Wish,

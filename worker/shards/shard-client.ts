@@ -8,7 +8,6 @@ import { commandOf, targetsOf } from "../../durable/wire/commands.ts";
 import { PROTOCOL_VERSION, type ReadRequest, type WriteReply } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
-import type { ReplicaLoads } from "../../routing/balancing/replica-loads.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET, RequestBudget } from "../../routing/balancing/request-budget.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { ShardView } from "../../routing/topology/topology-view.ts";
@@ -16,12 +15,12 @@ import { READ_LEASE_MS } from "../../settings/read-lease.ts";
 import { urgencyField } from "../http/priority.ts";
 import { CallCounts } from "../telemetry/edge-metrics.ts";
 import { boundOf, type CallContext, type CallPlan, type CallTimes } from "./call/call-plan.ts";
-import { type HealthPorts, HealthWatch } from "./call/health-watch.ts";
+import { HealthPings, type HealthPorts } from "./call/health-pings.ts";
 import { type BalancePolicies, ReplicaOrder } from "./call/replica-order.ts";
 import { ShardCall } from "./call/shard-call.ts";
 import { ShardGroup } from "./call/shard-group.ts";
 import { createOperations } from "./create-operations.ts";
-import type { AskingClient, ClientRead, ReadResult, ShardClient, WriteOptions, WriteResult } from "./operations.ts";
+import type { ClientRead, ReadResult, ShardClient, WriteOptions, WriteResult } from "./operations.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "./ports.ts";
 import { withSessionEpochs } from "./session-epochs.ts";
 import type { PolicyFor } from "./shard-requests.ts";
@@ -29,8 +28,8 @@ import type { TopologyHolder } from "./topology-holder.ts";
 
 export interface ShardClientOptions extends CallTimes {
   /**
-   * How long a read below `strong` waits before it asks one more replica, until the edge has measured how long most
-   * reads take.
+   * How long a read below `strong` waits before it asks one more replica, unless the edge has a recent estimate of the
+   * first replica's latency.
    */
   readonly hedgeAfterMs: number;
 }
@@ -48,7 +47,7 @@ export const SHARD_CLIENT_DEFAULTS: ShardClientOptions = {
   attemptMs: 1_000,
   /**
    * The shortest silence that counts as a crash. It is longer than the pauses of a garbage collector (50 to 190 ms). A
-   * replica with slower answers gets more time (answer-timer.ts).
+   * replica with slower answers gets more time (latency-estimator.ts).
    */
   silenceMsMin: 250,
   /**
@@ -58,8 +57,8 @@ export const SHARD_CLIENT_DEFAULTS: ShardClientOptions = {
   /** A read below `strong` asks a second replica after this time. So it loses less than 100 ms to a frozen replica. */
   hedgeAfterMs: 50,
   /**
-   * The pauses between two rounds of questions to the replicas. They are short, so that the edge finds a new leader
-   * within a fraction of an election. That takes only a few cheap questions.
+   * The pauses between two rounds of attempts. They are short, so that the edge finds a new leader within a
+   * fraction of an election.
    */
   backoffMinMs: 10,
   backoffMaxMs: 50,
@@ -70,7 +69,7 @@ export const SHARD_CLIENT_DEFAULTS: ShardClientOptions = {
 };
 
 /**
- * The shortest time between two questions to the Directory for a newer topology. The edge asks only if no replica
+ * The shortest time between two calls to the Directory for a newer topology. The edge asks only if no replica
  * answers, because replicas send newer topologies themselves.
  */
 export const TOPOLOGY_READ_INTERVAL_MS = 1_000;
@@ -83,8 +82,6 @@ export interface ShardClientDeps {
   readonly balancer: LoadBalancer;
   /** Balance policies of single requests and namespaces; absent: `balancer` decides for all. */
   readonly policies?: BalancePolicies | undefined;
-  /** Where the client records the latencies that the balancer reads. */
-  readonly loads: ReplicaLoads;
   /** Milliseconds of any clock. If it jumps, some retries come too early or too late, but no answer is wrong. */
   now(): number;
   /** Returns a random number in [0, 1). */
@@ -97,6 +94,8 @@ export interface ShardClientDeps {
   readonly counts?: CallCounts | undefined;
   /** Sends health pings. Absent: none are sent. */
   readonly health?: HealthPorts | undefined;
+  /** Set if the replicas run in this process and answer every call. Calls in flight then have no timeout. */
+  readonly alwaysAnswers?: boolean | undefined;
   readonly options?: Partial<ShardClientOptions>;
 }
 
@@ -110,8 +109,8 @@ const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
 /** How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election. */
 const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
 
-export function createShardClient(deps: ShardClientDeps): AskingClient {
-  const { port, topology, loads } = deps;
+export function createShardClient(deps: ShardClientDeps): ShardClient {
+  const { port, topology } = deps;
   const options = { ...SHARD_CLIENT_DEFAULTS, ...deps.options };
   const { hedgeAfterMs } = options;
   const order = new ReplicaOrder(deps);
@@ -125,7 +124,7 @@ export function createShardClient(deps: ShardClientDeps): AskingClient {
   };
   const policyFor: PolicyFor = (own, namespace) => order.policyFor(own, namespace);
 
-  const client: AskingClient = {
+  const client: ShardClient = {
     ...createOperations({
       context,
       port,
@@ -139,7 +138,7 @@ export function createShardClient(deps: ShardClientDeps): AskingClient {
     breakers() {
       const nowMs = deps.now();
       return [...groups.values()].flatMap(({ members }) =>
-        members.map(({ address: { shard, replica }, breaker }) => ({ shard, replica, state: breaker.state(nowMs) })),
+        members.map(({ address: { shard, replica }, health }) => ({ shard, replica, state: health.state(nowMs) })),
       );
     },
 
@@ -158,14 +157,13 @@ export function createShardClient(deps: ShardClientDeps): AskingClient {
       };
       if (isStrong) return ShardCall.run(context, isEverywhere ? { ...plan, ...everywhere } : plan);
       const policy = order.policyForKey(read.balance, read.key);
-      const ordered =
-        policy === undefined ? anyReplica : (group: ShardGroup, nowMs: number) => anyReplica(group, nowMs, policy);
-      return ShardCall.run(context, { ...plan, order: ordered, boundMs: boundOf(read), meter: loads });
+      const ordered = (group: ShardGroup, nowMs: number) => anyReplica(group, nowMs, policy);
+      return ShardCall.run(context, { ...plan, order: ordered, boundMs: boundOf(read), isPointRead: true });
     },
 
-    write(mutation, wanted = {}) {
-      const balance = order.policyForKey(wanted.balance, mutation.key);
-      const plan = writePlan(port, mutation, { ...wanted, balance }, options.replyMarginMs);
+    write(mutation, request = {}) {
+      const balance = order.policyForKey(request.balance, mutation.key);
+      const plan = writePlan(port, mutation, { ...request, balance }, options.replyMarginMs);
       const settling = order.isReadEverywhere([mutation]) ? { ...plan, ...SETTLING } : plan;
       const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some(({ slot }) => slot !== mutation.slot);
       return ShardCall.run(context, maySpan ? { ...settling, ...COORDINATING } : settling);
@@ -184,8 +182,8 @@ function createCallContext(
   order: ReplicaOrder,
   groups: Map<number, ShardGroup>,
 ): CallContext {
-  const { port, topology, loads, timers, now, random, region, health } = deps;
-  const watch = health && new HealthWatch({ ports: health, port, timers, now, random });
+  const { port, topology, timers, now, random, region, health } = deps;
+  const pings = health && new HealthPings({ ...health, port, timers, now, random });
   let lastTopologyReadMs = Number.NEGATIVE_INFINITY;
 
   const groupIn = (shard: ShardView): ShardGroup => {
@@ -193,8 +191,8 @@ function createCallContext(
     let group = groups.get(shard.shard);
     if (group === undefined || group.epoch !== epoch) {
       const { cluster } = topology.view.topology;
-      const from = { cluster, silenceMsMin: options.silenceMsMin, region, nowMs: now() };
-      group = new ShardGroup(shard, epoch, from, group);
+      const edge = { cluster, silenceMsMin: options.silenceMsMin, region, nowMs: now() };
+      group = new ShardGroup(shard, epoch, edge, group);
       groups.set(shard.shard, group);
     }
     return group;
@@ -202,7 +200,6 @@ function createCallContext(
   const maybeInstall = (document: unknown): boolean => {
     if (!topology.maybeInstall(document)) return false;
     const names = new Set(topology.view.shards.flatMap(({ replicas }) => replicas.map(({ name }) => name)));
-    loads.retain(names);
     order.retain(names);
     return true;
   };
@@ -221,10 +218,11 @@ function createCallContext(
       return view === undefined ? undefined : groupIn(view);
     },
     maybeInstall,
-    pingDue: watch && ((group, nowMs) => watch.pingDue(group, nowMs)),
-    inTurn: (members, nowMs, balance) => order.inTurn(members, nowMs, balance),
+    pings,
+    alwaysAnswers: deps.alwaysAnswers === true,
+    balanced: (members, nowMs, balance) => order.balanced(members, nowMs, balance),
     maybeMove: (moved) => topology.maybeMove(moved),
-    onStranded() {
+    refreshTopology() {
       const nowMs = now();
       if (nowMs - lastTopologyReadMs < TOPOLOGY_READ_INTERVAL_MS) return;
       lastTopologyReadMs = nowMs;
@@ -285,12 +283,12 @@ export function tracedClient(client: ShardClient, trace: string): ShardClient {
     ...client,
     read: (read) => client.read({ ...read, trace }),
     write: (mutation, options) => client.write(mutation, { ...options, trace }),
-    batch: (operations, wanted) => client.batch(operations, { ...wanted, trace }),
+    batch: (operations, request) => client.batch(operations, { ...request, trace }),
     scan: (query) => client.scan({ ...query, trace }),
   };
 }
 
-/** A failed question to the Directory needs no handling, because a later call asks again. */
+/** A failed call to the Directory needs no handling, because a later call asks again. */
 function ignore(): void {}
 
 function leaderOnly(): undefined {
@@ -304,23 +302,16 @@ function readRequest(
   group: ShardGroup | undefined,
   isEverywhere: boolean,
 ): ReadRequest {
-  const request: ReadRequest = {
+  const isForLeader = read.level === "strong" && !isEverywhere;
+  const after = read.after?.get(address.shard);
+  const region = isForLeader ? undefined : group?.near?.requestedRegion;
+  return {
     v: PROTOCOL_VERSION,
     to: address.name,
     epoch,
     slot: read.slot,
     key: read.key,
     level: read.level,
-  };
-  // A plain strong read needs none of the optional fields below.
-  const wantsValue = read.omitValue === undefined && read.omitValueOfVersions === undefined;
-  const isPlain = read.maxStaleMs === undefined && read.urgency === undefined && read.trace === undefined;
-  const isForLeader = read.level === "strong" && !isEverywhere;
-  if (isForLeader && wantsValue && isPlain) return request;
-  const after = read.after?.get(address.shard);
-  const region = isForLeader ? undefined : group?.near?.wantedIn;
-  return {
-    ...request,
     ...(read.after === undefined ? {} : { after: read.after.get(address.shard) }),
     ...(after !== undefined && group?.isAcknowledged(after) === true ? { isAcknowledged: true } : {}),
     ...(read.boundMs === undefined ? {} : { boundMs: read.boundMs }),

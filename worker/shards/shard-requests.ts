@@ -46,7 +46,7 @@ export interface ShardRequestDeps {
 }
 
 /** The result of a write that may have been applied. */
-export interface UnknownFate {
+export interface UnknownOutcome {
   readonly status: "unknown";
   readonly reason: string;
   readonly term: number;
@@ -55,7 +55,7 @@ export interface UnknownFate {
 export type ShardBatchResult =
   | Exclude<BatchReply, { status: "not_leader" | "wrong_owner" }>
   | FinalRefusal
-  | UnknownFate;
+  | UnknownOutcome;
 
 export type ShardScan = ShardCallOptions &
   Pick<ScanRequest, "namespace" | "prefix" | "start" | "limit" | "what" | "valueBytesMax">;
@@ -85,7 +85,7 @@ export class ShardRequests {
     shard: number,
     view: TopologyView,
     operations: readonly BatchOperation[],
-    wanted: ShardCallOptions,
+    options: ShardCallOptions,
     replyBytesMax: number,
   ): Promise<ShardBatchResult> {
     const { context, port } = this.#deps;
@@ -93,22 +93,22 @@ export class ShardRequests {
     const plan =
       mutations.length === 0
         ? {
-            ...this.#readPlan(wanted, namespaceOf(operations[0]?.key ?? "")),
-            ...(wanted.level === "strong" ? this.#deps.strongPlan(operations) : {}),
+            ...this.#readPlan(options, namespaceOf(operations[0]?.key ?? "")),
+            ...(options.level === "strong" ? this.#deps.strongPlan(operations) : {}),
           }
         : writePlan(mutations.every(hasIdempotency));
     return ShardCall.run<ShardBatchResult>(context, {
       ...plan,
       ...this.#target(shard, view),
-      urgency: wanted.urgency,
-      suspected: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(suspected) } : reply),
+      urgency: options.urgency,
+      afterRetry: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(refusalAsUnknown) } : reply),
       send: (address, epoch, remainingMs) =>
         port.batch(address, {
-          ...wantedHeader(address, epoch, wanted),
-          ...freshnessFor(wanted, address.shard),
+          ...headerWithOptions(address, epoch, options),
+          ...freshnessFor(options, address.shard),
           operations,
           replyBytesMax,
-          ...(wanted.omitValues === undefined ? {} : { omitValues: wanted.omitValues }),
+          ...(options.omitValues === undefined ? {} : { omitValues: options.omitValues }),
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     });
@@ -124,7 +124,7 @@ export class ShardRequests {
       waitsMs: SCAN_TIMEOUT_MS,
       send: (address, epoch) =>
         port.scan(address, {
-          ...wantedHeader(address, epoch, query),
+          ...headerWithOptions(address, epoch, query),
           slots: slotSet(view.topology.slots, shard, start?.slot ?? 0),
           ...freshnessFor(query, address.shard),
           namespace,
@@ -163,15 +163,15 @@ export class ShardRequests {
     return { shard, result };
   }
 
-  fill(wish: FillOptions): Promise<FillOk | FinalRefusal> {
+  fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
     return ShardCall.run<FillOk | FinalRefusal>(context, {
-      slot: wish.slot,
+      slot: options.slot,
       order: leaderOnly,
       // If the reply that grants the lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
-      waitsMs: wish.waitMs,
-      send: (address, epoch) => port.fill(address, { ...header(address, epoch), ...wish }),
+      waitsMs: options.waitMs,
+      send: (address, epoch) => port.fill(address, { ...header(address, epoch), ...options }),
     });
   }
 
@@ -179,7 +179,7 @@ export class ShardRequests {
     const { anyReplica, context, port } = this.#deps;
     const reply = await ShardCall.run<Extract<PartReply, { status: "ok" }> | FinalRefusal>(context, {
       slot,
-      // A part never changes, so the read replica next door may return it. If it lacks the part, the leader decides.
+      // A part never changes, so the nearby read replica may return it. If it lacks the part, the leader decides.
       order: (group, nowMs) => (group.near?.isUsable(nowMs) === true ? anyReplica(group, nowMs) : undefined),
       isRepeatable: true,
       send: (address, epoch) => port.part(address, { ...header(address, epoch), slot, key, upload, part }),
@@ -192,15 +192,15 @@ export class ShardRequests {
   }
 
   #readPlan(
-    wanted: ShardCallOptions,
+    options: ShardCallOptions,
     namespace: string,
   ): Pick<CallPlan<never>, "order" | "boundMs" | "balance" | "isRepeatable" | "hedgeAfterMs"> {
     const { anyReplica, policyFor, hedgeAfterMs } = this.#deps;
-    const balance = policyFor(wanted.balance, namespace);
-    const isStrong = wanted.level === "strong";
+    const balance = policyFor(options.balance, namespace);
+    const isStrong = options.level === "strong";
     return {
       order: isStrong ? leaderOnly : (group, nowMs) => anyReplica(group, nowMs, balance),
-      boundMs: boundOf(wanted),
+      boundMs: boundOf(options),
       balance,
       isRepeatable: true,
       hedgeAfterMs: isStrong ? undefined : hedgeAfterMs,
@@ -216,7 +216,7 @@ function writePlan(isRepeatable: boolean) {
   return {
     order: leaderOnly,
     isRepeatable,
-    unknown: (reason: string, term: number): UnknownFate => ({ status: "unknown", reason, term }),
+    unknown: (reason: string, term: number): UnknownOutcome => ({ status: "unknown", reason, term }),
   };
 }
 
@@ -228,7 +228,7 @@ function header(address: ReplicaAddress, epoch: number) {
   return { v: PROTOCOL_VERSION, to: address.name, epoch };
 }
 
-function wantedHeader(address: ReplicaAddress, epoch: number, { urgency, trace }: ShardCallOptions) {
+function headerWithOptions(address: ReplicaAddress, epoch: number, { urgency, trace }: ShardCallOptions) {
   return { ...header(address, epoch), ...urgencyField(urgency), ...(trace === undefined ? {} : { trace }) };
 }
 
@@ -252,7 +252,7 @@ function slotSet(owners: readonly number[], shard: number, first: number): Uint8
  * Corrects an item of a batch that was sent twice. If the second attempt refused the item, the first may still have
  * applied it.
  */
-function suspected(item: BatchItem): BatchItem {
+function refusalAsUnknown(item: BatchItem): BatchItem {
   const isRefused = item.kind === "full" || item.kind === "not_done" || item.kind === "invalid";
   return isRefused ? { kind: "unknown", reason: item.reason } : item;
 }

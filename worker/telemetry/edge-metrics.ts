@@ -2,7 +2,7 @@
 // computed when the metrics are read.
 
 import { addedReadings, countOf, Histogram, type HistogramReading } from "../../common/telemetry/histogram.ts";
-import type { BreakerState } from "../../routing/health/circuit-breaker.ts";
+import type { BreakerState } from "../../routing/health/replica-health.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
 /**

@@ -2,7 +2,7 @@
 // is not enough to depose the leader. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
-import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
+import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import type { Replica } from "../../raft/replica.ts";
@@ -19,7 +19,7 @@ const SECOND_ANSWER_MS_MIN = 150;
 
 interface Probe {
   readonly leader: string;
-  readonly answers: AnswerTimer;
+  readonly answers: LatencyEstimator;
   /**
    * The result of the ping under way: whether the leader is missing. Further reports about the leader wait for this
    * result.
@@ -51,7 +51,7 @@ export class LeaderProbe {
     const isHeard = core.status.leader === leader && ports.timers.now() - heardMs < 2 * options.timing.heartbeatMs;
     if (evidence === "silent" && isHeard) return false;
     if (this.#last?.leader !== leader) {
-      const answers = new AnswerTimer(SECOND_ANSWER_MS_MIN, this.#distanceMs(leader));
+      const answers = new LatencyEstimator(SECOND_ANSWER_MS_MIN, this.#distanceMs(leader));
       this.#last = { leader, answers, isMissing: undefined };
     }
     const asked = this.#last;
@@ -67,7 +67,7 @@ export class LeaderProbe {
     const startedMs = timers.now();
     // A late answer still shows how far away the leader is.
     const answered = transport.ping(leader).then((pong) => {
-      answers.onAnswer(timers.now() - startedMs, timers.now());
+      answers.onReply(timers.now() - startedMs, timers.now());
       return pong;
     });
     const pong = await inTime(answered, Math.max(leastMs, answers.timeoutMs(startedMs)), timers);

@@ -3,7 +3,7 @@
 // rows of another slot. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
-import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
+import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import {
@@ -55,7 +55,7 @@ export class MoveCalls {
   /** By shard: number of the replica that led when it last answered. */
   readonly #leaders = new Map<number, number>();
   /** By shard: how long its replicas take to answer. */
-  readonly #answers = new Map<number, AnswerTimer>();
+  readonly #answers = new Map<number, LatencyEstimator>();
 
   constructor(deps: MoveCallsDeps, port: MovePort, isCurrent: () => boolean) {
     this.#deps = deps;
@@ -121,7 +121,7 @@ export class MoveCalls {
     const { ownership, timers } = this.#deps.ports;
     const replicas = ownership.view.shard(to)?.replicas ?? [];
     const known = this.#leaders.get(to);
-    const answers = this.#answers.get(to) ?? new AnswerTimer(TIMEOUT_MS, 0);
+    const answers = this.#answers.get(to) ?? new LatencyEstimator(TIMEOUT_MS, 0);
     this.#answers.set(to, answers);
     const left = [...replicas].sort((one, other) => Number(other.replica === known) - Number(one.replica === known));
     const endMs = timers.now() + ms;
@@ -148,8 +148,7 @@ export class MoveCalls {
           timers,
         ).then((reply) => {
           open -= 1;
-          if (reply?.status === "ok" || reply?.status === "each")
-            answers.onAnswer(timers.now() - askedMs, timers.now());
+          if (reply?.status === "ok" || reply?.status === "each") answers.onReply(timers.now() - askedMs, timers.now());
           if (!isOver) heard(replica, reply);
         }, reject);
       };

@@ -35,7 +35,7 @@ export const IDEMPOTENCY: readonly Mutant[] = [
     name: "repeats-unsafe-write",
     mistake: "the edge retries a write with an unknown outcome and no idempotency key",
     file: "worker/shards/call/shard-call.ts",
-    find: "if (this.#plan.isRepeatable) this.#retry(this.#context.now());\n    else this.#finish(this.#fateUnknown(reason));",
+    find: "if (this.#plan.isRepeatable) this.#retry(this.#context.now());\n    else this.#finish(this.#unknownOutcome(reason));",
     replace: "this.#retry(this.#context.now());",
   },
   {
@@ -56,7 +56,8 @@ export const IDEMPOTENCY: readonly Mutant[] = [
     name: "timeout-reported-as-failed",
     mistake: "the edge reports a write as not applied although an attempt got no response",
     file: "worker/shards/call/shard-call.ts",
-    find: "this.#finish(this.#mayBeDone ? this.#fateUnknown(reason) : this.#unavailable(reason));",
-    replace: "this.#finish(this.#mayBeDone && reason === '' ? this.#fateUnknown(reason) : this.#unavailable(reason));",
+    find: "this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reason) : this.#unavailable(reason));",
+    replace:
+      "this.#finish(this.#mayBeApplied && reason === '' ? this.#unknownOutcome(reason) : this.#unavailable(reason));",
   },
 ];

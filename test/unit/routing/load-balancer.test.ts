@@ -10,14 +10,13 @@ import {
   RoundRobin,
   SmoothWeightedRoundRobin,
 } from "../../../routing/balancing/load-balancer.ts";
-import { LATENCY_VALID_MS, ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
 
-const POLICIES: Readonly<Record<string, (loads: ReplicaLoads) => LoadBalancer>> = {
+const POLICIES: Readonly<Record<string, () => LoadBalancer>> = {
   RoundRobin: () => new RoundRobin(),
   SmoothWeightedRoundRobin: () => new SmoothWeightedRoundRobin(),
-  PowerOfTwoChoices: (loads) => new PowerOfTwoChoices(loads),
-  Nearest: (loads) => new Nearest("weur", loads),
+  PowerOfTwoChoices: () => new PowerOfTwoChoices(),
+  Nearest: () => new Nearest("weur"),
 };
 
 const A: Candidate = { name: "a", region: "weur" };
@@ -30,7 +29,7 @@ function* evenly(count: number): Generator<number> {
 }
 
 function headNames(policy: LoadBalancer, candidates: readonly Candidate[], turns: number): string {
-  return Array.from({ length: turns }, () => policy.order(candidates, { nowMs: 0, random: 0 })[0]?.name).join("");
+  return Array.from({ length: turns }, () => policy.order(candidates, 0)[0]?.name).join("");
 }
 
 describe.each(Object.entries(POLICIES))("%s, as every policy,", (_, create) => {
@@ -45,15 +44,12 @@ describe.each(Object.entries(POLICIES))("%s, as every policy,", (_, create) => {
     ),
     { maxLength: 20 },
   );
-  const moment = fc.record({
-    nowMs: fc.integer({ min: 0, max: 1_000_000 }),
-    random: fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
-  });
+  const draw = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
   test("returns all candidates once, and does not modify its argument", () => {
     fc.assert(
-      fc.property(candidateLists, moment, (lists, at) => {
-        const policy = create(new ReplicaLoads());
+      fc.property(candidateLists, draw, (lists, at) => {
+        const policy = create();
         for (const candidates of lists) {
           const before = [...candidates];
           const ordered = policy.order(candidates, at);
@@ -68,9 +64,9 @@ describe.each(Object.entries(POLICIES))("%s, as every policy,", (_, create) => {
 
   test("depends only on its history and its arguments", () => {
     fc.assert(
-      fc.property(candidateLists, moment, (lists, at) => {
+      fc.property(candidateLists, draw, (lists, at) => {
         const play = () => {
-          const policy = create(new ReplicaLoads());
+          const policy = create();
           return lists.map((candidates) => policy.order(candidates, at));
         };
         expect(play()).toEqual(play());
@@ -79,9 +75,9 @@ describe.each(Object.entries(POLICIES))("%s, as every policy,", (_, create) => {
   });
 
   test("returns a single candidate, and an empty list for none", () => {
-    const policy = create(new ReplicaLoads());
-    expect(policy.order([B], { nowMs: 0, random: 0.999_999 })).toEqual([B]);
-    expect(policy.order([], { nowMs: 0, random: 0 })).toEqual([]);
+    const policy = create();
+    expect(policy.order([B], 0.999_999)).toEqual([B]);
+    expect(policy.order([], 0)).toEqual([]);
   });
 });
 
@@ -165,7 +161,7 @@ describe("the weights", () => {
 describe.each([new RoundRobin(), new SmoothWeightedRoundRobin()])("what turns are kept by", (policy) => {
   test("forgets replicas that a new topology lacks", () => {
     headNames(policy, [A, B], 1);
-    policy.retain(new Set(["b"]));
+    policy.retain?.(new Set(["b"]));
     // It is new again, so it goes first, as at the start.
     expect(headNames(policy, [A, B], 1)).toBe(policy instanceof RoundRobin ? "a" : "b");
   });
@@ -180,37 +176,36 @@ describe("PowerOfTwoChoices", () => {
     const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
     fc.assert(
       fc.property(fc.array(measured, { minLength: 2, maxLength: 6 }), random, (replicas, drawn) => {
-        const loads = new ReplicaLoads();
-        const candidates = replicas.map(({ inFlight, latencyMs }, index): Candidate => {
-          const name = `${index}`;
-          if (latencyMs !== undefined) loads.end(name, 0, 0, latencyMs);
-          for (let begun = 0; begun < inFlight; begun++) loads.begin(name, 0);
-          return { name, region: "weur" };
-        });
-        const policy = new PowerOfTwoChoices(loads);
-        const [first, second, ...rest] = policy.order(candidates, { nowMs: 0, random: drawn });
+        const candidates = replicas.map((load, index): Candidate => ({ name: `${index}`, region: "weur", ...load }));
+        const policy = new PowerOfTwoChoices();
+        const [first, second, ...rest] = policy.order(candidates, drawn);
         if (first === undefined || second === undefined) throw new Error("two candidates at least");
-        expect(policy.loadOf(first.name, 0)).toBeLessThanOrEqual(policy.loadOf(second.name, 0));
+        const loadOf = ({ latencyMs, inFlight = 0 }: Candidate) =>
+          (latencyMs ?? (inFlight === 0 ? 1 : 60_000)) * (inFlight + 1);
+        expect(loadOf(first)).toBeLessThanOrEqual(loadOf(second));
         expect(rest).toEqual(candidates.filter((candidate) => candidate !== first && candidate !== second));
       }),
     );
   });
 
+  const head = (candidates: readonly Candidate[], random = 0) =>
+    new PowerOfTwoChoices().order(candidates, random)[0]?.name;
+
   test("measures an unmeasured replica by one request at a time", () => {
-    const loads = new ReplicaLoads();
-    loads.end("a", 0, 0, 40);
-    const policy = new PowerOfTwoChoices(loads);
-    const head = () => policy.order([A, B], { nowMs: 0, random: 0 })[0]?.name;
-    expect(head()).toBe("b");
-    loads.begin("b", 0);
-    expect(head()).toBe("a");
+    expect(head([{ ...A, latencyMs: 40 }, B])).toBe("b");
+    expect(
+      head([
+        { ...A, latencyMs: 40 },
+        { ...B, inFlight: 1 },
+      ]),
+    ).toBe("a");
   });
 
   test("draws every pair equally often", () => {
-    const policy = new PowerOfTwoChoices(new ReplicaLoads());
+    const policy = new PowerOfTwoChoices();
     const pairs = new Map<string, number>();
     for (const random of evenly(600)) {
-      const [first, second] = policy.order([A, B, C], { nowMs: 0, random });
+      const [first, second] = policy.order([A, B, C], random);
       const pair = [first?.name, second?.name].sort().join("");
       pairs.set(pair, (pairs.get(pair) ?? 0) + 1);
     }
@@ -218,45 +213,28 @@ describe("PowerOfTwoChoices", () => {
   });
 
   test("puts the less loaded of the two first, so the most loaded of all is never first", () => {
-    const loads = new ReplicaLoads();
-    loads.begin("b", 0);
-    const policy = new PowerOfTwoChoices(loads);
-    for (const random of evenly(60)) {
-      expect(policy.order([A, B, C], { nowMs: 0, random })[0]?.name).not.toBe("b");
-    }
+    for (const random of evenly(60)) expect(head([A, { ...B, inFlight: 1 }, C], random)).not.toBe("b");
   });
 
   test("weighs latency against the requests in flight", () => {
-    const loads = new ReplicaLoads();
-    for (const [name, latencyMs] of [
-      ["a", 10],
-      ["b", 25],
-    ] as const) {
-      loads.begin(name, 0);
-      loads.end(name, 0, 0, latencyMs);
-    }
-    const policy = new PowerOfTwoChoices(loads);
-    const head = () => policy.order([A, B], { nowMs: 0, random: 0 })[0]?.name;
-    expect(head()).toBe("a");
-    loads.begin("a", 0);
-    expect(head()).toBe("a");
-    loads.begin("a", 0);
-    expect(head()).toBe("b");
+    const heads = [0, 1, 2].map((inFlight) =>
+      head([
+        { ...A, latencyMs: 10, inFlight },
+        { ...B, latencyMs: 25 },
+      ]),
+    );
+    expect(heads).toEqual(["a", "a", "b"]);
   });
 });
 
 describe("Nearest", () => {
   test("uses the distance before anything is measured", () => {
-    expect(new Nearest("weur", new ReplicaLoads()).order([C, B, A], { nowMs: 0, random: 0 })).toEqual([A, B, C]);
-    expect(new Nearest("apac-ne", new ReplicaLoads()).order([A, B, C], { nowMs: 0, random: 0 })).toEqual([C, A, B]);
+    expect(new Nearest("weur").order([C, B, A])).toEqual([A, B, C]);
+    expect(new Nearest("apac-ne").order([A, B, C])).toEqual([C, A, B]);
   });
 
-  test("prefers a measurement to the distance, until it is old", () => {
-    const loads = new ReplicaLoads();
-    loads.begin("a", 0);
-    loads.end("a", 0, 0, 500);
-    const policy = new Nearest("weur", loads);
-    expect(policy.order([A, B, C], { nowMs: LATENCY_VALID_MS, random: 0 })).toEqual([B, C, A]);
-    expect(policy.order([A, B, C], { nowMs: LATENCY_VALID_MS + 1, random: 0 })).toEqual([A, B, C]);
+  test("prefers a measurement to the distance", () => {
+    const slow = { ...A, latencyMs: 500 };
+    expect(new Nearest("weur").order([slow, B, C])).toEqual([B, C, slow]);
   });
 });

@@ -24,7 +24,6 @@ import type {
 import type { ChangeReply } from "../../../durable/wire/topology-replies.ts";
 import { type BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
 import { RoundRobin } from "../../../routing/balancing/load-balancer.ts";
-import { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
 import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
@@ -235,7 +234,6 @@ export function stored(by: Provenance, version = 1, created = true): WriteReply 
 /** Everything that the app and the client need besides their configuration. */
 export function createWorld(topology: Topology = buildTopology(CLUSTER)) {
   const clock = new FakeClock();
-  const loads = new ReplicaLoads();
   return {
     clock,
     port: new ScriptedPort(clock),
@@ -244,9 +242,8 @@ export function createWorld(topology: Topology = buildTopology(CLUSTER)) {
     balancer: new RoundRobin(),
     admin: new FakeAdmin(topology),
     replicas: new FakeReplicas(),
-    loads,
     policies: {
-      balancers: new Balancers({ from: "weur", loads, weights: new Map() }),
+      balancers: new Balancers({ from: "weur", weights: new Map() }),
       ofNamespace: new Map<string, BalancePolicy>(),
     },
     now: () => clock.nowMs,

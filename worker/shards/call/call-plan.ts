@@ -2,12 +2,12 @@
 
 import type { Freshness, MovedSlot, Provenance } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
-import type { ReplicaLoads } from "../../../routing/balancing/replica-loads.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { CallCounts } from "../../telemetry/edge-metrics.ts";
 import type { FinalRefusal, Redirect, WriteResult } from "../operations.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
+import type { HealthPings } from "./health-pings.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
 /** Times in milliseconds. shard-client.ts has the defaults and their reasons. */
@@ -38,10 +38,12 @@ export interface CallContext {
   /** Returns the group of the shard. Undefined: the newest topology that the edge knows has no such shard. */
   groupOfShard(shard: number): ShardGroup | undefined;
   maybeInstall(topology: unknown): boolean;
-  /** Called when the pings of a group are due; absent: this edge sends no pings. */
-  readonly pingDue?: ((group: ShardGroup, nowMs: number) => void) | undefined;
-  /** The given replicas, in the order in which to ask them who leads. */
-  inTurn(members: readonly GroupMember[], nowMs: number, balance: BalancePolicy | undefined): readonly GroupMember[];
+  /** Absent: this edge sends no health pings. */
+  readonly pings?: Pick<HealthPings, "onRequest"> | undefined;
+  /** Whether every call gets a reply. If so, calls in flight have no timeout. */
+  readonly alwaysAnswers: boolean;
+  /** The given replicas, in the order of the balance policy. */
+  balanced(members: readonly GroupMember[], nowMs: number, balance: BalancePolicy | undefined): readonly GroupMember[];
   readonly counts: CallCounts;
   /** The budget for repeating requests that had no answer, or that no replica could serve. */
   readonly retries: RequestBudget;
@@ -52,10 +54,10 @@ export interface CallContext {
    */
   maybeMove(moved: MovedSlot): boolean;
   /**
-   * Called when every known replica of the shard was asked in vain. The topology may have changed, so the client looks
-   * for a newer one.
+   * Asks the Directory for a newer topology, in the background and at a limited rate. Called when no known replica of
+   * the shard has served the request.
    */
-  onStranded(): void;
+  refreshTopology(): void;
 }
 
 /** The part of an answer that the call itself reads. */
@@ -88,9 +90,8 @@ export interface CallPlan<Result extends CallResult> {
    */
   readonly isRepeatable: boolean;
   /**
-   * How long a read waits for its first replica before it asks one more, in milliseconds. With a `meter`, this applies
-   * only until the edge has measured how long most reads take. Absent: the read waits until the replica counts as
-   * silent.
+   * How long a read waits for its first replica before it asks one more, in milliseconds, beyond the round trip. A point
+   * read uses the replica's tail latency instead, if that is known. Absent: the read waits until the call times out.
    */
   readonly hedgeAfterMs?: number | undefined;
   /**
@@ -114,17 +115,14 @@ export interface CallPlan<Result extends CallResult> {
    * Corrects the reply to a batch that was sent more than once. An operation that the last attempt refused may have
    * been applied by an earlier attempt.
    */
-  suspected?(result: Result): Result;
-  /** Counts and times the attempts; absent: they are not measured. */
-  readonly meter?: CallMeter | undefined;
+  afterRetry?(result: Result): Result;
+  /** Whether the request reads one key, so that the replica's latency estimate can set the hedge delay. */
+  readonly isPointRead?: boolean | undefined;
   /** How urgent the request is. Absent: `DEFAULT_URGENCY`. */
   readonly urgency?: number | undefined;
   /** The policy that orders the replicas while no leader is known; absent: the client's. */
   readonly balance?: BalancePolicy | undefined;
 }
-
-/** Each attempt calls `begin`, then either `end` or `abandon`, once. */
-export type CallMeter = Pick<ReplicaLoads, "begin" | "end" | "abandon">;
 
 /** Returns `CallPlan.boundMs` for a read with this freshness. */
 export function boundOf({ level, boundMs = 0 }: Pick<Freshness, "level" | "boundMs">): number | undefined {

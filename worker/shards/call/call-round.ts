@@ -2,7 +2,7 @@
 // the next replica, and says how long to wait for its answer. shard-call.ts decides what follows from the answers.
 
 import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
-import { type AnswerTimer, RECENT_MS } from "../../../routing/health/answer-timer.ts";
+import { type LatencyEstimator, RECENT_MS } from "../../../routing/health/latency-estimator.ts";
 import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
 import type { Redirect } from "../operations.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
@@ -22,26 +22,33 @@ export interface Attempt {
    * The term of the leader that the edge knew when it sent the attempt. 0: no leader had answered or been named yet.
    */
   readonly term: number;
+  /** Whether the reply's latency is a fair sample: false if the replica may hold the request on purpose. */
+  readonly isTimed: boolean;
+  /** Removes the attempt from the replica's calls in flight. */
+  readonly release: () => void;
   /** Whether the missing answer was counted as evidence that the replica is down. */
   isSilent: boolean;
 }
 
-/** The length of the shortest attempt, as a multiple of the silence after which the replica may be down. */
+/** Minimum hedge delay. Before that, the first reply is usually on its way already. */
+export const HEDGE_AFTER_MS_MIN = 10;
+
+/** An attempt lasts at least this many times its timeout. After one timeout, the replica only counts as silent. */
 const ATTEMPT_PER_SILENCE = 2;
 
 /**
- * The share of requests that the edge still sends to a replica that sheds load. The edge keeps back all others. Through
- * this share, it notices when the shedding ends.
+ * The share of requests that the edge still sends to a replica that sheds load. The edge rejects the others itself. These
+ * probes show when the shedding ends.
  */
-const SHED_TRICKLE = 0.1;
+const SHED_PROBE_SHARE = 0.1;
 
-/** Rounds with a majority until a sleeping group answers: pre-votes, votes, and the first entry of the term. */
+/** Rounds with a majority until a quiescent group answers: pre-votes, votes, and the first entry of the term. */
 const ELECTION_ROUNDS = 3;
 
 export const NEVER = Number.POSITIVE_INFINITY;
 
 /** What the edge knows about a group. Once it knows more, a request that no replica could serve may succeed. */
-interface Knowledge {
+interface GroupState {
   readonly leader: GroupMember | undefined;
   readonly term: number;
   readonly trusted: number;
@@ -58,7 +65,7 @@ export class CallRound<Result extends CallResult> {
   #order: readonly GroupMember[] | undefined;
 
   /** What the edge knew about the group when the call last paused. */
-  #known: Knowledge | undefined;
+  #known: GroupState | undefined;
 
   /** `inFlight`: attempts of earlier rounds. Their replicas are not asked again in this one. */
   constructor(context: CallContext, plan: CallPlan<Result>, group: ShardGroup, inFlight: readonly Attempt[] = []) {
@@ -74,19 +81,20 @@ export class CallRound<Result extends CallResult> {
     this.#order ??= this.#orderAt(nowMs);
     if (this.#order !== undefined) return this.#order.find((member) => !this.#asked.includes(member));
     const { leader, members } = group;
-    if (leader !== undefined && !this.#asked.includes(leader) && leader.breaker.isAllowed(nowMs)) return leader;
-    // No leader is known, but any replica that answers can name it. A doubted replica is asked only if all are doubted,
+    if (leader !== undefined && !this.#asked.includes(leader) && leader.health.isAllowed(nowMs)) return leader;
+    // No leader is known, but any replica that answers can name it. A suspect replica is asked only if all are suspect,
     // because a write that gets lost there ends as `unknown`.
     const trusted = members.filter((member) => group.isTrusted(member, nowMs));
     const open = (trusted.length > 0 ? trusted : members).filter((member) => !this.#asked.includes(member));
-    const ordered = this.#context.inTurn(open, nowMs, this.#plan.balance);
-    // Race: the edge had lost all replicas, so it doubts all of them, and its suspicion of the dead leader has ended. The
-    // policy might choose that leader again and again, and each write would be lost there. The same holds for a replica
-    // whose breaker is open while others may be tried again.
-    const others = ordered.filter((member) => member !== group.lastMissed);
-    // Such a write has one attempt, and by the next one each breaker allows a probe again. So the replicas take turns.
-    if (trusted.length === 0 && !this.#plan.isRepeatable) others.sort((one, other) => one.missedMs - other.missedMs);
-    return others.find(({ breaker }) => breaker.isAllowed(nowMs)) ?? others[0] ?? ordered[0];
+    const ordered = this.#context.balanced(open, nowMs, this.#plan.balance);
+    // Race: if all replicas are suspect, the policy might choose the dead leader again and again, and each write would be
+    // lost there. So the suspected leader comes last, and a replica whose breaker allows a probe comes first.
+    const others = ordered.filter((member) => member !== group.suspectedLeader);
+    // A write that cannot be repeated has one attempt, and by the next write every breaker allows a probe again. So such
+    // writes go to the replica whose last failure is the oldest.
+    if (trusted.length === 0 && !this.#plan.isRepeatable)
+      others.sort((one, other) => one.health.failedMs - other.health.failedMs);
+    return others.find(({ health }) => health.isAllowed(nowMs)) ?? others[0] ?? ordered[0];
   }
 
   noteAsked(member: GroupMember): void {
@@ -98,33 +106,39 @@ export class CallRound<Result extends CallResult> {
     return this.#order?.some((member) => !this.#asked.includes(member)) === true;
   }
 
-  noteKnowledge(nowMs: number): void {
-    this.#known = knowledgeOf(this.group, nowMs);
+  noteGroupState(nowMs: number): void {
+    this.#known = stateOf(this.group, nowMs);
   }
 
   /**
-   * Whether it is worth asking again, because other requests have learned something since `noteKnowledge`. `group`: the
+   * Whether it is worth asking again, because other requests have learned something since `noteGroupState`. `group`: the
    * group that owns the slot now.
    */
-  isKnownBetter(group: ShardGroup, nowMs: number): boolean {
+  hasGroupImproved(group: ShardGroup, nowMs: number): boolean {
     if (group !== this.group || this.#known === undefined) return true;
-    const { leader, term, trusted } = knowledgeOf(group, nowMs);
+    const { leader, term, trusted } = stateOf(group, nowMs);
     if (trusted > this.#known.trusted) return true;
     return leader !== undefined && (leader !== this.#known.leader || term !== this.#known.term);
   }
 
-  /** Whether to keep the request back, because the replica currently sheds requests of this urgency. */
-  isShed({ shedUntilMs, shedFrom }: GroupMember, nowMs: number): boolean {
-    if (nowMs >= shedUntilMs || (this.#plan.urgency ?? DEFAULT_URGENCY) < shedFrom) return false;
-    return this.#context.random() >= SHED_TRICKLE;
+  /** Whether to reject the request at the edge, because the replica currently sheds requests of this urgency. */
+  isShed({ shedding }: GroupMember, nowMs: number): boolean {
+    if (shedding === undefined || nowMs >= shedding.untilMs) return false;
+    return (
+      (this.#plan.urgency ?? DEFAULT_URGENCY) >= shedding.fromUrgency && this.#context.random() >= SHED_PROBE_SHARE
+    );
   }
 
-  attemptAt(member: GroupMember, nowMs: number): Attempt {
+  /** Records that the member is called now. */
+  beginAttempt(member: GroupMember, nowMs: number): Attempt {
     const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
     const { group } = this;
     const timeoutMs = this.#timeoutMs(member, nowMs);
-    const expectedMs = waitsMs + this.#wakingMs(member, nowMs);
-    // The objects of a sleeping group have to start first, which can take long on a busy machine. So a request that
+    const wakingMs = this.#wakingMs(member, nowMs);
+    const expectedMs = waitsMs + wakingMs;
+    // A quiescent leader has no lease, so it asks its distant followers before it answers a strong read.
+    const needsQuorum = wakingMs > 0 && this.#order === undefined && !isWrite(this.#plan);
+    // Hibernated objects have to start first, which can take long on a busy machine. So a request that
     // cannot be repeated waits until the deadline.
     const mayWake = !isRepeatable && !group.isAwake(nowMs);
     const attemptMs =
@@ -136,25 +150,28 @@ export class CallRound<Result extends CallResult> {
       silentAtMs: nowMs + timeoutMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
+      isTimed: this.#plan.waitsMs === undefined && !needsQuorum,
+      release: member.health.onCall(nowMs),
       isSilent: false,
     };
   }
 
   /** Returns the time at which to ask one more replica, if `attempt` has no answer by then. */
   hedgeAtMs({ member, startedMs, silentAtMs }: Attempt): number {
-    const { meter, hedgeAfterMs, isRepeatable } = this.#plan;
+    const { isPointRead, hedgeAfterMs, isRepeatable } = this.#plan;
     if (!isRepeatable) return NEVER;
     // If only the leader can answer, another replica would just redirect the request to it.
     if (hedgeAfterMs === undefined || this.#order === undefined || !isHedged(this.#plan, this.#context))
       return silentAtMs;
     const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs;
-    const usualMs = meter === undefined ? undefined : this.group.hedgeAfterMs;
-    return startedMs + Math.max(travelMs, usualMs ?? travelMs + hedgeAfterMs) + this.#wakingMs(member, startedMs);
+    const tailMs = isPointRead === true ? member.health.latency.tailMs(startedMs) : undefined;
+    const delayMs = tailMs === undefined ? travelMs + hedgeAfterMs : Math.max(HEDGE_AFTER_MS_MIN, travelMs, tailMs);
+    return startedMs + delayMs + this.#wakingMs(member, startedMs);
   }
 
   /**
    * How much longer than usual the answer may take, because the group may be quiescent and its voters far apart. A request
-   * that needs a leader waits for an election, any other for one question to another replica.
+   * that needs a leader waits for an election, any other for one round trip to another replica.
    */
   #wakingMs(member: GroupMember, nowMs: number): number {
     if (nowMs - this.group.servedMs < RECENT_MS || member === this.group.near?.member) return 0;
@@ -169,18 +186,18 @@ export class CallRound<Result extends CallResult> {
     return order === undefined || boundMs === undefined ? order : this.group.freshEnough(order, boundMs, nowMs);
   }
 
-  #timeoutMs({ readTimer, writeTimer }: GroupMember, nowMs: number): number {
-    if (this.#order !== undefined) return readTimer.timeoutMs(nowMs);
+  #timeoutMs({ health: { latency }, writeLatency }: GroupMember, nowMs: number): number {
+    if (this.#order !== undefined) return latency.timeoutMs(nowMs);
     // If the leader is just committing another write, a new write first waits for that commit: one more round trip to a
     // majority.
-    const commitMs = writeTimer.meanMs - readTimer.meanMs;
-    const writeMs = writeTimer.timeoutMs(nowMs, commitMs);
+    const commitMs = writeLatency.meanMs - latency.meanMs;
+    const writeMs = writeLatency.timeoutMs(nowMs, commitMs);
     // A strong read may take as long as a write, because a leader without a lease first asks a majority.
-    return isWrite(this.#plan) ? writeMs : Math.max(readTimer.timeoutMs(nowMs), writeMs);
+    return isWrite(this.#plan) ? writeMs : Math.max(latency.timeoutMs(nowMs), writeMs);
   }
 }
 
-function knowledgeOf(group: ShardGroup, nowMs: number): Knowledge {
+function stateOf(group: ShardGroup, nowMs: number): GroupState {
   return { leader: group.leader, term: group.leaderTerm, trusted: group.countTrusted(nowMs) };
 }
 
@@ -204,19 +221,18 @@ export function isWrite(plan: Pick<CallPlan<CallResult>, "unknown">): boolean {
   return plan.unknown !== undefined;
 }
 
-export function answerTimerOf(plan: Pick<CallPlan<CallResult>, "unknown">, member: GroupMember): AnswerTimer {
-  return isWrite(plan) ? member.writeTimer : member.readTimer;
+export function estimatorOf(plan: Pick<CallPlan<CallResult>, "unknown">, member: GroupMember): LatencyEstimator {
+  return isWrite(plan) ? member.writeLatency : member.health.latency;
 }
 
 /** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
 export function learnFromReply<Result extends CallResult>(
   plan: CallPlan<Result>,
-  { group, member, startedMs, term }: Attempt,
+  { group, member, startedMs, term, isTimed }: Attempt,
   reply: Result | Redirect,
   nowMs: number,
 ): void {
-  const latencyMs = nowMs - startedMs;
-  member.breaker.onSuccess(plan.meter === undefined ? undefined : latencyMs);
+  member.health.onReply();
   const { boundMs } = plan;
   if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);
   if (reply.status !== "ok") {
@@ -227,11 +243,10 @@ export function learnFromReply<Result extends CallResult>(
   const { from } = reply;
   group.servedMs = nowMs;
   // If the answer had to wait for an election, its latency says nothing about how long answers take.
-  const hasWaited = plan.waitsMs !== undefined || (term > 0 && from.term > term);
-  if (!hasWaited) answerTimerOf(plan, member).onAnswer(latencyMs, nowMs);
+  const hadElection = term > 0 && from.term > term;
+  estimatorOf(plan, member).onReply(isTimed && !hadElection ? nowMs - startedMs : undefined, nowMs);
   if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
   else if (boundMs !== undefined) member.lag.onServed(boundMs);
   if ("hasReadReplica" in reply) group.near?.begin();
-  // Reads show a committed position too, but noting it would cost more than it saves.
   if (isWrite(plan)) group.noteAcknowledged(from);
 }

@@ -1,31 +1,46 @@
 // One replica of a shard, as an edge knows it.
 
-import type { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
-import type { AnswerTimer } from "../../../routing/health/answer-timer.ts";
-import type { CircuitBreaker } from "../../../routing/health/circuit-breaker.ts";
+import { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
+import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
+import { ReplicaHealth } from "../../../routing/health/replica-health.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { majorityRoundTripMs, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import type { ReplicaAddress } from "../ports.ts";
 
 export interface GroupMember {
   readonly address: ReplicaAddress;
-  readonly breaker: CircuitBreaker;
-  /**
-   * Round trip of the network in milliseconds, estimated from the regions; 0: this isolate does not know its own
-   * region.
-   */
-  readonly roundTripMs: number;
-  /** How much longer its round trip to a majority takes than within one region. 0 too if `roundTripMs` is not known. */
-  readonly spreadMs: number;
-  /** How long the replica takes to answer reads, most of which need no other replica. */
-  readonly readTimer: AnswerTimer;
-  /** How long the replica takes to answer writes, which need a majority of the group. */
-  readonly writeTimer: AnswerTimer;
+  readonly health: ReplicaHealth;
+  /** Sets the timeout of writes. They include a commit by a majority, so they are no samples of `health.latency`. */
+  readonly writeLatency: LatencyEstimator;
   readonly lag: FollowerLag;
-  /** When the replica last left a call unanswered. Negative infinity: never. */
-  missedMs: number;
-  /**
-   * Until this time, the replica sheds requests with an urgency value of `shedFrom` or higher (less urgent). The edge
-   * keeps most of them back.
-   */
-  shedUntilMs: number;
-  shedFrom: number;
+  /** Network round trip from this edge in milliseconds, estimated from the regions. 0: the edge's region is unknown. */
+  readonly roundTripMs: number;
+  /** How much longer the replica takes to reach a majority than within one region. 0: the edge's region is unknown. */
+  readonly spreadMs: number;
+  /** Until `untilMs`, the replica sheds requests whose urgency value is `fromUrgency` or higher (less urgent). */
+  shedding: { readonly untilMs: number; readonly fromUrgency: number } | undefined;
+}
+
+export interface MemberContext {
+  /** Minimum timeout of a call, in milliseconds. */
+  readonly silenceMsMin: number;
+  /** The region of this isolate. Absent: every replica counts as near until its latency is measured. */
+  readonly region?: Region | undefined;
+  readonly nowMs: number;
+}
+
+/** `voters`: the regions of the shard's voters. */
+export function createMember(address: ReplicaAddress, voters: readonly Region[], edge: MemberContext): GroupMember {
+  const { region } = address;
+  const roundTripMs = edge.region === undefined ? 0 : regionRoundTripMs(edge.region, region);
+  const majorityMs = edge.region === undefined ? 0 : majorityRoundTripMs(region, voters);
+  return {
+    address,
+    health: new ReplicaHealth(new LatencyEstimator(edge.silenceMsMin, roundTripMs)),
+    writeLatency: new LatencyEstimator(edge.silenceMsMin, roundTripMs + majorityMs),
+    lag: new FollowerLag(edge.nowMs),
+    roundTripMs,
+    spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
+    shedding: undefined,
+  };
 }

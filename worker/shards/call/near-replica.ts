@@ -8,19 +8,19 @@ import type { GroupMember } from "./group-member.ts";
  * How long the edge does not ask a read replica that has refused. The replica may still be copying the data, or may not
  * reach its leader.
  */
-export const NEAR_REST_MS = 1_000;
+export const NEAR_COOLDOWN_MS = 1_000;
 
 export class NearReplica {
   readonly member: GroupMember;
   #isInUse = false;
-  #restsUntilMs = Number.NEGATIVE_INFINITY;
+  #cooldownUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(member: GroupMember) {
     this.member = member;
   }
 
   /** The region to name in reads, so that the replicas count them. Undefined: the read replica is already in use. */
-  get wantedIn(): Region | undefined {
+  get requestedRegion(): Region | undefined {
     return this.#isInUse ? undefined : this.member.address.region;
   }
 
@@ -31,10 +31,10 @@ export class NearReplica {
 
   /** Whether a read should go there first. */
   isUsable(nowMs: number): boolean {
-    return this.#isInUse && nowMs >= this.#restsUntilMs && this.member.breaker.isAllowed(nowMs);
+    return this.#isInUse && nowMs >= this.#cooldownUntilMs && this.member.health.isAllowed(nowMs);
   }
 
   onRefused(nowMs: number): void {
-    this.#restsUntilMs = nowMs + NEAR_REST_MS;
+    this.#cooldownUntilMs = nowMs + NEAR_COOLDOWN_MS;
   }
 }

@@ -4,7 +4,6 @@
 import { isSystemKey, namespaceOf } from "../../../common/keys/keyspace.ts";
 import type { BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
-import { preferenceList } from "../../../routing/balancing/preference-list.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
@@ -26,11 +25,9 @@ export interface ReplicaOrderDeps {
 
 export class ReplicaOrder {
   readonly #deps: ReplicaOrderDeps;
-  readonly #hasNamespacePolicies: boolean;
 
   constructor(deps: ReplicaOrderDeps) {
     this.#deps = deps;
-    this.#hasNamespacePolicies = deps.policies !== undefined && deps.policies.ofNamespace.size > 0;
   }
 
   /**
@@ -43,7 +40,7 @@ export class ReplicaOrder {
 
   /** Like `policyFor`, for the namespace of a stored key. */
   policyForKey(own: BalancePolicy | undefined, key: string): BalancePolicy | undefined {
-    return own === undefined && this.#hasNamespacePolicies ? this.policyFor(own, namespaceOf(key)) : own;
+    return this.policyFor(own, namespaceOf(key));
   }
 
   /** Whether the read replica of this region may answer a strong read of all these keys. */
@@ -64,46 +61,34 @@ export class ReplicaOrder {
   }
 
   /** Returns the given replicas in the order of the policy. */
-  inTurn(members: readonly GroupMember[], nowMs: number, policy: BalancePolicy | undefined): readonly GroupMember[] {
-    const moment = { nowMs, random: this.#deps.random() };
-    const named = members.map((member) => ({ name: member.address.name, region: member.address.region, member }));
+  balanced(members: readonly GroupMember[], nowMs: number, policy: BalancePolicy | undefined): readonly GroupMember[] {
+    const candidates = members.map((member) => ({ ...member.address, ...member.health.load(nowMs), member }));
     return this.#balancerOf(policy)
-      .order(named, moment)
+      .order(candidates, this.#deps.random())
       .map(({ member }) => member);
   }
 
   /**
-   * Returns all replicas in the order of the policy, after the read replica of this region. The leader is an exception,
-   * because writes and strong reads need it. Unless the policy puts it first, it comes after all other replicas whose
-   * breaker lets a call through.
+   * Returns all replicas for a read below `strong`: the read replica of this region, then the voters in the order of the
+   * policy, then those whose circuit breaker is open. Writes and strong reads need the leader. So unless the policy puts
+   * the leader first, it comes after the other healthy voters.
    */
-  anyReplica(group: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
-    const listed = this.#listedReplicas(group, nowMs, policy);
-    return group.near?.isUsable(nowMs) === true ? [group.near.member, ...listed] : listed;
-  }
-
-  #listedReplicas(group: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
-    const isAllowed = (name: string) => group.memberNamed(name)?.breaker.isAllowed(nowMs) ?? false;
-    const views = preferenceList({
-      shard: group.view,
-      target: "any",
-      balancer: this.#balancerOf(policy),
-      isAllowed,
-      nowMs,
-      random: this.#deps.random(),
-    });
-    const ordered = views.flatMap(({ replica }) => group.member(replica) ?? []);
-    const { leader } = group;
-    if (leader === undefined || ordered[0] === leader) return ordered;
-    const others = ordered.filter((member) => member !== leader);
-    const blockedAt = others.findIndex(({ address }) => !isAllowed(address.name));
-    return others.toSpliced(blockedAt === -1 ? others.length : blockedAt, 0, leader);
+  anyReplica({ members, leader, near }: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
+    // The policy sees only healthy replicas. Otherwise all turns of an unhealthy one would go to the one after it.
+    const healthy = members.filter(({ health }) => health.isAllowed(nowMs));
+    const ordered = this.balanced(healthy, nowMs, policy);
+    const unhealthy = members.filter((member) => !healthy.includes(member));
+    const isLeaderMoved = leader !== undefined && ordered[0] !== leader;
+    const voters = isLeaderMoved
+      ? [...ordered.filter((member) => member !== leader), leader, ...unhealthy.filter((member) => member !== leader)]
+      : [...ordered, ...unhealthy];
+    return near?.isUsable(nowMs) === true ? [near.member, ...voters] : voters;
   }
 
   /** Forgets everything about replicas that are not in `names`. */
   retain(names: ReadonlySet<string>): void {
     const { balancer, policies } = this.#deps;
-    balancer.retain(names);
+    balancer.retain?.(names);
     policies?.balancers.retain(names);
   }
 

@@ -6,20 +6,19 @@
 // write may have been applied.
 
 import type { Refusal } from "../../../durable/wire/protocol.ts";
-import type { FailureKind } from "../../../routing/health/circuit-breaker.ts";
+import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { FinalRefusal, Redirect } from "../operations.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import {
   type Attempt,
-  answerTimerOf,
   CallRound,
   currentGroup,
+  estimatorOf,
   isHedged,
   isWrite,
   learnFromReply,
   NEVER,
 } from "./call-round.ts";
-import { CallTimer } from "./call-timer.ts";
 import type { GroupMember } from "./group-member.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
@@ -29,7 +28,7 @@ export class ShardCall<Result extends CallResult> {
   readonly #deadlineAtMs: number;
   readonly #resolve: (result: Result | FinalRefusal) => void;
   readonly #reject: (error: unknown) => void;
-  readonly #timer: CallTimer;
+  #cancelTimer: (() => void) | undefined;
   #round: CallRound<Result>;
   /** The attempts in flight. The first answer to any of them counts. */
   #attempts: Attempt[] = [];
@@ -39,7 +38,7 @@ export class ShardCall<Result extends CallResult> {
   #hedgeAtMs = NEVER;
   #resumeAtMs = NEVER;
   /** Whether an attempt of a write ended without an answer. The write may then have been applied. */
-  #isFateOpen = false;
+  #isOutcomeUnknown = false;
   /** Whether the call has already followed its slot to another shard. */
   #hasMoved = false;
   #isDone = false;
@@ -57,7 +56,6 @@ export class ShardCall<Result extends CallResult> {
     this.#deadlineAtMs = nowMs + context.times.deadlineMs + (plan.waitsMs ?? 0);
     this.#resolve = resolve;
     this.#reject = reject;
-    this.#timer = new CallTimer(context.timers, (dueMs) => this.#onTimer(dueMs));
     const group = currentGroup(context, plan);
     if (group === undefined) throw new Error(`halo: a call to shard ${plan.shard}, which the topology does not have`);
     this.#round = new CallRound(context, plan, group);
@@ -75,9 +73,8 @@ export class ShardCall<Result extends CallResult> {
       if (isHedged(plan, context)) context.hedges.noteRequest();
       const { group } = call.#round;
       call.#proceed(nowMs);
-      group.requestsSincePing++;
-      // The pings leave after the request, so that the request wakes a sleeping group.
-      if (nowMs >= group.pingDueMs) context.pingDue?.(group, nowMs);
+      // The pings leave after the request, so that the request wakes a quiescent group.
+      context.pings?.onRequest(group, nowMs);
     });
   }
 
@@ -106,8 +103,8 @@ export class ShardCall<Result extends CallResult> {
 
   #pause(nowMs: number): void {
     const { backoffMinMs, backoffMaxMs } = this.#context.times;
-    this.#context.onStranded();
-    this.#round.noteKnowledge(nowMs);
+    this.#context.refreshTopology();
+    this.#round.noteGroupState(nowMs);
     const backoffMs = Math.min(backoffMinMs * 2 ** this.#resumes, backoffMaxMs);
     // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
     // return together.
@@ -123,7 +120,7 @@ export class ShardCall<Result extends CallResult> {
    */
   #resume(nowMs: number): void {
     const group = currentGroup(this.#context, this.#plan) ?? this.#round.group;
-    if (!this.#round.isKnownBetter(group, nowMs) && !this.#context.retries.maybeSpend(nowMs)) {
+    if (!this.#round.hasGroupImproved(group, nowMs) && !this.#context.retries.maybeSpend(nowMs)) {
       this.#pause(nowMs);
       return;
     }
@@ -145,18 +142,16 @@ export class ShardCall<Result extends CallResult> {
     this.#round.noteAsked(member);
     if (this.#round.isShed(member, nowMs)) {
       this.#context.counts.keptBack++;
-      this.#onOverloaded(member.shedUntilMs - nowMs);
+      this.#onOverloaded((member.shedding?.untilMs ?? nowMs) - nowMs);
       return;
     }
     this.#context.counts[this.#cause]++;
     this.#cause = "redirect";
-    const attempt = this.#round.attemptAt(member, nowMs);
+    const attempt = this.#round.beginAttempt(member, nowMs);
     this.#attempts.push(attempt);
     this.#hedgeAtMs = this.#round.hedgeAtMs(attempt);
-    member.breaker.onAttempt(nowMs);
-    this.#plan.meter?.begin(member.address.name, nowMs);
     this.#arm(nowMs);
-    const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - member.readTimer.meanMs;
+    const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - member.health.latency.meanMs;
     let reply: Promise<Result | Redirect>;
     try {
       reply = this.#plan.send(member.address, attempt.group.epoch, remainingMs);
@@ -173,15 +168,9 @@ export class ShardCall<Result extends CallResult> {
   }
 
   #onReply(attempt: Attempt, reply: Result | Redirect): void {
-    const { member, group, startedMs } = attempt;
-    const { meter } = this.#plan;
-    const answeredMs = this.#context.now();
-    learnFromReply(this.#plan, attempt, reply, answeredMs);
-    if (!this.#isWanted(attempt)) return;
-    if (meter !== undefined) {
-      meter.end(member.address.name, startedMs, answeredMs, answeredMs - startedMs);
-      group.noteReadTime(answeredMs - startedMs);
-    }
+    const { member } = attempt;
+    learnFromReply(this.#plan, attempt, reply, this.#context.now());
+    if (!this.#settle(attempt)) return;
     switch (reply.status) {
       case "not_leader":
       case "unavailable":
@@ -196,15 +185,15 @@ export class ShardCall<Result extends CallResult> {
         this.#onOverloaded(reply.retryAfterMs);
         return;
       case "unknown":
-        this.#onFateOpen(reply.reason);
+        this.#onUnknownOutcome(reply.reason);
         return;
       case "invalid":
       case "full":
         // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied.
-        this.#finish(this.#mayBeDone ? this.#fateUnknown(reply.reason) : reply);
+        this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reply.reason) : reply);
         return;
       default:
-        this.#finish(this.#mayBeDone ? (this.#plan.suspected?.(reply) ?? reply) : reply);
+        this.#finish(this.#mayBeApplied ? (this.#plan.afterRetry?.(reply) ?? reply) : reply);
     }
   }
 
@@ -219,7 +208,7 @@ export class ShardCall<Result extends CallResult> {
 
   /**
    * Follows the slot to its new owner at once, but only the first time. A second `wrong_owner` means that the slot is
-   * changing hands right now, which takes the new owner a moment. So the call pauses, then asks again.
+   * migrating right now, which takes the new owner a moment. So the call pauses, then asks again.
    */
   #onWrongOwner({ topology, moved }: Extract<Refusal, { status: "wrong_owner" }>): void {
     this.#context.maybeInstall(topology);
@@ -242,9 +231,8 @@ export class ShardCall<Result extends CallResult> {
     this.#hasMoved = true;
     // Race: the old shard may have applied another attempt of this write. From now on, the call ignores the answer to
     // that attempt.
-    if (isWrite(this.#plan) && this.#attempts.length > 0) this.#isFateOpen = true;
+    if (isWrite(this.#plan) && this.#attempts.length > 0) this.#isOutcomeUnknown = true;
     this.#abandon(this.#attempts);
-    this.#attempts = [];
     this.#round = new CallRound(this.#context, this.#plan, owner);
     this.#proceed(nowMs);
   }
@@ -257,13 +245,12 @@ export class ShardCall<Result extends CallResult> {
     const nowMs = this.#context.now();
     if (this.#round.hasAlternative) this.#proceed(nowMs);
     else if (this.#attempts.length > 0 && this.#plan.isRepeatable) this.#arm(nowMs);
-    else if (this.#isFateOpen) this.#finish(this.#fateUnknown("the retry was shed"));
+    else if (this.#isOutcomeUnknown) this.#finish(this.#unknownOutcome("the retry was shed"));
     else this.#finish({ status: "overloaded", retryAfterMs });
   }
 
-  #noteShed(member: GroupMember, forMs: number, shedFrom: number): void {
-    member.shedUntilMs = this.#context.now() + forMs;
-    member.shedFrom = shedFrom;
+  #noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
+    member.shedding = { untilMs: this.#context.now() + forMs, fromUrgency };
   }
 
   #onError(attempt: Attempt, error: unknown): void {
@@ -273,11 +260,10 @@ export class ShardCall<Result extends CallResult> {
       this.#context.counts.overloaded++;
       // The platform sheds load without regard to urgency, so requests of every urgency are affected.
       this.#noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
-    } else this.#onNoAnswer(attempt, "refused", nowMs);
-    if (!this.#isWanted(attempt)) return;
-    this.#plan.meter?.end(attempt.member.address.name, attempt.startedMs, nowMs);
+    } else this.#onFailure(attempt, "refused", nowMs);
+    if (!this.#settle(attempt)) return;
     if (failure.kind === "overloaded") this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
-    else if (failure.maybeDelivered) this.#onFateOpen("the connection to the replica broke");
+    else if (failure.maybeDelivered) this.#onUnknownOutcome("the connection to the replica broke");
     else this.#retry(nowMs);
   }
 
@@ -285,18 +271,19 @@ export class ShardCall<Result extends CallResult> {
    * Continues after an attempt that may have been applied. A read can simply be repeated, a write only if it is
    * repeatable.
    */
-  #onFateOpen(reason: string): void {
+  #onUnknownOutcome(reason: string): void {
     this.#lastReason = reason;
-    if (isWrite(this.#plan)) this.#isFateOpen = true;
+    if (isWrite(this.#plan)) this.#isOutcomeUnknown = true;
     if (this.#plan.isRepeatable) this.#retry(this.#context.now());
-    else this.#finish(this.#fateUnknown(reason));
+    else this.#finish(this.#unknownOutcome(reason));
   }
 
-  #onNoAnswer({ group, member, startedMs }: Attempt, kind: FailureKind, nowMs: number): void {
+  #onFailure({ group, member, startedMs }: Attempt, kind: FailureKind, nowMs: number): void {
     this.#context.counts[kind]++;
-    group.onNoAnswer(member, { kind, startedMs }, nowMs, this.#context.port);
+    group.onFailure(member, { kind, startedMs }, nowMs, this.#context.port);
   }
 
+  /** `dueMs`: the time for which the timer was set. The clock may still show a slightly earlier time. */
   #onTimer(dueMs: number): void {
     try {
       this.#onDue(Math.max(this.#context.now(), dueMs));
@@ -307,14 +294,14 @@ export class ShardCall<Result extends CallResult> {
 
   #onDue(nowMs: number): void {
     if (nowMs >= this.#deadlineAtMs) {
-      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory knows better.
-      this.#context.onStranded();
+      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory has their successors.
+      this.#context.refreshTopology();
       this.#giveUp(this.#lastReason);
       return;
     }
     const hasExpired = this.#expireAttempts(nowMs);
     if (hasExpired && !this.#plan.isRepeatable) {
-      this.#finish(this.#fateUnknown("the leader did not answer in time"));
+      this.#finish(this.#unknownOutcome("the leader did not answer in time"));
       return;
     }
     if (nowMs >= this.#resumeAtMs) {
@@ -334,66 +321,61 @@ export class ShardCall<Result extends CallResult> {
 
   /** Records the silence of late attempts, and removes attempts that have ended. Returns whether it removed any. */
   #expireAttempts(nowMs: number): boolean {
-    const before = this.#attempts.length;
     for (const attempt of this.#attempts) {
       if (attempt.isSilent || nowMs < attempt.silentAtMs) continue;
       attempt.isSilent = true;
-      answerTimerOf(this.#plan, attempt.member).onSilence(attempt.startedMs, nowMs);
-      this.#onNoAnswer(attempt, "silent", nowMs);
+      estimatorOf(this.#plan, attempt.member).onTimeout(attempt.startedMs, nowMs);
+      this.#onFailure(attempt, "silent", nowMs);
     }
-    const isOver = ({ endsAtMs }: Attempt) => nowMs >= endsAtMs;
-    this.#abandon(this.#attempts.filter(isOver));
-    this.#attempts = this.#attempts.filter((attempt) => !isOver(attempt));
-    const hasExpired = this.#attempts.length < before;
-    if (hasExpired && isWrite(this.#plan)) this.#isFateOpen = true;
-    if (hasExpired) this.#context.onStranded();
+    const expired = this.#attempts.filter(({ endsAtMs }) => nowMs >= endsAtMs);
+    this.#abandon(expired);
+    const hasExpired = expired.length > 0;
+    if (hasExpired && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
+    if (hasExpired) this.#context.refreshTopology();
     return hasExpired;
   }
 
+  /** Sets the timer for the next event. */
   #arm(nowMs: number): void {
     let nextMs = Math.min(this.#deadlineAtMs, this.#hedgeAtMs, this.#resumeAtMs);
     for (const { silentAtMs, endsAtMs, isSilent } of this.#attempts) {
       nextMs = Math.min(nextMs, isSilent ? endsAtMs : silentAtMs);
     }
-    if (!this.#isDone) this.#timer.arm(nextMs, nowMs, this.#attempts.length > 0);
+    this.#cancelTimer?.();
+    if (this.#isDone || (this.#context.alwaysAnswers && this.#attempts.length > 0)) return;
+    this.#cancelTimer = this.#context.timers.after(Math.max(0, nextMs - nowMs), () => this.#onTimer(nextMs));
   }
 
-  /**
-   * Removes the attempt from those in flight. Returns false if the call has already gone on without the attempt, and
-   * ignores its result.
-   */
-  #isWanted(attempt: Attempt): boolean {
-    const at = this.#attempts.indexOf(attempt);
-    if (this.#isDone || at === -1) return false;
-    this.#attempts.splice(at, 1);
+  /** Ends the attempt. Returns false if the call has already gone on without it, and ignores its result. */
+  #settle(attempt: Attempt): boolean {
+    if (!this.#attempts.includes(attempt)) return false;
+    this.#abandon([attempt]);
     return true;
   }
 
-  /** Tells the meter that the call ignores the answers to these attempts. */
+  /** Stops waiting for these attempts. Their replies still count for the replicas' health. */
   #abandon(attempts: readonly Attempt[]): void {
-    const { meter } = this.#plan;
-    if (meter === undefined || attempts.length === 0) return;
-    const nowMs = this.#context.now();
-    for (const { member, startedMs } of attempts) meter.abandon(member.address.name, startedMs, nowMs);
+    for (const { release } of attempts) release();
+    this.#attempts = this.#attempts.filter((attempt) => !attempts.includes(attempt));
   }
 
   #abort(error: unknown): void {
     this.#isDone = true;
     this.#abandon(this.#attempts);
-    this.#timer.cancel();
+    this.#cancelTimer?.();
     this.#reject(error);
   }
 
   #giveUp(reason: string): void {
-    this.#finish(this.#mayBeDone ? this.#fateUnknown(reason) : this.#unavailable(reason));
+    this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reason) : this.#unavailable(reason));
   }
 
   /** Whether the call is a write that an earlier attempt, or one in flight, may have applied. */
-  get #mayBeDone(): boolean {
-    return this.#isFateOpen || (isWrite(this.#plan) && this.#attempts.length > 0);
+  get #mayBeApplied(): boolean {
+    return this.#isOutcomeUnknown || (isWrite(this.#plan) && this.#attempts.length > 0);
   }
 
-  #fateUnknown(reason: string): Result | FinalRefusal {
+  #unknownOutcome(reason: string): Result | FinalRefusal {
     return this.#plan.unknown?.(reason, this.#round.group.leaderTerm) ?? this.#unavailable(reason);
   }
 
@@ -403,20 +385,11 @@ export class ShardCall<Result extends CallResult> {
 
   #finish(result: Result | FinalRefusal): void {
     this.#isDone = true;
-    this.#timer.cancel();
-    if (this.#attempts.length > 0) {
-      this.#blameOvertaken();
-      this.#abandon(this.#attempts);
-    }
-    this.#resolve(result);
-  }
-
-  /**
-   * Counts the open attempts as silent, because another replica answered first. Their own answers would come too late
-   * to count.
-   */
-  #blameOvertaken(): void {
+    this.#cancelTimer?.();
+    // Attempts that are still in flight have lost to another replica. Their waiting time counts as silence.
     const nowMs = this.#context.now();
-    for (const { member, startedMs } of this.#attempts) member.breaker.onFailure(nowMs, "silent", startedMs);
+    for (const { member, startedMs } of this.#attempts) member.health.onFailure("silent", startedMs, nowMs);
+    this.#abandon(this.#attempts);
+    this.#resolve(result);
   }
 }

@@ -1,22 +1,18 @@
-// What this isolate knows about one shard: its leader, the circuit breakers of its replicas, and when the edge last
-// reported a silent leader. All of this is a hint. A wrong hint costs an extra hop.
+// What this isolate knows about one shard: its leader, and the health of its replicas. All of it is a hint: a wrong
+// hint costs an extra hop, and never a wrong answer.
 
 import { type LogPosition, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
-import { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
-import { LatencyQuantile } from "../../../routing/balancing/latency-quantile.ts";
-import { AnswerTimer } from "../../../routing/health/answer-timer.ts";
-import { CircuitBreaker, type FailureKind } from "../../../routing/health/circuit-breaker.ts";
+import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import { readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
-import type { Region } from "../../../routing/regions/region.ts";
-import { majorityRoundTripMs, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { preferredLeader } from "../../../routing/topology/topology.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import type { ReplicaAddress, ReplicaPort } from "../ports.ts";
-import type { GroupMember } from "./group-member.ts";
+import { createMember, type GroupMember, type MemberContext } from "./group-member.ts";
 import { NearReplica } from "./near-replica.ts";
 
 /**
- * How long the edge distrusts a leader that has not answered. It then ignores all hints that this replica still leads
+ * How long the edge suspects a leader that has not answered. Meanwhile it ignores hints that this replica still leads
  * the same term. An election takes less time. If only this edge cannot reach the leader, it tries again afterwards.
  */
 export const SUSPICION_MS = 1_000;
@@ -27,33 +23,13 @@ export const SUSPICION_MS = 1_000;
 export const REPORT_EVERY_MS = 100;
 
 /**
- * The share of reads that have an answer before the edge sends a hedge. The hedge budget allows for the slowest five
- * percent.
- */
-const HEDGE_QUANTILE = 0.95;
-/**
- * How long a group's objects certainly stay in memory after a leader has answered this edge. Later, the group may be
- * quiescent, with its objects out of memory.
+ * How long a group's objects certainly stay in memory after a leader has answered this edge. Later, they may have
+ * hibernated.
  */
 export const AWAKE_MS = 5_000;
-/** The earliest time for a hedge. Before that, the first answer is usually on its way already. */
-export const HEDGE_AFTER_MS_MIN = 10;
 
-/** The time between pings to healthy replicas, while there are requests. For the cost, see docs/operate/cost.md. */
-export const PING_EVERY_MS = 10_000;
-/** Number of requests between pings to healthy replicas. So these pings add at most a fifth to the calls. */
-export const PING_REQUESTS_MIN = 15;
-/** The time between pings to replicas that may be down. */
-export const PING_SUSPECTED_MS = 1_000;
-
-/** What a new group depends on besides the shard's placement: the cluster, the edge's region and patience, the time. */
-export interface GroupContext {
+export interface GroupContext extends MemberContext {
   readonly cluster: string;
-  /** The shortest silence, in milliseconds, that can count as evidence that a replica is down. */
-  readonly silenceMsMin: number;
-  /** The region of this isolate. Absent: every replica counts as near until its answers have been measured. */
-  readonly region?: Region | undefined;
-  readonly nowMs: number;
 }
 
 export interface FailedCall {
@@ -69,20 +45,13 @@ interface Suspicion {
 }
 
 export class ShardGroup {
-  /** The read replica of this edge's region. Undefined: a listed replica is about as near. */
+  /** The read replica of this edge's region. Undefined: a voter is about as near. */
   readonly near: NearReplica | undefined;
   readonly view: ShardView;
   readonly epoch: number;
   readonly members: readonly GroupMember[];
-  /** From these times on, a request triggers pings: to doubted replicas (`pingDueMs`) or to all (`pingAllDueMs`). */
-  pingDueMs = Number.NEGATIVE_INFINITY;
-  pingAllDueMs = Number.NEGATIVE_INFINITY;
-  /** Number of requests since the last pings to all replicas. */
-  requestsSincePing = 0;
   /** When a replica last served a request of this edge. */
   servedMs = Number.NEGATIVE_INFINITY;
-  /** How long reads below `strong` take at this edge. */
-  readonly #readTimes: LatencyQuantile;
   /**
    * The replica that leads, as far as the edge knows. At first it is the preferred leader, as a guess. Undefined: no
    * leader is known.
@@ -105,7 +74,7 @@ export class ShardGroup {
    * `previous`: the group of the same shard in an earlier epoch. The new group keeps what the edge knows about the
    * replicas that remain.
    */
-  constructor(view: ShardView, epoch: number, from: GroupContext, previous?: ShardGroup) {
+  constructor(view: ShardView, epoch: number, edge: GroupContext, previous?: ShardGroup) {
     const { shard } = view;
     const regions = view.replicas.map(({ region }) => region);
     this.view = view;
@@ -113,21 +82,20 @@ export class ShardGroup {
     this.members = view.replicas.map((placed) => {
       const address = addressOf(shard, placed);
       const known = previous?.memberNamed(placed.name);
-      return known === undefined ? newMember(address, regions, from) : { ...known, address };
+      return known === undefined ? createMember(address, regions, edge) : { ...known, address };
     });
-    const nearRegion = from.region === undefined ? undefined : readRegionFor(from.region, view.replicas);
+    const nearRegion = edge.region === undefined ? undefined : readRegionFor(edge.region, view.replicas);
     if (nearRegion !== undefined) {
-      const placed = readReplicaIn(nearRegion, { cluster: from.cluster, shard, epoch });
+      const placed = readReplicaIn(nearRegion, { cluster: edge.cluster, shard, epoch });
       const isKnown = previous?.near?.member.address.name === placed.name;
-      this.near = isKnown ? previous.near : new NearReplica(newMember(addressOf(shard, placed), regions, from));
+      this.near = isKnown ? previous.near : new NearReplica(createMember(addressOf(shard, placed), regions, edge));
     }
-    this.#readTimes = previous === undefined ? new LatencyQuantile() : previous.#readTimes;
     const known = previous?.leader === undefined ? undefined : this.memberNamed(previous.leader.address.name);
     // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
-    const missed = previous?.lastMissed && this.memberNamed(previous.lastMissed.address.name);
-    if (missed !== undefined && previous !== undefined) this.#suspicion = previous.#suspicion;
-    this.#leader = known ?? (missed === undefined ? this.member(preferredLeader(view)) : undefined);
-    if ((known ?? missed) !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
+    const suspected = previous?.suspectedLeader && this.memberNamed(previous.suspectedLeader.address.name);
+    if (suspected !== undefined && previous !== undefined) this.#suspicion = previous.#suspicion;
+    this.#leader = known ?? (suspected === undefined ? this.member(preferredLeader(view)) : undefined);
+    if ((known ?? suspected) !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
     // The acknowledged position of `previous` is still valid if the shard has the same log. One remaining replica
     // proves that.
     if (previous?.members.some(({ address }) => this.memberNamed(address.name) !== undefined) === true) {
@@ -140,7 +108,7 @@ export class ShardGroup {
   }
 
   /** The replica that did not answer as leader. Undefined: a leader has answered since. */
-  get lastMissed(): GroupMember | undefined {
+  get suspectedLeader(): GroupMember | undefined {
     return this.#suspicion === undefined ? undefined : this.member(this.#suspicion.replica);
   }
 
@@ -148,21 +116,11 @@ export class ShardGroup {
     return this.#leaderTerm;
   }
 
-  noteReadTime(latencyMs: number): void {
-    this.#readTimes.add(latencyMs);
-  }
-
-  /** A time in milliseconds that most reads stay below. Undefined: too few reads have been measured. */
-  get hedgeAfterMs(): number | undefined {
-    const measuredMs = this.#readTimes.at(HEDGE_QUANTILE);
-    return measuredMs === undefined ? undefined : Math.max(HEDGE_AFTER_MS_MIN, measuredMs);
-  }
-
   /** Notes that the entry at this position is committed: the leader has acknowledged a write with it. */
   noteAcknowledged({ term, index }: LogPosition): void {
     const last = this.#acknowledged;
-    const isNews = last === undefined || term > last.term || (term === last.term && index > last.index);
-    if (isNews) this.#acknowledged = { term, index };
+    const isNewer = last === undefined || term > last.term || (term === last.term && index > last.index);
+    if (isNewer) this.#acknowledged = { term, index };
   }
 
   /**
@@ -197,14 +155,9 @@ export class ShardGroup {
     return fresh.length === 1 ? undefined : fresh;
   }
 
-  /** Whether the replica may be down. If so, pings find out. */
-  isSuspected({ breaker }: GroupMember, nowMs: number): boolean {
-    return breaker.state(nowMs) !== "closed";
-  }
-
   /** Whether the edge expects the replica to answer. */
-  isTrusted({ address, breaker }: GroupMember, nowMs: number): boolean {
-    return breaker.state(nowMs) === "closed" && !this.#isSuspected(address.replica, nowMs);
+  isTrusted({ address, health }: GroupMember, nowMs: number): boolean {
+    return health.state(nowMs) === "closed" && !this.#isSuspected(address.replica, nowMs);
   }
 
   /** Returns the number of trusted replicas. If it grows, requests that no replica could serve may succeed now. */
@@ -237,7 +190,7 @@ export class ShardGroup {
     if (hinted === undefined || term < this.#leaderTerm) return;
     if (this.#isSuspected(hinted.address.replica, nowMs) && term <= (this.#suspicion?.term ?? 0)) return;
     // The hinted replica has won an election since its breaker opened, so it is up.
-    if (term > this.#leaderTerm && this.#leaderTerm > 0) hinted.breaker.close();
+    if (term > this.#leaderTerm && this.#leaderTerm > 0) hinted.health.reset();
     // `#ledSinceMs` excuses silence during an election. A hint about a leader that the edge already knows must not
     // extend that excuse.
     if (this.#leader !== hinted || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
@@ -249,11 +202,9 @@ export class ShardGroup {
    * Notes that a replica did not answer. If the edge believes that this replica leads, the edge reports the silence to
    * the other replicas, at a limited rate.
    */
-  onNoAnswer(member: GroupMember, call: FailedCall, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
+  onFailure(member: GroupMember, call: FailedCall, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
     const { kind, startedMs } = call;
-    member.breaker.onFailure(nowMs, kind, startedMs);
-    member.missedMs = nowMs;
-    if (this.isSuspected(member, nowMs)) this.pingDueMs = Math.min(this.pingDueMs, nowMs + PING_SUSPECTED_MS);
+    member.health.onFailure(kind, startedMs, nowMs);
     const { replica } = member.address;
     if (this.#leader !== member && this.#suspicion?.replica !== replica) return;
     // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
@@ -283,24 +234,6 @@ export class ShardGroup {
 
 function addressOf(shard: number, { replica, generation, region, name }: ReplicaView): ReplicaAddress {
   return { shard, replica, generation, region, name };
-}
-
-function newMember(address: ReplicaAddress, regions: readonly Region[], from: GroupContext): GroupMember {
-  const { region } = address;
-  const roundTripMs = from.region === undefined ? 0 : regionRoundTripMs(from.region, region);
-  const majorityMs = from.region === undefined ? 0 : majorityRoundTripMs(region, regions);
-  return {
-    address,
-    breaker: new CircuitBreaker(),
-    roundTripMs,
-    spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
-    readTimer: new AnswerTimer(from.silenceMsMin, roundTripMs),
-    writeTimer: new AnswerTimer(from.silenceMsMin, roundTripMs + majorityMs),
-    lag: new FollowerLag(from.nowMs),
-    shedUntilMs: Number.NEGATIVE_INFINITY,
-    shedFrom: 0,
-    missedMs: Number.NEGATIVE_INFINITY,
-  };
 }
 
 /** A lost report is harmless, because the next failing request sends another. */

@@ -3,7 +3,7 @@
 // Each path has its own gatherer.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
-import { CROWD_MIN, RequestBatcher } from "../../../../worker/shards/rpc/request-batcher.ts";
+import { IN_FLIGHT_MIN, RequestBatcher } from "../../../../worker/shards/rpc/request-batcher.ts";
 
 interface Env {
   readonly OBJECT: DurableObjectNamespace<Answering>;
@@ -53,7 +53,7 @@ export default {
     }
     const stub = env.OBJECT.getByName("object");
     if (searchParams.has("crowd")) {
-      for (let number = 0; number < CROWD_MIN; number += 1) {
+      for (let number = 0; number < IN_FLIGHT_MIN; number += 1) {
         void batcher.call(
           ask,
           () => ENDLESS,

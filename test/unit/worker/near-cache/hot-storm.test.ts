@@ -4,7 +4,6 @@
 
 import { describe, expect, test } from "vitest";
 import { Balancers } from "../../../../routing/balancing/balance-policy.ts";
-import { ReplicaLoads } from "../../../../routing/balancing/replica-loads.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../../../settings/near-cache-age.ts";
@@ -63,8 +62,7 @@ async function storm(): Promise<Storm> {
     suspect: (address, request) => call(address, ({ replica }) => replica.suspect(request)),
   } as Partial<ReplicaPort> as ReplicaPort;
   const isolates = Array.from({ length: ISOLATES }, () => {
-    const loads = new ReplicaLoads();
-    const balancers = new Balancers({ from: "weur", loads, weights: new Map() });
+    const balancers = new Balancers({ from: "weur", weights: new Map() });
     const topology = new TopologyHolder(new TopologyView(group.topology));
     const now = () => clock.nowMs;
     let draws = 0;
@@ -74,7 +72,6 @@ async function storm(): Promise<Storm> {
       timers: clock,
       balancer: balancers.of("nearest"),
       policies: { balancers, ofNamespace: new Map() },
-      loads,
       now,
       random: () => (draws++ * 0.618) % 1,
     });

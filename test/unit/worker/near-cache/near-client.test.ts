@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { HOT_KEY_MS, JOIN_WAIT_MS } from "../../../../worker/near-cache/near-client.ts";
+import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { connectionLost, from, settle, stored } from "../fake-world.ts";
 import { NearWorld, textOf } from "./near-world.ts";
@@ -77,15 +78,6 @@ describe("reads", () => {
     expect(world.reads.slice(asked)).toMatchObject([{ nearCacheHits: 100 }]);
   });
 
-  test("that a copy answers return without a promise", async () => {
-    const world = new Cluster();
-    await world.warm();
-    expect(world.near.read(want())).toMatchObject({ status: "ok" });
-    expect(world.near.read(want("k", { level: "strong" }))).toBeInstanceOf(Promise);
-    await world.clock.advance(EVENTUAL_MS);
-    expect(world.near.read(want())).toBeInstanceOf(Promise);
-  });
-
   test("at `strong` never use a copy, nor report reads from copies", async () => {
     const world = new Cluster();
     await world.warm();
@@ -102,7 +94,8 @@ describe("reads", () => {
     const asked = world.reads.length;
     const answer = world.answersLater();
     const waiting = Promise.all(Array.from({ length: 50 }, () => world.near.read(want())));
-    await world.clock.advance(20);
+    // Any later, and the one request would be hedged.
+    await world.clock.advance(HEDGE_AFTER_MS_MIN - 1);
     expect(world.reads.slice(asked)).toHaveLength(1);
     world.value = "v2";
     answer(world.reply({ nearCacheHits: 0, key: "k" }));

@@ -5,7 +5,7 @@ import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.t
 import type { Region } from "../../../../routing/regions/region.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
-import { NEAR_REST_MS } from "../../../../worker/shards/call/near-replica.ts";
+import { NEAR_COOLDOWN_MS } from "../../../../worker/shards/call/near-replica.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { CLUSTER, createWorld, from, readOk } from "../fake-world.ts";
@@ -71,7 +71,7 @@ describe("an edge whose region has no replica", () => {
     expect(scene.port.asked("read")).toHaveLength(2);
     await scene.read();
     expect(scene.port.asked("read")).toHaveLength(3);
-    await scene.clock.advance(NEAR_REST_MS);
+    await scene.clock.advance(NEAR_COOLDOWN_MS);
     await scene.read();
     expect(scene.port.asked("read").filter((replica) => replica === READ_REPLICA)).toHaveLength(2);
   });

@@ -1,12 +1,11 @@
 import { describe, expect, it } from "vitest";
 import {
-  APART_MS,
-  CROWD_MIN,
-  HOLD_MS,
-  OPENER_LATE_MS,
+  BATCH_SIZE_MAX,
+  IN_FLIGHT_MIN,
+  JOIN_TIMEOUT_MS,
+  OVERDUE_MS,
+  PAUSE_MS,
   RequestBatcher,
-  TIMEOUT_MAX,
-  TOGETHER_MAX,
   WINDOW_MS,
 } from "../../../../worker/shards/rpc/request-batcher.ts";
 import { createRequestPlatform } from "../../../support/request-platform.ts";
@@ -41,9 +40,9 @@ function setUp() {
   return {
     ...world,
     ask,
-    /** Makes as many calls as possible without reaching CROWD_MIN. They never end. */
+    /** Makes as many calls as possible without reaching IN_FLIGHT_MIN. They never end. */
     askApart: () => {
-      for (let number = 0; number < CROWD_MIN; number += 1) ask(`apart ${number}`, new Promise(() => undefined));
+      for (let number = 0; number < IN_FLIGHT_MIN; number += 1) ask(`apart ${number}`, new Promise(() => undefined));
     },
     answerWith: (next: typeof answer) => {
       answer = next;
@@ -54,11 +53,11 @@ function setUp() {
 }
 
 describe("calls that are sent together", () => {
-  it("are those that arrive at the same moment while other calls are under way", async () => {
+  it("are those that arrive at the same moment while other calls are in flight", async () => {
     const { askApart, ask, advance, sent, fates } = setUp();
     askApart();
     for (const name of ["A", "B", "C"]) ask(name);
-    expect([...fates.values()]).toEqual(Array(CROWD_MIN).fill("alone"));
+    expect([...fates.values()]).toEqual(Array(IN_FLIGHT_MIN).fill("alone"));
     await advance(1);
     expect(sent).toEqual([{ by: "A", requests: ["A", "B", "C"] }]);
     expect(["A", "B", "C"].map((name) => fates.get(name))).toEqual(["re A", "re B", "re C"]);
@@ -73,30 +72,6 @@ describe("calls that are sent together", () => {
       await Promise.resolve();
     }
     expect([sent, armed.size]).toEqual([[], 0]);
-  });
-
-  it("wait less and less often if requests overlap but never arrive together", async () => {
-    const { ask, advance, sent, fates } = setUp();
-    const calls = 1_000;
-    let waited = 0;
-    for (let number = 0; number < calls; number += 1) {
-      ask(`${number}`, new Promise(() => undefined));
-      if (!fates.has(`${number}`)) waited += 1;
-      await advance(1);
-      expect(fates.get(`${number}`)).toBe("alone");
-    }
-    expect(waited).toBeGreaterThan(1);
-    expect(waited).toBeLessThan(calls / TIMEOUT_MAX + Math.log2(TIMEOUT_MAX) + 1);
-    // Now requests meet. From then on, each waits for company again.
-    for (let number = 0; sent.length === 0 && number <= TIMEOUT_MAX + 1; number += 1) {
-      ask(`A${number}`);
-      ask(`B${number}`);
-      await advance(1);
-    }
-    ask("C");
-    ask("D");
-    await advance(1);
-    expect(sent.at(-1)?.requests).toEqual(["C", "D"]);
   });
 
   it("do not count calls whose requests have died", async () => {
@@ -119,7 +94,7 @@ describe("calls that are sent together", () => {
   it("are at most as many as one call may have", async () => {
     const { askApart, ask, advance, sent, fates } = setUp();
     askApart();
-    const names = Array.from({ length: TOGETHER_MAX }, (_, number) => `A${number}`);
+    const names = Array.from({ length: BATCH_SIZE_MAX }, (_, number) => `A${number}`);
     for (const name of [...names, "late"]) ask(name);
     await advance(1);
     expect(sent.map(({ requests }) => requests)).toEqual([names]);
@@ -150,14 +125,14 @@ describe("calls that are sent together", () => {
     askApart();
     ask("C");
     expect(fates.get("C")).toBe("alone");
-    // Puts enough calls under way for the next requests to gather.
-    await advance(APART_MS);
+    // Puts enough calls in flight for the next requests to gather.
+    await advance(PAUSE_MS);
     for (const name of ["D", "E"]) ask(name);
     await advance(1);
     expect(sent.at(-1)?.requests).toEqual(["D", "E"]);
   });
 
-  it("are kept alive by their opener until they are answered", async () => {
+  it("are kept alive by their sender until they are answered", async () => {
     const { askApart, ask, answerWith, advance, keptAlive } = setUp();
     const { promise, resolve } = Promise.withResolvers<readonly string[]>();
     answerWith(() => promise);
@@ -166,23 +141,23 @@ describe("calls that are sent together", () => {
     await advance(1);
     expect(keptAlive).toEqual([{ request: "A", isOver: false }]);
     resolve(["a", "b"]);
-    await advance(HOLD_MS);
+    await advance(JOIN_TIMEOUT_MS);
     expect(keptAlive).toEqual([{ request: "A", isOver: true }]);
   });
 
-  // Race: the platform has killed the opener early, before or after its call left.
-  it("fail by their own timers if their opener was killed, and no later request joins it", async () => {
+  // Race: the platform has killed the sender early, before or after its call left.
+  it("fail by their own timers if their sender was killed, and no later request joins it", async () => {
     const { askApart, ask, kill, advance, fates, armed } = setUp();
     askApart();
     for (const name of ["A", "B"]) ask(name);
     expect([...armed].map(({ request }) => request)).toEqual(["A", "B"]);
     kill("A");
-    // Puts enough calls under way for the next requests to gather.
-    await advance(OPENER_LATE_MS + 1);
+    // Puts enough calls in flight for the next requests to gather.
+    await advance(OVERDUE_MS + 1);
     for (const name of ["C", "D"]) ask(name);
     await advance(1);
     expect(["C", "D"].map((name) => fates.get(name))).toEqual(["re C", "re D"]);
-    await advance(HOLD_MS);
+    await advance(JOIN_TIMEOUT_MS);
     expect(fates.get("B")).toBe("broken: the request that made the call has ended");
   });
 });

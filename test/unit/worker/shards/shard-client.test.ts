@@ -2,13 +2,12 @@ import { describe, expect, it } from "vitest";
 import { storedKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
-import { SAMPLES_MIN } from "../../../../routing/balancing/latency-quantile.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
-import { HEDGE_AFTER_MS_MIN, SUSPICION_MS } from "../../../../worker/shards/call/shard-group.ts";
+import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
+import { SUSPICION_MS } from "../../../../worker/shards/call/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
-import type { Timers } from "../../../../worker/shards/ports.ts";
 import {
   createShardClient,
   SHARD_CLIENT_DEFAULTS,
@@ -451,28 +450,46 @@ describe("the policy of balancing", () => {
     await client.write(DELETE, { balance: "nearest" });
     expect(port.asked("write")).toEqual([0, 1, 2]);
     const other = setUp();
-    other.loads.end("halo:test:s0:r2:g1", 0, other.clock.nowMs, 1);
+    // Three reads in turn, which show that replica 2 is the fastest.
+    other.port.onRead = ({ replica }) =>
+      new Promise((resolve) =>
+        other.clock.after(replica === 2 ? 1 : 5, () => resolve(readOk(from(replica, "follower")))),
+      );
+    for (let read = 0; read < 3; read++) {
+      const answered = other.client.read(EVENTUAL);
+      await other.clock.advance(5);
+      await answered;
+    }
     other.port.onWrite = port.onWrite;
     await other.client.write(DELETE, { balance: "nearest" });
     expect(other.port.asked("write")).toEqual([0, 2]);
   });
 
-  it("knows of a read in flight until it is answered, given up or overtaken, and how long it took", async () => {
-    const { client, port, clock, loads } = setUp();
-    const [slow, fast] = ["halo:test:s0:r0:g1", "halo:test:s0:r1:g1"];
+  it("avoids a replica that has lost to a hedge, before its breaker opens", async () => {
+    const { client, port, clock } = setUp();
     port.onRead = ({ replica }) => (replica === 0 ? "silence" : readOk(from(replica, "follower")));
-    const call = track(client.read(EVENTUAL));
-    await settle();
-    expect(loads.inFlight(slow, clock.nowMs)).toBe(1);
-    await clock.advance(SHARD_CLIENT_DEFAULTS.hedgeAfterMs);
-    expect(call.result?.status).toBe("ok");
-    expect([loads.inFlight(slow, clock.nowMs), loads.inFlight(fast, clock.nowMs)]).toEqual([0, 0]);
-    expect(loads.peakMs(slow, clock.nowMs)).toBe(SHARD_CLIENT_DEFAULTS.hedgeAfterMs);
-    expect(loads.peakMs(fast, clock.nowMs)).toBe(0);
-    port.onRead = () => connectionLost();
-    void client.read(EVENTUAL);
-    await settle();
-    expect([slow, fast].map((name) => loads.inFlight(name, clock.nowMs))).toEqual([0, 0]);
+    for (let read = 0; read < 2; read++) {
+      void client.read({ ...EVENTUAL, balance: "nearest" });
+      await clock.advance(SHARD_CLIENT_DEFAULTS.hedgeAfterMs);
+    }
+    expect(port.asked("read")).toEqual([0, 1, 1]);
+    expect(client.breakers().map(({ state }) => state)).toEqual(["closed", "closed", "closed"]);
+  });
+
+  it("counts a read as in flight until it is answered", async () => {
+    const { client, port, clock } = setUp();
+    const read = () => void client.read({ ...EVENTUAL, balance: "p2c" });
+    // With this world's random number, p2c compares replicas 0 and 2. It prefers 0 unless that has more calls in flight.
+    port.onRead = ({ replica }) => readOk(from(replica, "follower"));
+    for (let count = 0; count < 2; count++) {
+      read();
+      await settle();
+    }
+    port.onRead = ({ replica }) => (replica === 0 ? "silence" : readOk(from(replica, "follower")));
+    read();
+    read();
+    await clock.advance(0);
+    expect(port.asked("read")).toEqual([0, 0, 0, 2]);
   });
 });
 
@@ -548,7 +565,7 @@ describe("reads that any replica may serve", () => {
         clock.after(ms, () => resolve(readOk(from(replica, "follower"))));
       });
     port.onRead = ({ replica }) => answerAfter(20)(replica);
-    for (let read = 0; read < SAMPLES_MIN; read++) {
+    for (let read = 0; read < 60; read++) {
       void client.read(EVENTUAL);
       await clock.advance(20);
     }
@@ -565,7 +582,7 @@ describe("reads that any replica may serve", () => {
   it("are not hedged if they are so fast that a hedge would not help", async () => {
     const { client, port, clock } = setUp();
     port.onRead = ({ replica }) => readOk(from(replica, "follower"));
-    for (let read = 0; read < SAMPLES_MIN; read++) await client.read(EVENTUAL);
+    for (let read = 0; read < 60; read++) await client.read(EVENTUAL);
     port.calls.length = 0;
     port.onRead = () => "silence";
     void client.read(EVENTUAL);
@@ -610,35 +627,6 @@ describe("reads that any replica may serve", () => {
     expect(call.result).toBeUndefined();
     await clock.advance(1);
     expect(call.result).toMatchObject({ status: "unavailable", reason: "no quorum" });
-    expect(clock.pending).toBe(0);
-  });
-});
-
-describe("a pause between attempts", () => {
-  it("has a timer of its own, even if the wait for the last attempt would end sooner", async () => {
-    const world = createWorld();
-    const { port, clock } = world;
-    const armed: { readonly delayMs: number; readonly isCalling: boolean }[] = [];
-    const timers: Timers = {
-      after(delayMs, callback, isCalling = false) {
-        armed.push({ delayMs, isCalling });
-        return clock.after(delayMs, callback);
-      },
-    };
-    const client = createShardClient({ ...world, timers, options: { backoffMinMs: 40 } });
-    // No replica knows a leader. The last one says so just before its silence would count.
-    const lateMs = SHARD_CLIENT_DEFAULTS.silenceMsMin - 1;
-    port.onWrite = ({ replica }) =>
-      replica === 2 ? new Promise((resolve) => clock.after(lateMs, () => resolve(notLeader()))) : notLeader();
-    const call = track(client.write(DELETE));
-    await settle();
-    expect(armed.at(-1)).toEqual({ delayMs: SHARD_CLIENT_DEFAULTS.silenceMsMin, isCalling: true });
-    await clock.advance(lateMs);
-    expect(armed.at(-1)?.isCalling).toBe(false);
-    expect(armed.at(-1)?.delayMs).toBeLessThanOrEqual(40);
-    port.onWrite = ({ replica }) => deleted(replica);
-    await clock.advance(40);
-    expect(call.result).toMatchObject({ status: "ok" });
     expect(clock.pending).toBe(0);
   });
 });

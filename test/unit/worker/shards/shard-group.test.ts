@@ -44,18 +44,18 @@ describe("a leader that did not answer", () => {
   function afterSilence(): ShardGroup {
     const group = new ShardGroup(viewOf("test"), 0, NEAR);
     if (group.leader === undefined) throw new Error("a new group guesses its leader");
-    group.onNoAnswer(group.leader, { kind: "silent", startedMs: 0 }, 250, { suspect: async () => {} });
+    group.onFailure(group.leader, { kind: "silent", startedMs: 0 }, 250, { suspect: async () => {} });
     return group;
   }
 
   it("is not guessed again when a new topology arrives", () => {
     const group = afterSilence();
     const next = new ShardGroup(viewOf("test"), 1, NEAR, group);
-    expect([next.leader, next.lastMissed?.address]).toEqual([undefined, group.lastMissed?.address]);
+    expect([next.leader, next.suspectedLeader?.address]).toEqual([undefined, group.suspectedLeader?.address]);
   });
 
   it("is no reason to doubt the replica that has replaced it", () => {
     const next = new ShardGroup(viewOf("other"), 1, NEAR, afterSilence());
-    expect([next.leader?.address.replica, next.lastMissed]).toEqual([0, undefined]);
+    expect([next.leader?.address.replica, next.suspectedLeader]).toEqual([0, undefined]);
   });
 });

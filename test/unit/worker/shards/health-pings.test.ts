@@ -2,8 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { slotOf } from "../../../../routing/slots.ts";
-import { PING_DEADLINE_MS } from "../../../../worker/shards/call/health-watch.ts";
-import { PING_EVERY_MS, PING_REQUESTS_MIN, PING_SUSPECTED_MS } from "../../../../worker/shards/call/shard-group.ts";
+import {
+  PING_INTERVAL_MS,
+  PING_REQUESTS_MIN,
+  PING_TIMEOUT_MS,
+  PING_UNHEALTHY_INTERVAL_MS,
+} from "../../../../worker/shards/call/health-pings.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
@@ -46,7 +50,7 @@ function setUp() {
 describe("pings", () => {
   it("go to all replicas of a group in use, rarely, and leave no timer behind", async () => {
     const { traffic, pings, clock } = setUp();
-    await traffic(5 * PING_EVERY_MS);
+    await traffic(5 * PING_INTERVAL_MS);
     expect(pings.length).toBeGreaterThanOrEqual(3 * 4);
     expect(pings.length).toBeLessThanOrEqual(3 * 5);
     expect(new Set(pings)).toEqual(new Set([0, 1, 2]));
@@ -65,7 +69,7 @@ describe("pings", () => {
     const { client, pings, clock } = setUp();
     for (let count = 0; count < PING_REQUESTS_MIN - 1; count++) {
       await client.read(STRONG);
-      await clock.advance(PING_EVERY_MS);
+      await clock.advance(PING_INTERVAL_MS);
     }
     expect(pings).toEqual([]);
     await client.read(STRONG);
@@ -75,7 +79,7 @@ describe("pings", () => {
   it("do not delay the request that triggers them", async () => {
     const { client, pings, traffic, clock, fates, backgrounds } = setUp();
     await traffic((PING_REQUESTS_MIN - 1) * 500);
-    await clock.advance(PING_EVERY_MS);
+    await clock.advance(PING_INTERVAL_MS);
     for (const replica of [0, 1, 2]) fates.set(replica, "silence");
     expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
     expect(pings).toHaveLength(3);
@@ -85,27 +89,27 @@ describe("pings", () => {
   it("are more frequent to a replica that is down, and to that one alone, but not more than its breaker allows", async () => {
     const { traffic, pings, fates } = setUp();
     fates.set(1, connectionLost());
-    await traffic(2 * PING_EVERY_MS);
+    await traffic(2 * PING_INTERVAL_MS);
     pings.length = 0;
-    await traffic(PING_EVERY_MS);
+    await traffic(PING_INTERVAL_MS);
     const toOthers = pings.filter((replica) => replica !== 1);
     expect(toOthers.length).toBeLessThanOrEqual(4);
     const toDead = pings.length - toOthers.length;
     // The breaker allows a ping every second at most, and every five seconds (its longest pause) at least.
     expect(toDead).toBeGreaterThanOrEqual(2);
-    expect(toDead).toBeLessThanOrEqual(PING_EVERY_MS / PING_SUSPECTED_MS);
+    expect(toDead).toBeLessThanOrEqual(PING_INTERVAL_MS / PING_UNHEALTHY_INTERVAL_MS);
   });
 
   it("find a replica that is silent", async () => {
     const { traffic, fates, client, clock, pings } = setUp();
-    await traffic(2 * PING_EVERY_MS);
+    await traffic(2 * PING_INTERVAL_MS);
     fates.set(2, "silence");
     for (let count = 0; count < PING_REQUESTS_MIN; count++) await client.read(STRONG);
-    await clock.advance(PING_EVERY_MS);
+    await clock.advance(PING_INTERVAL_MS);
     await client.read(STRONG);
-    await clock.advance(PING_DEADLINE_MS);
+    await clock.advance(PING_TIMEOUT_MS);
     pings.length = 0;
-    await clock.advance(PING_SUSPECTED_MS);
+    await clock.advance(PING_UNHEALTHY_INTERVAL_MS);
     await client.read(STRONG);
     expect(pings).toEqual([2]);
   });
@@ -113,7 +117,7 @@ describe("pings", () => {
   it("that the platform sheds do not count against the replica", async () => {
     const { traffic, fates, pings } = setUp();
     fates.set(1, Object.assign(new Error("busy"), { overloaded: true }));
-    await traffic(3 * PING_EVERY_MS);
+    await traffic(3 * PING_INTERVAL_MS);
     const count = (replica: number) => pings.filter((pinged) => pinged === replica).length;
     expect(count(1)).toBeGreaterThan(0);
     expect(count(1)).toBe(count(2));
@@ -124,7 +128,7 @@ describe("pings", () => {
     await traffic(1_000);
     port.onRead = ({ replica }) => (replica === 2 ? connectionLost() : readOk(from(replica)));
     for (let read = 0; read < 6; read++) await client.read({ ...STRONG, level: "eventual" });
-    await clock.advance(PING_SUSPECTED_MS);
+    await clock.advance(PING_UNHEALTHY_INTERVAL_MS);
     await traffic(500);
     expect(pings).toEqual([2]);
   });

@@ -1,0 +1,88 @@
+// Pure. Estimates the latency of a peer as TCP does (RFC 6298): a moving average and a moving mean deviation. Timeouts,
+// hedge delays, failure detection and load balancing all derive from these two numbers.
+
+/** Alpha, beta and K of RFC 6298, section 2.3. */
+const MEAN_GAIN = 1 / 8;
+const DEVIATION_GAIN = 1 / 4;
+const TIMEOUT_DEVIATIONS = 4;
+
+/** Mean + 3 deviations is about the 95th percentile of an exponential distribution, and above that of a normal one. */
+const TAIL_DEVIATIONS = 3;
+/** The tail latency exceeds the mean by at least this share, however steady the samples are. */
+const TAIL_MARGIN = 0.25;
+
+/** Maximum timeout (section 2.5): six times the longest round trip between two regions. */
+export const TIMEOUT_MS_MAX = 2_000;
+
+/**
+ * After this time without a sample, the peer's group may be quiescent, and its next reply may take more round trips. The
+ * deviation then counts as at least half the mean. HALO_QUIESCE_MS cannot be shorter than this.
+ */
+export const RECENT_MS = 500;
+
+/**
+ * After this time without a sample, the estimate is stale, and the next sample replaces the mean. So a replica that was
+ * slow once gets requests again.
+ */
+export const STALE_MS = 10_000;
+
+export class LatencyEstimator {
+  readonly #timeoutMsMin: number;
+  #meanMs: number;
+  #deviationMs: number;
+  #sampledMs = Number.NEGATIVE_INFINITY;
+  #backoff = 1;
+  #backedOffMs = Number.NEGATIVE_INFINITY;
+
+  /** `initialMs`: the assumed latency until the first sample. */
+  constructor(timeoutMsMin: number, initialMs: number) {
+    this.#timeoutMsMin = timeoutMsMin;
+    this.#meanMs = initialMs;
+    this.#deviationMs = initialMs / 2;
+  }
+
+  get meanMs(): number {
+    return this.#meanMs;
+  }
+
+  /** Whether there is no sample, or none within STALE_MS. */
+  isStale(nowMs: number): boolean {
+    return nowMs - this.#sampledMs > STALE_MS;
+  }
+
+  /** Records a reply, and ends the backoff. `latencyMs` is undefined if the reply's time is not a fair sample. */
+  onReply(latencyMs: number | undefined, nowMs: number): void {
+    this.#backoff = 1;
+    if (latencyMs === undefined) return;
+    const isFirst = this.#sampledMs === Number.NEGATIVE_INFINITY;
+    const errorMs = latencyMs - this.#meanMs;
+    if (isFirst) this.#deviationMs = latencyMs / 2;
+    else this.#deviationMs += DEVIATION_GAIN * (Math.abs(errorMs) - this.#deviationMs);
+    this.#meanMs += this.isStale(nowMs) ? errorMs : MEAN_GAIN * errorMs;
+    this.#sampledMs = nowMs;
+  }
+
+  /** Doubles the timeout, because a call that began at `startedMs` has timed out. Concurrent calls count once. */
+  onTimeout(startedMs: number, nowMs: number): void {
+    if (startedMs < this.#backedOffMs) return;
+    this.#backedOffMs = nowMs;
+    this.#backoff *= 2;
+  }
+
+  /** The timeout for a call that begins now. `marginMs`: the minimum allowance above the mean (G in the RFC). */
+  timeoutMs(nowMs: number, marginMs = 0): number {
+    const timeoutMs = Math.max(this.#timeoutMsMin, this.#boundMs(nowMs, TIMEOUT_DEVIATIONS, marginMs)) * this.#backoff;
+    return Math.min(timeoutMs, Math.max(TIMEOUT_MS_MAX, this.#timeoutMsMin));
+  }
+
+  /** A latency that about 95 % of replies stay below. Undefined if the estimate is stale. */
+  tailMs(nowMs: number): number | undefined {
+    return this.isStale(nowMs) ? undefined : this.#boundMs(nowMs, TAIL_DEVIATIONS, TAIL_MARGIN * this.#meanMs);
+  }
+
+  #boundMs(nowMs: number, deviations: number, marginMs: number): number {
+    const isRecent = nowMs - this.#sampledMs < RECENT_MS;
+    const deviationMs = isRecent ? this.#deviationMs : Math.max(this.#deviationMs, this.#meanMs / 2);
+    return this.#meanMs + Math.max(marginMs, deviations * deviationMs);
+  }
+}

@@ -1,0 +1,149 @@
+// Pure. The health of one replica, as one edge isolate sees it: a circuit breaker, driven by an accrual failure detector.
+// Health only decides the order in which replicas are asked. If no other replica is left, an open one is asked too.
+//
+//   closed ──(connection refused, or φ ≥ 8)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
+//                                               ▲                               │
+//                                               └──(a probe fails: the cooldown doubles)
+//
+// φ follows Hayashibara et al., "The φ accrual failure detector" (2004): a live replica reaches φ = n once in 10^n times.
+// As in Cassandra, latencies are assumed to be exponentially distributed, so φ = silence / (mean latency × ln 10).
+// There are no heartbeats here. Silence is the time since the last reply during which at least one call was waiting:
+//
+//   calls    ├──────x            ├────────x      x: timed out, or lost to a hedge
+//                ├────x
+//   silence  ├────────┤     +    ├────────┤      a reply resets it to zero
+
+import { InFlight } from "./in-flight.ts";
+import { type LatencyEstimator, STALE_MS } from "./latency-estimator.ts";
+
+/** The φ at which the breaker opens: Cassandra's default. */
+export const PHI_TO_OPEN = 8;
+/** Silence that does not count towards φ: the longest garbage collection pause seen. */
+export const PAUSE_MS = 190;
+/**
+ * Bounds of the mean latency in φ. Below the minimum, latency is scheduler noise. With the maximum, even the slowest
+ * replica opens its breaker after 3 s of silence.
+ */
+export const PHI_MEAN_MS_MIN = 5;
+export const PHI_MEAN_MS_MAX = 150;
+
+/** The first cooldown: about the time that a process takes to restart. */
+export const COOLDOWN_MS_MIN = 200;
+export const COOLDOWN_MS_MAX = 5_000;
+/** Minimum time between two probes while the breaker is half-open. */
+export const PROBE_INTERVAL_MS = 50;
+/** Consecutive successful probes that close the breaker. A starting replica may answer once and then fail again. */
+export const PROBES_TO_CLOSE = 2;
+
+/** Longer than most calls take. */
+const IN_FLIGHT_WINDOW_MS = 5_000;
+
+/** `refused`: the connection broke, so the replica is down. `silent`: the call timed out, so the replica may be down. */
+export type FailureKind = "refused" | "silent";
+
+export type BreakerState = "closed" | "open" | "half-open";
+
+/** The state of a breaker that is open or half-open. */
+interface Tripped {
+  nextProbeMs: number;
+  /** Whether a probe awaits its reply. If none does, a refused call was sent before the breaker opened. */
+  isProbing: boolean;
+  successes: number;
+}
+
+export class ReplicaHealth {
+  /** The latency of reads and pings. */
+  readonly latency: LatencyEstimator;
+  readonly #inFlight = new InFlight(IN_FLIGHT_WINDOW_MS);
+  /** Undefined while the breaker is closed. */
+  #tripped: Tripped | undefined;
+  #cooldownMs = COOLDOWN_MS_MIN;
+  #silenceMs = 0;
+  /** Waiting time before this moment is already counted, so that concurrent calls count once. */
+  #countedUntilMs = Number.NEGATIVE_INFINITY;
+  #failedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(latency: LatencyEstimator) {
+    this.latency = latency;
+  }
+
+  state(nowMs: number): BreakerState {
+    if (this.#tripped === undefined) return "closed";
+    const { isProbing, successes, nextProbeMs } = this.#tripped;
+    return isProbing || successes > 0 || nowMs >= nextProbeMs ? "half-open" : "open";
+  }
+
+  /** Whether the breaker lets a call through now. Has no side effect. */
+  isAllowed(nowMs: number): boolean {
+    return this.#tripped === undefined || nowMs >= this.#tripped.nextProbeMs;
+  }
+
+  get phi(): number {
+    const meanMs = Math.min(Math.max(this.latency.meanMs, PHI_MEAN_MS_MIN), PHI_MEAN_MS_MAX);
+    return Math.max(0, this.#silenceMs - PAUSE_MS) / (meanMs * Math.LN10);
+  }
+
+  /** When a call last failed. Negative infinity: never. */
+  get failedMs(): number {
+    return this.#failedMs;
+  }
+
+  /**
+   * The inputs of load balancing. A replica that has just been silent counts as at least that slow, so that reads avoid
+   * it before its breaker opens. `latencyMs` is undefined if nothing recent is known.
+   */
+  load(nowMs: number): { readonly latencyMs: number | undefined; readonly inFlight: number } {
+    const meanMs = this.latency.isStale(nowMs) ? undefined : this.latency.meanMs;
+    const isSilent = this.#silenceMs > 0 && nowMs - this.#failedMs <= STALE_MS;
+    const latencyMs = isSilent ? Math.max(meanMs ?? 0, this.#silenceMs) : meanMs;
+    return { latencyMs, inFlight: this.#inFlight.count(nowMs) };
+  }
+
+  /**
+   * Records that a call is sent. Unless the breaker is closed, the call is a probe. Returns the function to call once
+   * the caller no longer waits for the reply.
+   */
+  onCall(nowMs: number): () => void {
+    if (this.#tripped !== undefined) {
+      this.#tripped.isProbing = true;
+      this.#tripped.nextProbeMs = nowMs + PROBE_INTERVAL_MS;
+    }
+    return this.#inFlight.begin(nowMs);
+  }
+
+  /** Records any reply, even a refusal or a late one. */
+  onReply(): void {
+    this.#silenceMs = 0;
+    if (this.#tripped === undefined) return;
+    this.#tripped.isProbing = false;
+    this.#tripped.successes += 1;
+    if (this.#tripped.successes >= PROBES_TO_CLOSE) this.reset();
+  }
+
+  /** Records that a call that began at `startedMs` was refused, or has no reply yet. */
+  onFailure(kind: FailureKind, startedMs: number, nowMs: number): void {
+    this.#failedMs = nowMs;
+    if (kind === "refused") {
+      // Race: many calls may be in flight when a replica dies. Only the first failure opens the breaker.
+      if (this.#tripped === undefined || this.#tripped.isProbing) this.#open(nowMs);
+      return;
+    }
+    this.#silenceMs += Math.max(0, nowMs - Math.max(startedMs, this.#countedUntilMs));
+    this.#countedUntilMs = Math.max(this.#countedUntilMs, nowMs);
+    if (this.phi >= PHI_TO_OPEN) this.#open(nowMs);
+  }
+
+  /** Closes the breaker and forgets past failures, because the replica is known to be up. */
+  reset(): void {
+    this.#tripped = undefined;
+    this.#cooldownMs = COOLDOWN_MS_MIN;
+    this.#silenceMs = 0;
+  }
+
+  #open(nowMs: number): void {
+    this.#tripped = { nextProbeMs: nowMs + this.#cooldownMs, isProbing: false, successes: 0 };
+    this.#cooldownMs = Math.min(this.#cooldownMs * 2, COOLDOWN_MS_MAX);
+    this.#silenceMs = 0;
+    this.#countedUntilMs = Math.max(this.#countedUntilMs, nowMs);
+  }
+}

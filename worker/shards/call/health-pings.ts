@@ -1,0 +1,110 @@
+// Health pings. Requests show whether the replicas that serve them are up. Pings cover the other replicas, and probe
+// replicas that are down, so that no request is risked on them. Only requests trigger pings, so an idle group stays
+// quiescent. No request waits for a ping.
+
+import type { FailureKind } from "../../../routing/health/replica-health.ts";
+import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
+import type { GroupMember } from "./group-member.ts";
+import type { ShardGroup } from "./shard-group.ts";
+import { classifyTransportError } from "./transport-errors.ts";
+
+/** Time between pings to all replicas of a shard, while it has requests. docs/operate/cost.md has the cost. */
+export const PING_INTERVAL_MS = 10_000;
+/** Minimum number of requests between pings to all replicas. With three replicas, pings add at most 20 % to the calls. */
+export const PING_REQUESTS_MIN = 15;
+/** Time between pings to replicas whose circuit breaker is not closed. */
+export const PING_UNHEALTHY_INTERVAL_MS = 1_000;
+/** Several times the round trip around the world. */
+export const PING_TIMEOUT_MS = 1_000;
+
+export interface HealthPorts {
+  /** Resolves when the replica has answered. */
+  ping(address: ReplicaAddress): Promise<unknown>;
+  /** Keeps the work going after the request that triggered it has ended. */
+  background(work: Promise<unknown>): void;
+}
+
+export interface HealthPingDeps extends HealthPorts {
+  readonly port: Pick<ReplicaPort, "suspect">;
+  readonly timers: Timers;
+  now(): number;
+  random(): number;
+}
+
+interface Schedule {
+  /** When all replicas are pinged next, provided that there were enough requests. */
+  allDueMs: number;
+  requests: number;
+  /** When the last pings ended. While pings are in flight: when they time out. */
+  endedMs: number;
+}
+
+export class HealthPings {
+  readonly #deps: HealthPingDeps;
+  readonly #schedules = new Map<number, Schedule>();
+
+  constructor(deps: HealthPingDeps) {
+    this.#deps = deps;
+  }
+
+  /** Counts a request to the group, and sends the pings that are due. */
+  onRequest(group: ShardGroup, nowMs: number): void {
+    const schedule = this.#scheduleOf(group.view.shard, nowMs);
+    schedule.requests += 1;
+    const isAllDue = nowMs >= schedule.allDueMs && schedule.requests >= PING_REQUESTS_MIN;
+    if (isAllDue) {
+      schedule.allDueMs = nowMs + PING_INTERVAL_MS;
+      schedule.requests = 0;
+    }
+    const due = group.members.filter(({ health }) => {
+      if (health.state(nowMs) === "closed") return isAllDue;
+      return (
+        health.isAllowed(nowMs) && nowMs >= Math.max(schedule.endedMs, health.failedMs) + PING_UNHEALTHY_INTERVAL_MS
+      );
+    });
+    if (due.length === 0) return;
+    schedule.endedMs = nowMs + PING_TIMEOUT_MS;
+    const pings = Promise.all(due.map((member) => this.#ping(group, member, nowMs)));
+    this.#deps.background(
+      pings.then(() => {
+        schedule.endedMs = this.#deps.now();
+      }),
+    );
+  }
+
+  #scheduleOf(shard: number, nowMs: number): Schedule {
+    let schedule = this.#schedules.get(shard);
+    if (schedule === undefined) {
+      // Jitter keeps isolates that start together from pinging together.
+      const allDueMs = nowMs + PING_INTERVAL_MS * (0.5 + this.#deps.random() / 2);
+      schedule = { allDueMs, requests: 0, endedMs: Number.NEGATIVE_INFINITY };
+      this.#schedules.set(shard, schedule);
+    }
+    return schedule;
+  }
+
+  /** Resolves at the reply or the timeout. A late reply still counts for the replica's health. */
+  #ping(group: ShardGroup, member: GroupMember, startedMs: number): Promise<void> {
+    const { ping, port, timers, now } = this.#deps;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const fail = (kind: FailureKind) => group.onFailure(member, { kind, startedMs }, now(), port);
+    const release = member.health.onCall(startedMs);
+    const cancelTimeout = timers.after(PING_TIMEOUT_MS, () => {
+      fail("silent");
+      resolve();
+    });
+    const onReply = () => {
+      member.health.onReply();
+      member.health.latency.onReply(now() - startedMs, now());
+    };
+    const onError = (error: unknown) => {
+      // The platform sheds a ping if the object is busy, which is no sign that the object is down.
+      if (classifyTransportError(error).kind !== "overloaded") fail("refused");
+    };
+    void ping(member.address).then(onReply, onError).then(resolve);
+    return promise.then(() => {
+      cancelTimeout();
+      release();
+    });
+  }
+}
