@@ -1,6 +1,6 @@
 // Pure. A consistent-hash ring with virtual nodes. Every node has many points on a circle of 2^32 positions, and a hash
 // belongs to the next node clockwise. If a node is removed, its arcs go to different neighbours. A new node takes a
-// little from every other node. Slots, loads and replicas are the business of placement.ts.
+// little from every other node. Slots, loads and replicas belong to placement.ts.
 //
 //        a#0                 walk(p): b, c, a (each node once, in the order in which its first point is met)
 //     c#1   b#0 <- p

@@ -36,11 +36,11 @@ import type { PublishReply } from "../wire/topology-replies.ts";
 const HEALTH_CHECK_KEY = "healthCheck";
 const PAUSED_KEY = "paused_until";
 const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
-/** Present once a Directory of a new era has the last topology of the lost home. */
+/** Present once a Directory of a new incarnation has the last topology of the lost home. */
 const BEGUN_KEY = "begun";
 
 /**
- * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would copy the bindings over
+ * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would standby the bindings over
  * these fields.
  */
 interface IttyState {
@@ -58,7 +58,7 @@ class DirectoryDocument extends createDurable() {
     return this.topology ?? this.state.seed;
   }
 
-  /** Begins a new era with the last topology of the lost home, unless the document is newer. */
+  /** Begins a new incarnation with the last topology of the lost home, unless the document is newer. */
   async begin(document: unknown): Promise<MovesReply> {
     const parsed = parseTopology(document);
     return this.#replace(parsed.ok && parsed.topology.epoch <= this.read().epoch ? this.#unchanged() : parsed);
@@ -134,7 +134,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const config = clusterOf(settings);
     this.#incarnation = settings.HALO_INCARNATION;
     this.#bootstrapConfig = bootstrapConfigOf(config);
-    // The variables with which the cluster was founded. They count even if they have been edited since.
+    // The variables with which the cluster was bootstrapped. They count even if they have been edited since.
     const bootstrapped = ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
     this.#config = bootstrappedConfig(config, bootstrapped);
     const state: IttyState = { storage: ctx.storage, seed: buildTopology(this.#config) };
@@ -146,7 +146,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * Stores the variables with which the cluster is founded, unless some are stored already. Returns the stored ones.
+   * Stores the variables with which the cluster is bootstrapped, unless some are stored already. Returns the stored
+   * ones.
    */
   async bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig> {
     const { kv } = this.ctx.storage;
@@ -182,8 +183,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * Stores the result of a sweep. It must outlast this object's memory, because the next sweep continues from it,
-   * perhaps an hour later.
+   * Stores the result of a health check. It must outlast this object's memory, because the next health check continues
+   * from it, perhaps an hour later.
    */
   async noteHealthCheck(record: HealthCheckRecord): Promise<void> {
     const { kv } = this.ctx.storage;
@@ -207,9 +208,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * In a new era, asks the copies for the last topology of the lost home. Rejects until they answer: without that
-   * topology, shards that were added later would be missing. Race: of two concurrent calls, the first one's choice of
-   * slot owners stays, because both have the same epoch.
+   * In a new incarnation, asks the standbys for the last topology of the lost home. Rejects until they answer: without
+   * that topology, shards that were added later would be missing. Race: of two concurrent calls, the first one's choice
+   * of slot owners stays, because both have the same epoch.
    */
   async #begin(): Promise<void> {
     const { number, from } = this.#incarnation;
@@ -237,13 +238,14 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
 }
 
 /**
- * The record to keep after a sweep: the later of `known` and `told`, with the later replacement that they contain.
- * Race: sweeps may overlap. A sweep that began first may finish last, and may not know of a replacement by the other
- * sweep. That replacement must stay recorded, because the pause before the next one starts with it.
+ * The record to keep after a health check: the later of `known` and `reported`, with the later replacement that they
+ * contain. Race: health checks may overlap. A health check that began first may finish last, and may not know of a
+ * replacement by the other health check. That replacement must stay recorded, because the pause before the next one
+ * starts with it.
  */
-function newestHealthCheck(known: HealthCheckRecord | undefined, told: HealthCheckRecord): HealthCheckRecord {
-  if (known === undefined) return told;
-  const newest = known.atMs > told.atMs ? known : told;
-  const replaced = (known.replaced?.atMs ?? 0) > (told.replaced?.atMs ?? 0) ? known.replaced : told.replaced;
+function newestHealthCheck(known: HealthCheckRecord | undefined, reported: HealthCheckRecord): HealthCheckRecord {
+  if (known === undefined) return reported;
+  const newest = known.atMs > reported.atMs ? known : reported;
+  const replaced = (known.replaced?.atMs ?? 0) > (reported.replaced?.atMs ?? 0) ? known.replaced : reported.replaced;
   return replaced === undefined ? newest : { ...newest, replaced };
 }

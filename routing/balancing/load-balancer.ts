@@ -83,7 +83,7 @@ export class SmoothWeightedRoundRobin implements LoadBalancer {
 /** Assumed latency of a replica without measurements. Low, so that it is asked and measured. */
 const UNMEASURED_LATENCY_MS = 1;
 /**
- * Assumed latency of a replica whose first request is under way. High, so that no second request is sent before the
+ * Assumed latency of a replica whose first request is in progress. High, so that no second request is sent before the
  * first one returns.
  */
 const UNMEASURED_BUSY_MS = 60_000;

@@ -1,8 +1,6 @@
 // Pure. Limits the extra requests (retries and hedges) of an isolate to a share of its clients' requests. A few more
-// per second are allowed, so that a quiet isolate can retry too (Finagle's retry budget). Without the limit, retries
-// would add load to replicas that fail because of overload.
-//
-// Counting a request is a single addition. The rest is computed when an extra request is to be made.
+// per second are allowed, so that an isolate with little traffic can retry too (Finagle's retry budget). Without the
+// limit, retries would add load to replicas that fail because of overload.
 
 export interface BudgetLimits {
   /** Extra requests earned by each client request. */
@@ -19,7 +17,7 @@ export interface BudgetLimits {
  */
 export const HEDGE_BUDGET: BudgetLimits = { share: 0.05, perSecond: 1, reserve: 100 };
 /**
- * Budget for retries: 10 % of the requests, like gRPC's default throttling. The reserve covers the requests under way
+ * Budget for retries: 10 % of the requests, like gRPC's default throttling. The reserve covers the requests in progress
  * when a leader dies.
  */
 export const RETRY_BUDGET: BudgetLimits = { share: 0.1, perSecond: 10, reserve: 200 };

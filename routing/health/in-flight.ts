@@ -1,5 +1,5 @@
-// Pure. Counts calls in flight. If a client disconnects, the runtime drops its request without notice, and the request's
-// calls never end. So calls are counted by time window, and only the current and the previous window count.
+// Pure. Counts calls in flight. If a client disconnects, the runtime drops its request without notice, and the
+// request's calls never end. So calls are counted by time window, and only the current and the previous window count.
 
 export class InFlight {
   readonly #windowMs: number;

@@ -15,8 +15,8 @@ const TAIL_MARGIN = 0.25;
 export const TIMEOUT_MS_MAX = 2_000;
 
 /**
- * After this time without a sample, the peer's group may be quiescent, and its next reply may take more round trips. The
- * deviation then counts as at least half the mean. HALO_QUIESCE_MS cannot be shorter than this.
+ * After this time without a sample, the peer's group may be quiescent, and its next reply may take more round trips.
+ * The deviation then counts as at least half the mean. HALO_QUIESCE_MS cannot be shorter than this.
  */
 export const RECENT_MS = 500;
 

@@ -1,13 +1,15 @@
-// Pure. The health of one replica, as one edge isolate sees it: a circuit breaker, driven by an accrual failure detector.
-// Health only decides the order in which replicas are asked. If no other replica is left, an open one is asked too.
+// Pure. The health of one replica, as one edge isolate sees it: a circuit breaker, driven by an accrual failure
+// detector. Health only decides the order in which replicas are asked. If no other replica is left, an open one is
+// asked too.
 //
 //   closed ──(connection refused, or φ ≥ 8)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
 //                                               ▲                               │
 //                                               └──(a probe fails: the cooldown doubles)
 //
-// φ follows Hayashibara et al., "The φ accrual failure detector" (2004): a live replica reaches φ = n once in 10^n times.
-// As in Cassandra, latencies are assumed to be exponentially distributed, so φ = silence / (mean latency × ln 10).
-// There are no heartbeats here. Silence is the time since the last reply during which at least one call was waiting:
+// φ follows Hayashibara et al., "The φ accrual failure detector" (2004): a live replica reaches φ = n once in 10^n
+// times. As in Cassandra, latencies are assumed to be exponentially distributed, so φ = silence / (mean latency × ln
+// 10). There are no heartbeats here. Silence is the time since the last reply during which at least one call was
+// waiting:
 //
 //   calls    ├──────x            ├────────x      x: timed out, or lost to a hedge
 //                ├────x
@@ -38,7 +40,9 @@ export const PROBES_TO_CLOSE = 2;
 /** Longer than most calls take. */
 const IN_FLIGHT_WINDOW_MS = 5_000;
 
-/** `refused`: the connection broke, so the replica is down. `silent`: the call timed out, so the replica may be down. */
+/**
+ * `refused`: the connection broke, so the replica is down. `silent`: the call timed out, so the replica may be down.
+ */
 export type FailureKind = "refused" | "silent";
 
 export type BreakerState = "closed" | "open" | "half-open";

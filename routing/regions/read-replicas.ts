@@ -1,5 +1,5 @@
 // Pure. Which read replicas a shard can have: one for each region. A read replica never votes, and the leader never
-// waits for it. The topology document does not list read replicas, because their places follow from the shard alone.
+// waits for it. The topology document does not list read replicas, because their names follow from the shard alone.
 
 import { incarnationStartOf } from "../topology/incarnation.ts";
 import { type ReplicaIdentity, replicaName } from "../topology/replica-name.ts";
@@ -23,7 +23,7 @@ export function isReadReplica(replica: number): boolean {
 
 /**
  * Number and generation of the read replica in `region`. They are the same for every shard, and for all epochs of an
- * era.
+ * incarnation.
  */
 export function readReplicaPlacedIn(region: Region, epoch = 0): ReplicaPlacement {
   return {
@@ -33,7 +33,10 @@ export function readReplicaPlacedIn(region: Region, epoch = 0): ReplicaPlacement
   };
 }
 
-/** Whether the object belongs to the topology's cluster and era, as a read replica. Its shard may have been removed. */
+/**
+ * Whether the object belongs to the topology's cluster and incarnation, as a read replica. Its shard may have been
+ * removed.
+ */
 export function isOfIncarnation(object: ReplicaIdentity, { cluster, epoch }: Omit<ShardName, "shard">): boolean {
   const isOfCluster = isReadReplica(object.replica) && object.cluster === cluster;
   return isOfCluster && object.generation === generationIn(incarnationStartOf(epoch ?? 0));
@@ -69,6 +72,6 @@ export function readRegionFor(from: Region, replicas: readonly { readonly region
 export interface ShardName {
   readonly cluster: string;
   readonly shard: number;
-  /** Any epoch of the cluster's era. Default: 0. */
+  /** Any epoch of the cluster's incarnation. Default: 0. */
   readonly epoch?: number | undefined;
 }

@@ -78,20 +78,20 @@ export function majorityRoundTripMs(from: Region, group: readonly Region[]): num
   return nearestFirst[Math.floor(group.length / 2)] ?? 0;
 }
 
-/** The fields of `request.cf` that describe a place. Coordinates are strings. */
+/** The fields of `request.cf` that describe a location. Coordinates are strings. */
 export interface Geolocation {
   readonly latitude?: string | undefined;
   readonly longitude?: string | undefined;
   readonly continent?: string | undefined;
 }
 
-/** Returns a place in the region, for a client that has to say where it is. */
+/** Returns a location in the region, for a client that has to say where it is. */
 export function placeIn(region: Region): Geolocation {
   const { latitude, longitude } = CENTRES[region];
   return { latitude: String(latitude), longitude: String(longitude) };
 }
 
-/** The region nearest to a place. Undefined if nothing is known of the place, as on a developer's machine. */
+/** The region nearest to a location. Undefined if nothing is known of the location, as on a developer's machine. */
 export function regionNear(place: Geolocation): Region | undefined {
   const latitude = Number.parseFloat(place.latitude ?? "");
   const longitude = Number.parseFloat(place.longitude ?? "");

@@ -1,5 +1,5 @@
-// Pure. Where the standby of a shard is: the one read replica that follows the shard even without readers, so that a copy
-// outlives the loss of the home. It never votes, and the leader never waits for it.
+// Pure. Where the standby of a shard is: the one read replica that follows the shard even without readers, so that the
+// data survives the loss of the home. It never votes, and the leader never waits for it.
 
 import type { ReplicaView } from "../topology/topology-view.ts";
 import { homeOf } from "./home.ts";
@@ -15,8 +15,8 @@ export const STANDBY_REGIONS = REGIONS.filter((region) => startRegionOf(region) 
 
 /**
  * The region of the standby of a shard with these replicas. Undefined: it has none, because a majority of the replicas
- * outlives the loss of any one region, or the setting says so. If the setting names the home, which may have moved there,
- * the region nearest to it is used.
+ * outlives the loss of any one region, or the setting says so. If the setting names the home, which may have moved
+ * there, the region nearest to it is used.
  */
 export function standbyRegionOf(
   setting: StandbyRegion,

@@ -1,4 +1,4 @@
-// Pure. The foundation: the shape with which a cluster was founded. Every process computes epoch 0 from the
+// Pure. The bootstrap configuration: a cluster's initial shape. Every process computes epoch 0 from the
 // deployment's variables. If these are edited later, keys would get other owners, which do not have their data. So the
 // original shape is stored, and a process with other variables is refused. Regions may be edited: they matter only when
 // an object is created, and neither the owners of keys nor the names of objects depend on them.
@@ -26,7 +26,7 @@ export function bootstrapConfigOf({
   return bootstrapConfig;
 }
 
-/** Returns the config with which the cluster was founded. `bootstrapped`: absent if nothing is stored yet. */
+/** Returns the config with which the cluster was bootstrapped. `bootstrapped`: absent if nothing is stored yet. */
 export function bootstrappedConfig(config: ClusterConfig, bootstrapped: BootstrapConfig | undefined): ClusterConfig {
   const { cluster, incarnation } = config;
   return bootstrapped === undefined
@@ -34,7 +34,7 @@ export function bootstrappedConfig(config: ClusterConfig, bootstrapped: Bootstra
     : { cluster, ...(incarnation === undefined ? {} : { incarnation }), ...bootstrapped };
 }
 
-/** Reads a stored foundation. Undefined if it is malformed. */
+/** Reads a stored bootstrap configuration. Undefined if it is malformed. */
 export function parseBootstrapConfig(bootstrapConfig: unknown): BootstrapConfig | undefined {
   const parsed = bootstrapConfigSchema.safeParse(bootstrapConfig);
   return parsed.success ? (parsed.data as BootstrapConfig) : undefined;
@@ -46,9 +46,9 @@ export function isSamePlacement(one: Placed, other: Placed): boolean {
 }
 
 /**
- * Which variables differ from those with which the cluster was founded, and what to do. Undefined if none do.
- * `areRegionsApart`: each region is a Worker with objects of its own, as in a local cluster. Its objects cannot be found
- * in another region, so the regions count too.
+ * Which variables differ from those with which the cluster was bootstrapped, and what to do. Undefined if none do.
+ * `areRegionsApart`: each region is a Worker with objects of its own, as in a local cluster. Its objects cannot be
+ * found in another region, so the regions count too.
  */
 export function bootstrapConfigProblem(
   bootstrapped: BootstrapConfig,
@@ -66,7 +66,7 @@ export function bootstrapConfigProblem(
     .map(([name, before, after]) => `${name} was ${before} and is ${after}`);
   if (differences.length === 0) return undefined;
   return (
-    `the variables are not those with which this cluster was founded: ${differences.join("; ")}. Put them back: ` +
+    `the variables are not those with which this cluster was bootstrapped: ${differences.join("; ")}. Put them back: ` +
     "a cluster that holds data changes its shape by `npx halo-cache shard add`, `drain`, `weight` and `npx halo-cache replica`"
   );
 }

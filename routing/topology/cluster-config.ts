@@ -1,4 +1,4 @@
-// Pure. The shape of a cluster when it is founded, and limits that always apply.
+// Pure. The shape of a cluster when it is bootstrapped, and limits that always apply.
 
 import type { Region } from "../regions/region.ts";
 
@@ -13,7 +13,7 @@ export interface ClusterConfig {
    * shard.
    */
   readonly leadsFromFirst?: boolean | undefined;
-  /** Number of the cluster's era. Absent: 1, which is every cluster that has not lost its home. */
+  /** Number of the cluster's incarnation. Absent: 1, which is every cluster that has not lost its home. */
   readonly incarnation?: number | undefined;
   /**
    * One per shard: its share of the slots relative to the others. 0 gives it no slots. At least one weight is positive.
@@ -22,8 +22,8 @@ export interface ClusterConfig {
 }
 
 /**
- * The most shards in a cluster. With this many, each shard still gets four slots. With fewer slots, the load bound
- * could not be kept.
+ * The maximum number of shards in a cluster. With this many, each shard still gets four slots. With fewer slots, the
+ * load bound could not be kept.
  */
 export const SHARDS_MAX = 256;
 /**

@@ -1,61 +1,63 @@
-// Pure. Eras. A cluster that has lost its home for good continues in the next era, with what another region has of it.
-// Each era has epochs, generations and log positions far above those of the era before. So every object has a new name,
-// and whatever the lost home still says or stores is older than anything of the new one. The era is a variable, so that
-// each isolate and each object starts with it, even if the Directory is lost too.
+// Pure. Incarnations of a cluster. A cluster that has lost its home for good continues in the next incarnation, with
+// the data of its standbys. Each incarnation has epochs, generations and log positions far above those of the
+// incarnation before. So every object has a new name, and any message or data from the lost home is older than anything
+// of the new one. The incarnation is a variable, so that each isolate and each object starts with it, even if the
+// Directory is lost too.
 
 import type { Region } from "../regions/region.ts";
 
 export interface Incarnation {
   /** From 1. */
   readonly number: number;
-  /** Region with the copies from which this era began. Undefined in the first era. */
+  /** Region with the standbys from which this incarnation began. Undefined in the first incarnation. */
   readonly from: Region | undefined;
 }
 
 export const FIRST_INCARNATION: Incarnation = { number: 1, from: undefined };
 
-/** Number of topology epochs in an era. */
+/** Number of topology epochs in an incarnation. */
 const EPOCHS_PER_INCARNATION = 2 ** 20;
 
-/** The last epochs of an era are reserved for completing moves and removals that have already begun. */
+/** The last epochs of an incarnation are reserved for completing moves and removals that have already begun. */
 const EPOCHS_RESERVED = 2 ** 14;
 
-/** The highest era. Its generations have nine digits, and its log positions fit into a bookmark. */
+/** The highest incarnation. Its generations have nine digits, and its log positions fit into a bookmark. */
 export const INCARNATIONS_MAX = 200;
 
 /**
- * How far log indexes, terms and versions jump with a new era. The lost home may have given some that no copy has. With
- * a million a second, it would reach this number after 12 days.
+ * How far log indexes, terms and versions jump with a new incarnation. The lost home may have issued some that no
+ * standby has. With a million a second, it would reach this number after 12 days.
  *
- * Fill tokens contain a revision modulo 2^39 (fill-token.ts). Because of the second term, no multiple of the stride up to
- * INCARNATIONS_MAX is near a multiple of 2^39. So a token of a lost home never looks like a recent one.
+ * Fill tokens contain a revision modulo 2^39 (fill-token.ts). Because of the second term, no multiple of the stride up
+ * to INCARNATIONS_MAX is near a multiple of 2^39. So a token of a lost home never looks like a recent one.
  */
 export const INCARNATION_STRIDE = 2 ** 40 + 2 ** 31;
 
 /**
- * The value with which a log index, term or revision continues in `incarnation`. `copied`: its value in the copy. That may be
- * far below the lost home's: the copy may be empty, or of a new shard that had not yet received its first slot.
+ * The value with which a log index, term or revision continues in `incarnation`. `copied`: its value in the standby.
+ * That may be far below the lost home's: the standby may be empty, or of a new shard that had not yet received its
+ * first slot.
  */
 export function continuedIn(incarnation: number, copied: number): number {
   return Math.max(copied, (incarnation - 2) * INCARNATION_STRIDE) + INCARNATION_STRIDE;
 }
 
-/** The epoch of the topology that follows from the variables of an era. */
+/** The epoch of the topology that follows from the variables of an incarnation. */
 export function firstEpochOf(incarnation: number): number {
   return (incarnation - 1) * EPOCHS_PER_INCARNATION;
 }
 
-/** Number of the era to which `epoch` belongs. */
+/** Number of the incarnation to which `epoch` belongs. */
 export function incarnationNumberOf(epoch: number): number {
   return Math.floor(epoch / EPOCHS_PER_INCARNATION) + 1;
 }
 
-/** Whether a topology change may be published as `epoch`. An epoch beyond the era would name other objects. */
+/** Whether a topology change may be published as `epoch`. An epoch beyond the incarnation would name other objects. */
 export function isEpochAvailable(epoch: number): boolean {
   return epoch % EPOCHS_PER_INCARNATION < EPOCHS_PER_INCARNATION - EPOCHS_RESERVED;
 }
 
-/** The first epoch of the era to which `epoch` belongs. */
+/** The first epoch of the incarnation to which `epoch` belongs. */
 export function incarnationStartOf(epoch: number): number {
   return epoch - (epoch % EPOCHS_PER_INCARNATION);
 }

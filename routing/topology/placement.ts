@@ -24,12 +24,12 @@ export type PlacementResult =
   | { readonly ok: false; readonly problem: string };
 
 /**
- * The most slots that a shard may own, as a multiple of its fair share. A lower factor moves more slots at each change,
- * a higher one balances worse.
+ * The maximum number of slots that a shard may own, as a multiple of its fair share. A lower factor moves more slots at
+ * each change, a higher one balances worse.
  */
 export const LOAD_FACTOR = 1.25;
 
-/** The most slots that each shard may own: its share by weight times `loadFactor`, rounded up. */
+/** The maximum number of slots that each shard may own: its share by weight times `loadFactor`, rounded up. */
 export function slotCapacities(shards: readonly WeightedShard[], loadFactor = LOAD_FACTOR): Map<number, number> {
   const totalWeight = shards.reduce((sum, { weight }) => sum + weight, 0);
   const capacityOf = (weight: number) => (weight > 0 ? Math.ceil((loadFactor * SLOT_COUNT * weight) / totalWeight) : 0);
@@ -53,7 +53,7 @@ export function placeSlots(
   if (totalCapacity < SLOT_COUNT) {
     return {
       ok: false,
-      problem: `the shards have room for ${totalCapacity} slots under the load bound, not ${SLOT_COUNT}`,
+      problem: `the shards have capacity for ${totalCapacity} slots under the load bound, not ${SLOT_COUNT}`,
     };
   }
   const ring = new HashRing(
@@ -68,7 +68,7 @@ export function placeSlots(
     }
   };
   // New and grown shards take over slots first. Then the other slots stay with their owners. Each remaining slot goes
-  // to the first shard with room on its walk around the ring.
+  // to the first shard with spare capacity on its walk around the ring.
   placeAll((slot) => [firstClaimant(slot, ring, grown, previous.slots[slot])]);
   placeAll((slot) => [previous.slots[slot]]);
   placeAll((slot) => walkFrom(slot, ring));
@@ -119,6 +119,6 @@ function* walkFrom(slot: number, ring: HashRing): Generator<number, void, undefi
 
 function ownerIn(owners: ReadonlyMap<number, number>, slot: number): number {
   const owner = owners.get(slot);
-  if (owner === undefined) throw new Error(`slot ${slot} got no shard although there was room for all`);
+  if (owner === undefined) throw new Error(`slot ${slot} got no shard although there was capacity for all`);
   return owner;
 }

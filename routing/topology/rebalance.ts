@@ -60,7 +60,7 @@ interface Load extends WeightedShard {
 
 /**
  * Plans which slots move to which shards. `owners[slot]`: the shard that owns the slot, or will own it after the moves
- * under way. All owners are among `shards`, of which at least one has a positive weight. `levelled`: numbers of the
+ * in progress. All owners are among `shards`, of which at least one has a positive weight. `levelled`: numbers of the
  * shards that get their exact share.
  */
 export function planMoves(
@@ -86,7 +86,7 @@ export function planMoves(
     for (const slot of walks.leastAtHome(from.shard, slotsOf(from)).slice(0, from.slots - from.limit)) {
       const walk = walks.of(slot);
       const to = firstIn(walk, loads.filter(isBelowShare)) ?? firstIn(walk, loads.filter(hasCapacity));
-      if (to === undefined) throw new Error("the shards' shares, rounded up, must have room for every slot");
+      if (to === undefined) throw new Error("the shards' shares, rounded up, must cover every slot");
       move(slot, from, to, reasonToGive(from));
     }
   }

@@ -1,17 +1,18 @@
-// Pure. The first topology after a recovery (incarnation.ts). The copies of the shards are from different moments, so their logs
-// may disagree about a slot that moved shortly before the loss: two may own it, or none. This gives each slot one owner.
-// The new Directory stores the result once, and each shard adopts it before its first answer (takeover.ts).
+// Pure. The first topology after a recovery (incarnation.ts). The standbys of the shards are from different moments, so
+// their logs may disagree about a slot that moved shortly before the loss: two may own it, or none. This gives each
+// slot one owner. The new Directory stores the result once, and each shard adopts it before its first answer
+// (takeover.ts).
 
 import { firstEpochOf } from "./incarnation.ts";
 import { movedEpochs } from "./slot-moves.ts";
 import type { SlotMove, Topology } from "./topology.ts";
 
-/** What the copy of a shard has of a slot. */
+/** What the standby of a shard has of a slot. */
 export interface SlotClaim {
   readonly slot: number;
   /**
-   * `owned`: the shard owns the slot. `sealed`: it has received all rows, and waits for the source's decision. `moved`: it
-   * has given the slot away, and may have deleted some or all of its rows.
+   * `owned`: the shard owns the slot. `sealed`: it has received all rows, and waits for the source's decision. `moved`:
+   * it has given the slot away, and may have deleted some or all of its rows.
    */
   readonly state: "owned" | "sealed" | "moved";
   /** Epoch of the move that led to this state. 0: the shard has always owned the slot. */
@@ -20,7 +21,7 @@ export interface SlotClaim {
   readonly attempt: number;
 }
 
-/** By shard. A shard without a copy has no claims. */
+/** By shard. A shard without a standby has no claims. */
 export type ClaimsByShard = ReadonlyMap<number, { readonly claims: readonly SlotClaim[] }>;
 
 export interface RecoveredSlot {
@@ -28,20 +29,23 @@ export interface RecoveredSlot {
   readonly owner: number;
   /** The shard to which the slot should move after the recovery. Equal to `owner` if it should stay. */
   readonly target: number;
-  /** Whether the copies disagree about the slot, so that it may lack more than the last writes of its owner. */
+  /** Whether the standbys disagree about the slot, so that it may lack more than the last writes of its owner. */
   readonly mayHaveLostData: boolean;
 }
 
 type ShardClaim = SlotClaim & { readonly shard: number };
 
-/** The epoch with which the logs of `incarnation` record their slots. Edges with an earlier epoch do not know the owners. */
+/**
+ * The epoch with which the logs of `incarnation` record their slots. Edges with an earlier epoch do not know the
+ * owners.
+ */
 export function ownershipEpochOf(incarnation: number): number {
   return firstEpochOf(incarnation) + 1;
 }
 
 /** Chooses the owner of each slot. `lost`: the last known topology of the lost home. */
-export function recoveredSlots(lost: Topology, copies: ClaimsByShard): readonly RecoveredSlot[] {
-  const all = lost.shards.flatMap(({ shard }) => (copies.get(shard)?.claims ?? []).map((one) => ({ ...one, shard })));
+export function recoveredSlots(lost: Topology, standbys: ClaimsByShard): readonly RecoveredSlot[] {
+  const all = lost.shards.flatMap(({ shard }) => (standbys.get(shard)?.claims ?? []).map((one) => ({ ...one, shard })));
   const bySlot = Map.groupBy(all, ({ slot }) => slot);
   const movedAt = movedEpochs(lost);
   const pending = new Map(lost.moves?.map(({ slot, to }) => [slot, to]));
@@ -49,19 +53,20 @@ export function recoveredSlots(lost: Topology, copies: ClaimsByShard): readonly 
     const claims = bySlot.get(slot) ?? [];
     const best = bestOf(claims);
     const owner = best?.shard ?? listed;
-    // The topology has recorded a move that the chosen copy does not have, so that move is made again.
+    // The topology has recorded a move that the chosen standby does not have, so that move is made again.
     const isUndone = best !== undefined && owner !== listed && (movedAt.get(slot) ?? -1) >= best.move;
     const owners = claims.filter(({ state }) => state === "owned");
     const isAgreed = owners.length === 1 && owners[0] === best;
-    // Without any claim, a slot that never moved belongs to a shard without a copy, which is reported as a whole.
+    // Without any claim, a slot that never moved belongs to a shard without a standby, which is reported as a whole.
     const mayHaveLostData = best === undefined ? movedAt.has(slot) : isUndone || !isAgreed;
     return { slot, owner, target: pending.get(slot) ?? (isUndone ? listed : owner), mayHaveLostData };
   });
 }
 
-/** The newest complete copy of a slot. Without one, the newest incomplete copy. */
+/** The newest complete claim of a slot. Without one, the newest incomplete claim. */
 function bestOf(claims: readonly ShardClaim[]): ShardClaim | undefined {
-  // A sealed copy counts only if the source decided this very attempt. Otherwise the source may have accepted more writes.
+  // A sealed claim counts only if the source decided this very attempt. Otherwise the source may have accepted more
+  // writes.
   const isDecided = ({ move, attempt }: ShardClaim) =>
     claims.some((other) => other.state === "moved" && other.move === move && other.attempt === attempt);
   const complete = claims.filter((one) => one.state === "owned" || (one.state === "sealed" && isDecided(one)));
@@ -69,10 +74,10 @@ function bestOf(claims: readonly ShardClaim[]): ShardClaim | undefined {
 }
 
 /**
- * The last topology of a lost home, with all replicas in the new home and one owner for each slot. Unfinished moves begin
- * again. `bootstrap`: the topology that follows from the variables of the new era.
+ * The last topology of a lost home, with all replicas in the new home and one owner for each slot. Unfinished moves
+ * begin again. `bootstrap`: the topology that follows from the variables of the new incarnation.
  */
-export function recoveredTopology(lost: Topology, bootstrap: Topology, copies: ClaimsByShard): Topology {
+export function recoveredTopology(lost: Topology, bootstrap: Topology, standbys: ClaimsByShard): Topology {
   const placed = bootstrap.shards[0]?.replicas[0];
   if (placed === undefined) throw new Error("a topology has shards with replicas");
   const { cluster, nextShard } = lost;
@@ -84,7 +89,7 @@ export function recoveredTopology(lost: Topology, bootstrap: Topology, copies: C
   }));
   // A move must be newer than what the logs record of its slot: see `ownershipEpochOf`.
   const epoch = bootstrap.epoch + 2;
-  const slots = recoveredSlots(lost, copies);
+  const slots = recoveredSlots(lost, standbys);
   const moves = slots.flatMap(({ slot, owner, target }): SlotMove[] =>
     owner === target ? [] : [{ slot, from: owner, to: target, epoch }],
   );

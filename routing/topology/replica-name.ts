@@ -1,5 +1,5 @@
 // Pure. The name of a replica's object: halo:<cluster>:s<shard>:r<replica>:g<generation>. The name tells an object
-// which replica it is. A new generation is a new object: that is how a replica is moved to another place.
+// which replica it is. A new generation is a new object: that is how a replica is moved to another location.
 
 export interface ReplicaIdentity {
   readonly cluster: string;

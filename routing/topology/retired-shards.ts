@@ -5,8 +5,8 @@ import * as z from "zod/mini";
 import type { ReplicaPlacement, RetiredShard, ShardPlacement, Topology } from "./topology.ts";
 
 /**
- * The most removed shards that may wait to be wiped. At this limit, no further shard can be removed. The limit exists
- * because every copy of the document lists these shards.
+ * The maximum number of removed shards that may wait to be wiped. At this limit, no further shard can be removed. The
+ * limit exists because every copy of the document lists these shards.
  */
 export const RETIRED_SHARDS_MAX = 32;
 
@@ -39,8 +39,8 @@ export function isRetired({ retired = [], shards }: Topology, object: RetiredRep
 }
 
 /**
- * Removes these wiped objects from the document: from the removed shards, and from the former replicas of the others. If
- * it has none of them, returns the same document, so a repeated report changes nothing.
+ * Removes these wiped objects from the document: from the removed shards, and from the former replicas of the others.
+ * If it has none of them, returns the same document, so a repeated report changes nothing.
  */
 export function withWiped(topology: Topology, wiped: readonly RetiredReplica[]): Topology {
   const { retired = [], ...rest } = topology;
@@ -62,7 +62,7 @@ function countUnwiped({ retired = [], shards }: Topology): number {
   return retired.flatMap(({ replicas }) => replicas).length + shards.flatMap(({ former = [] }) => former).length;
 }
 
-/** Why the `retired` list of an operator's document is wrong; undefined if it is right. */
+/** Returns why the `retired` list of an operator's document is wrong, or undefined if it is right. */
 export function retiredSuccessorProblem(current: Topology, next: Topology): string | undefined {
   const gone = current.shards.filter(({ shard }) => !next.shards.some((kept) => kept.shard === shard));
   const isSame = JSON.stringify(shapeOf(retiredWith(current, gone))) === JSON.stringify(shapeOf(next.retired));

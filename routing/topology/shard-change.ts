@@ -148,7 +148,7 @@ function withRemoved(topology: Topology, shard: number): ChangeResult {
   if ((topology.retired?.length ?? 0) >= RETIRED_SHARDS_MAX) {
     return refused(
       "invalid",
-      `${RETIRED_SHARDS_MAX} removed shards are waiting to be wiped, the maximum: retry after the next sweep`,
+      `${RETIRED_SHARDS_MAX} removed shards are waiting to be wiped, the maximum: retry after the next health check`,
     );
   }
   const removed = topology.shards.filter((placement) => placement.shard === shard);
@@ -175,7 +175,7 @@ function planned(topology: Topology, shards: readonly ShardPlacement[], plan: Mo
   return { ok: true, topology: { ...withLists(topology, moves, []), shards }, plan };
 }
 
-/** The most slots that an error message names. */
+/** The maximum number of slots that an error message names. */
 const NAMED_SLOTS_MAX = 8;
 
 /**

@@ -41,8 +41,8 @@ export function withCompleted(topology: Topology, completed: readonly SlotMove[]
  */
 export function withSettled(topology: Topology, settled: readonly SlotMove[]): TopologyResult {
   const { moves = [], cancelled = [] } = topology;
-  const wanted = settled.find((move) => moves.some((pending) => isSameMove(pending, move)));
-  if (wanted !== undefined) return refuse(wanted, "the move is pending, not cancelled");
+  const stillPending = settled.find((move) => moves.some((pending) => isSameMove(pending, move)));
+  if (stillPending !== undefined) return refuse(stillPending, "the move is pending, not cancelled");
   const left = cancelled.filter((move) => !settled.some((other) => isSameMove(move, other)));
   return { ok: true, topology: left.length === cancelled.length ? topology : withLists(topology, moves, left) };
 }
@@ -59,8 +59,8 @@ export function withLists(topology: Topology, moves: readonly SlotMove[], cancel
 }
 
 /**
- * Why the moves in an operator's document are wrong; undefined if they are right. Only reports from the logs change
- * owners. If a document could, the new owner would lack the data, or a slot would have two owners.
+ * Returns why the moves in an operator's document are wrong, or undefined if they are right. Only reports from the logs
+ * change owners. If a document could, the new owner would lack the data, or a slot would have two owners.
  */
 export function movesSuccessorProblem(current: Topology, next: Topology): string | undefined {
   const slot = next.slots.findIndex((owner, index) => owner !== current.slots[index]);

@@ -1,6 +1,7 @@
 // Pure. Computes the next topology document for a change of a shard's replicas or of the shards (shard-change.ts), and
-// checks documents of operators. The document says what is wanted, and the logs follow it. The members of each shard
-// change step by step (durable/raft/membership/membership-plan.ts), and a slot moves when its source's log has decided so.
+// checks documents of operators. The document describes the desired state, and the logs follow it. The members of each
+// shard change step by step (durable/raft/membership/membership-plan.ts), and a slot moves when its source's log has
+// decided so.
 
 import { regionsOfNew } from "../regions/home.ts";
 import { REGIONS, type Region } from "../regions/region.ts";
@@ -161,15 +162,16 @@ function withReplicas(placement: ShardPlacement, replicas: readonly ReplicaPlace
 }
 
 /**
- * Why an operator's document `next` must not follow `current`; undefined if it may. Some documents look right but would
- * lose data: they list an old object as a new replica, or move an object to another region. Others hide a change from
- * outdated edges, which would then not find the replicas.
+ * Returns why an operator's document `next` must not follow `current`, or undefined if it may. Some documents look
+ * right but would lose data: they list an old object as a new replica, or move an object to another region. Others hide
+ * a change from outdated edges, which would then not find the replicas.
  */
 export function successorProblem(current: Topology, next: Topology): string | undefined {
   if (next.epoch !== current.epoch + 1) {
     return `epoch: expected ${current.epoch + 1}, the one after the current epoch`;
   }
-  if (!isEpochAvailable(next.epoch)) return "epoch: this era has no epochs left; export the data into a new cluster";
+  if (!isEpochAvailable(next.epoch))
+    return "epoch: this incarnation has no epochs left; export the data into a new cluster";
   for (const [index, placement] of next.shards.entries()) {
     const before = current.shards.find(({ shard }) => shard === placement.shard);
     const problem =
@@ -185,8 +187,8 @@ export function successorProblem(current: Topology, next: Topology): string | un
 }
 
 /**
- * Why a shard that is not in the current document must not be added; undefined if it may. Its number must be new: with
- * an old number, it would be mistaken for a removed shard.
+ * Returns why a shard that is not in the current document must not be added, or undefined if it may. Its number must be
+ * new: with an old number, it would be mistaken for a removed shard.
  */
 function newcomerProblem(placement: ShardPlacement, epoch: number, leastNumber: number): string | undefined {
   if (placement.shard < leastNumber)

@@ -16,14 +16,14 @@ export type TopologyResult =
   | { readonly ok: false; readonly problem: string };
 
 /**
- * The most replicas that the document lists for a shard: five, plus room for new replicas that join before the old ones
- * have left.
+ * The maximum number of replicas that the document lists for a shard: five, plus new replicas that join before the old
+ * ones have left.
  */
 export const REPLICAS_PER_SHARD_MAX = 7;
 
 /**
- * The most former replicas that the document keeps for a shard, newest last. If more replicas change before the group
- * has adopted the first change, its voters may no longer find each other.
+ * The maximum number of former replicas that the document keeps for a shard, newest last. If more replicas change
+ * before the group has adopted the first change, its voters may no longer find each other.
  */
 export const FORMER_REPLICAS_MAX = 32;
 
@@ -127,7 +127,8 @@ export function parseTopology(document: unknown): TopologyResult {
 }
 
 /**
- * Why the moves are wrong; undefined if they are right. A move that no shard can carry out would stay pending for ever.
+ * Returns why the moves are wrong, or undefined if they are right. A move that no shard can carry out would stay
+ * pending for ever.
  */
 function movesProblem(topology: Topology, known: ReadonlySet<number>): string | undefined {
   const { epoch, moves = [], cancelled = [], movedAt = [], nextShard = Number.POSITIVE_INFINITY } = topology;

@@ -29,7 +29,7 @@ export interface ShardPlacement {
   readonly since?: number | undefined;
   /**
    * Replicas of earlier epochs, the latest last. The shard's log may still list them as members, so the group must be
-   * able to find them. Edges do not call them. A replica leaves this list once a sweep has wiped it.
+   * able to find them. Edges do not call them. A replica leaves this list once a health check has wiped it.
    */
   readonly former?: readonly ReplicaPlacement[] | undefined;
   /** Epoch in which the shard was added. Absent: epoch 0. The replicas placed in this epoch bootstrap its group. */
@@ -87,7 +87,7 @@ export interface Topology {
    * reused.
    */
   readonly nextShard?: number | undefined;
-  /** Removed shards that the next sweeps wipe. Absent: none. */
+  /** Removed shards that the next health checks wipe. Absent: none. */
   readonly retired?: readonly RetiredShard[] | undefined;
 }
 
@@ -103,9 +103,9 @@ export function generationIn(epoch: number): number {
 }
 
 /**
- * The first epoch of an era: 0, unless the cluster has lost a home. It is the same wherever it is computed. Replica i of shard s is placed in regions[(i + s) mod n]. This
- * rotation spreads the preferred leaders (see `preferredLeader`) over the regions. With `leadsFromFirst`, there is no
- * rotation.
+ * The first epoch of an incarnation: 0, unless the cluster has lost a home. It is the same wherever it is computed.
+ * Replica i of shard s is placed in regions[(i + s) mod n]. This rotation spreads the preferred leaders (see
+ * `preferredLeader`) over the regions. With `leadsFromFirst`, there is no rotation.
  */
 export function buildTopology(config: ClusterConfig): Topology {
   const epoch = firstEpochOf(config.incarnation ?? 1);
@@ -117,7 +117,7 @@ export function buildTopology(config: ClusterConfig): Topology {
       region: rotatedRegion(config.regions, replica + (config.leadsFromFirst === true ? 0 : shard)),
       generation: generationIn(epoch),
     })),
-    // The shard is older than its replicas, so they do not bootstrap it: the first one takes over a copy.
+    // The shard is older than its replicas, so they do not bootstrap it: the first one restores it from the standby.
     ...(epoch === 0 ? {} : { since: epoch }),
   }));
   const placed = placeSlots(shards);

@@ -7,7 +7,7 @@ interface State {
   readonly way: number;
 }
 
-export interface Known<S extends State = State> {
+export interface ReplicaStates<S extends State = State> {
   readonly name: string;
   readonly states: readonly S[];
 }
@@ -27,33 +27,33 @@ export interface Agreement<S extends State = State> {
 /**
  * Finds the state that most replicas of a shard hold. Undefined if no two replicas report a hash for the same index.
  */
-export function agreementOf<S extends State>(replicas: readonly Known<S>[]): Agreement<S> | undefined {
-  const met = new Map<string, { readonly state: S; readonly names: string[] }[]>();
+export function agreementOf<S extends State>(replicas: readonly ReplicaStates<S>[]): Agreement<S> | undefined {
+  const byIndex = new Map<string, { readonly state: S; readonly names: string[] }[]>();
   for (const { name, states } of replicas) {
     for (const state of states) {
-      const place = `${state.way} ${state.index}`;
-      const parties = met.get(place) ?? [];
-      met.set(place, parties);
-      const party = parties.find(({ state: other }) => other.hash === state.hash);
-      if (party === undefined) parties.push({ state, names: [name] });
-      else party.names.push(name);
+      const key = `${state.way} ${state.index}`;
+      const groups = byIndex.get(key) ?? [];
+      byIndex.set(key, groups);
+      const group = groups.find(({ state: other }) => other.hash === state.hash);
+      if (group === undefined) groups.push({ state, names: [name] });
+      else group.names.push(name);
     }
   }
-  const count = (parties: readonly { readonly names: readonly string[] }[]): number =>
-    parties.reduce((sum, { names }) => sum + names.length, 0);
-  const places = [...met.values()].filter((parties) => count(parties) > 1);
-  const [parties] = places.toSorted(
+  const count = (groups: readonly { readonly names: readonly string[] }[]): number =>
+    groups.reduce((sum, { names }) => sum + names.length, 0);
+  const comparable = [...byIndex.values()].filter((groups) => count(groups) > 1);
+  const [groups] = comparable.toSorted(
     (one, other) => count(other) - count(one) || (other[0]?.state.index ?? 0) - (one[0]?.state.index ?? 0),
   );
-  const [largest, ...rest] = parties?.toSorted((one, other) => other.names.length - one.names.length) ?? [];
+  const [largest, ...rest] = groups?.toSorted((one, other) => other.names.length - one.names.length) ?? [];
   if (largest === undefined) return undefined;
   const differing = rest.flatMap(({ names }) => names);
-  const heard = new Set([...largest.names, ...differing]);
+  const compared = new Set([...largest.names, ...differing]);
   return {
     index: largest.state.index,
     common: largest.state,
     agreeing: largest.names,
     differing,
-    silent: replicas.flatMap(({ name }) => (heard.has(name) ? [] : [name])),
+    silent: replicas.flatMap(({ name }) => (compared.has(name) ? [] : [name])),
   };
 }

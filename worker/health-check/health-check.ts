@@ -1,14 +1,12 @@
-// The sweep: a cron trigger checks the replicas, a limited number of shards at a time, even those that have no clients.
-// It asks each replica for its status and records in the Directory which replicas do not answer and which shards lack
-// voters. Asking wakes no Raft group: a hibernating object is loaded and hibernates again after ten seconds. The sweep
-// wakes only shards that still have slots to give away. They quiesce if their target does not answer, and without
-// clients nothing else would wake them.
+// The health check, run by a cron trigger. It asks replicas for their status, a limited number of shards per run, and
+// records in the Directory which replicas are unreachable and which shards lack voters. A status call wakes no Raft
+// group. The check wakes only shards with unfinished slot migrations or transactions, which may have no clients to do
+// so.
 //
-// The sweep also repairs. If no sweep has reached a replica for the configured time, it publishes a replacement. This
-// passes all checks of an operator's `replace_replica`. This file decides when that happens: at most once per
-// cool-down, and only while a majority of the shard answers. Another replica must have failed to reach the lost one,
-// too, since the sweep itself may be cut off. In the same way, it places voters again that share an isolate
-// (separation.ts). Platform-free.
+// The check also repairs, one replica per cooldown. It replaces a replica that has been unreachable for the configured
+// time, if a majority of the shard answers and another replica cannot reach it either: the check itself may be cut off.
+// It also replaces voters that share an isolate (separation.ts). A replacement is validated like an operator's
+// `replace_replica`. Platform-free.
 
 import type {
   DivergedShard,
@@ -32,13 +30,13 @@ import { agreementOf } from "./agreement.ts";
 import { nextSeparation, type Replacement } from "./separation.ts";
 
 /**
- * Maximum number of shards that one sweep asks. With five replicas per shard these are 320 calls. One invocation may
- * make 10,000.
+ * Maximum number of shards that one health check asks. With five replicas per shard these are 320 calls. One invocation
+ * may make 10,000.
  */
 export const HEALTH_CHECK_SHARDS_MAX = 64;
 /**
- * Number of shards that are asked at the same time. This keeps the sweep well below the number of connections that an
- * isolate may have open.
+ * Number of shards that are asked at the same time. This keeps the health check well below the number of connections
+ * that an isolate may have open.
  */
 const SHARDS_AT_ONCE = 2;
 /**
@@ -49,7 +47,7 @@ export const REPLACE_COOLDOWN_MS = 600_000;
 export interface HealthCheckPorts {
   now(): number;
   topology(): Promise<Topology>;
-  /** The result of the previous sweep. Undefined before the first one. */
+  /** The result of the previous health check. Undefined before the first one. */
   lastRecord(): Promise<HealthCheckRecord | undefined>;
   record(record: HealthCheckRecord): Promise<void>;
   /** Asks a replica for its status. Undefined if the replica does not answer in time. Never rejects. */
@@ -63,7 +61,7 @@ export interface HealthCheckPorts {
   wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
   /**
    * Removes `wiped` from the document's list of objects to wipe. Rejects if the Directory does not answer. A later
-   * sweep then asks the objects again.
+   * health check then asks the objects again.
    */
   settleWiped(wiped: readonly RetiredReplica[]): Promise<void>;
   /** Wakes the shards that still have slots to give away, and `others`. Never rejects. */
@@ -73,14 +71,16 @@ export interface HealthCheckPorts {
 }
 
 export interface HealthCheckOptions {
-  /** How long sweeps must have failed to reach a replica before it is replaced. 0: replicas are never replaced. */
+  /**
+   * How long health checks must have failed to reach a replica before it is replaced. 0: replicas are never replaced.
+   */
   readonly replaceAfterMs: number;
   /** Minimum time between two replacements. Default: REPLACE_COOLDOWN_MS. */
   readonly cooldownMs?: number | undefined;
 }
 
 /** The replies of one shard's replicas, by replica name. */
-interface Heard {
+interface ShardStatuses {
   readonly shard: ShardView;
   readonly answers: ReadonlyMap<string, ReplicaStatus>;
 }
@@ -89,12 +89,12 @@ export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckO
   const view = new TopologyView(await ports.topology());
   const last = await ports.lastRecord();
   const { chosen, nextShard } = chooseShards(view, last?.nextShard ?? 0);
-  const heard: Heard[] = [];
+  const statuses: ShardStatuses[] = [];
   for (let at = 0; at < chosen.length; at += SHARDS_AT_ONCE) {
-    heard.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map((shard) => ask(ports, shard)))));
+    statuses.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map((shard) => ask(ports, shard)))));
   }
   const nowMs = ports.now();
-  // For shards that this sweep does not ask, the findings of earlier sweeps remain valid.
+  // For shards that this health check does not ask, the findings of earlier health checks remain valid.
   const isListed = ({ shard }: { readonly shard: number }) => view.shard(shard) !== undefined;
   const isKept = (kept: { readonly shard: number }) =>
     isListed(kept) && !chosen.some((asked) => asked.shard === kept.shard);
@@ -104,15 +104,20 @@ export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckO
     nextShard,
     unreachable: [
       ...(last?.unreachable ?? []).filter(isKept),
-      ...heard.flatMap((shard) => unreachableIn(shard, last, nowMs)),
+      ...statuses.flatMap((shard) => unreachableIn(shard, last, nowMs)),
     ],
-    underReplicated: [...(last?.underReplicated ?? []).filter(isKept), ...heard.flatMap(underReplicated)],
-    diverged: [...(last?.diverged ?? []).filter(isKept), ...heard.flatMap(divergedIn)],
+    underReplicated: [...(last?.underReplicated ?? []).filter(isKept), ...statuses.flatMap(underReplicated)],
+    diverged: [...(last?.diverged ?? []).filter(isKept), ...statuses.flatMap(divergedIn)],
     ...(last?.replaced === undefined ? {} : { replaced: last.replaced }),
   };
-  const repaired = await maybeRepair(ports, options, { ...found, separated: last?.separated?.filter(isListed) }, heard);
-  const wiping = await wipeRetired(ports, view.topology, heard, last?.nextWipe ?? 0);
-  const unfinished = heard.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
+  const repaired = await maybeRepair(
+    ports,
+    options,
+    { ...found, separated: last?.separated?.filter(isListed) },
+    statuses,
+  );
+  const wiping = await wipeRetired(ports, view.topology, statuses, last?.nextWipe ?? 0);
+  const unfinished = statuses.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
   const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
   if (isMoving || unfinished.length > 0) await ports.wakeUp(view.topology, unfinished);
   const record = { ...found, ...repaired, ...wiping };
@@ -120,7 +125,7 @@ export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckO
   return record;
 }
 
-function hasOpenTransactions({ answers }: Heard): boolean {
+function hasOpenTransactions({ answers }: ShardStatuses): boolean {
   const { intents = 0, records = 0 } = newestStatus(answers)?.transactions ?? {};
   return intents + records > 0;
 }
@@ -131,7 +136,7 @@ function chooseShards({ shards }: TopologyView, from: number) {
   return { chosen: chosen.filter((shard) => shard !== undefined), nextShard: (from + count) % shards.length };
 }
 
-async function ask(ports: HealthCheckPorts, shard: ShardView): Promise<Heard> {
+async function ask(ports: HealthCheckPorts, shard: ShardView): Promise<ShardStatuses> {
   const answers = new Map<string, ReplicaStatus>();
   await Promise.all(
     shard.replicas.map(async (replica) => {
@@ -143,7 +148,7 @@ async function ask(ports: HealthCheckPorts, shard: ShardView): Promise<Heard> {
 }
 
 function unreachableIn(
-  { shard, answers }: Heard,
+  { shard, answers }: ShardStatuses,
   last: HealthCheckRecord | undefined,
   nowMs: number,
 ): UnreachableReplica[] {
@@ -156,8 +161,8 @@ function unreachableIn(
     }));
 }
 
-/** The shard, if some of its listed replicas do not answer or are not voters; otherwise an empty list. */
-export function underReplicated({ shard, answers }: Heard): UnderReplicatedShard[] {
+/** Returns the shard if a listed replica does not answer or is not a voter, and otherwise an empty list. */
+export function underReplicated({ shard, answers }: ShardStatuses): UnderReplicatedShard[] {
   const voters = newestStatus(answers)?.voters;
   const missing = shard.replicas.filter(
     (replica) => !answers.has(replica.name) || voters?.includes(memberId(replica)) === false,
@@ -166,10 +171,10 @@ export function underReplicated({ shard, answers }: Heard): UnderReplicatedShard
 }
 
 /**
- * The shard, if its replicas hold different data at the same log index; otherwise an empty list. Its leader repairs
- * this once it has traffic.
+ * Returns the shard if its replicas hold different data at the same log index, and otherwise an empty list. Its leader
+ * repairs this once it has traffic.
  */
-export function divergedIn({ shard, answers }: Heard): DivergedShard[] {
+export function divergedIn({ shard, answers }: ShardStatuses): DivergedShard[] {
   const replicas = [...answers].map(([name, { states = [] }]) => ({ name, states }));
   const agreement = agreementOf(replicas);
   if (agreement === undefined || agreement.differing.length === 0) return [];
@@ -177,21 +182,23 @@ export function divergedIn({ shard, answers }: Heard): DivergedShard[] {
 }
 
 /**
- * Maximum number of objects that one sweep wipes. Objects that do not answer are asked again in a later sweep.
+ * Maximum number of objects that one health check wipes. Objects that do not answer are asked again in a later health
+ * check.
  */
 export const WIPES_MAX = 16;
 
 /**
- * Wipes the objects of removed shards, and former replicas that have left their group. If the sweep or an object dies
- * halfway, the next sweep completes the work: wiping may be repeated, and only wiped objects leave the document.
+ * Wipes the objects of removed shards, and former replicas that have left their group. If the health check or an object
+ * dies halfway, the next health check completes the work: wiping may be repeated, and only wiped objects leave the
+ * document.
  */
 async function wipeRetired(
   ports: HealthCheckPorts,
   { cluster, epoch, retired = [] }: Topology,
-  heard: readonly Heard[],
+  statuses: readonly ShardStatuses[],
   from: number,
 ): Promise<Pick<HealthCheckRecord, "unwiped" | "nextWipe">> {
-  const left = heard
+  const left = statuses
     .filter(({ shard, answers }) => haveFormerLeft(shard, answers))
     .map(({ shard: { shard, former = [] } }) => ({ shard, epoch, replicas: former }));
   const all = [...retired, ...left].flatMap(({ shard, epoch, replicas }) =>
@@ -215,26 +222,27 @@ async function maybeRepair(
   ports: HealthCheckPorts,
   { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS }: HealthCheckOptions,
   found: HealthCheckRecord,
-  heard: readonly Heard[],
+  statuses: readonly ShardStatuses[],
 ): Promise<Pick<HealthCheckRecord, "replaced" | "separated">> {
   const { atMs, replaced, separated } = found;
   const kept = separated === undefined ? {} : { separated };
   if (replaced !== undefined && atMs - replaced.atMs < cooldownMs) return kept;
-  const successor = replaceAfterMs === 0 ? undefined : await maybeReplaceLost(ports, replaceAfterMs, found, heard);
+  const successor = replaceAfterMs === 0 ? undefined : await maybeReplaceLost(ports, replaceAfterMs, found, statuses);
   if (successor !== undefined) return { ...kept, replaced: successor };
-  return (await maybeSeparate(ports, found, heard)) ?? kept;
+  return (await maybeSeparate(ports, found, statuses)) ?? kept;
 }
 
-/** Replaces a replica that shares its isolate with another one of its shard. Leaves shards alone that lack voters. */
+/** Replaces a replica that shares its isolate with another one of its shard. Skips under-replicated shards. */
 async function maybeSeparate(
   { replace }: HealthCheckPorts,
   { atMs, epoch, separated = [] }: HealthCheckRecord,
-  heard: readonly Heard[],
+  statuses: readonly ShardStatuses[],
 ): Promise<Pick<HealthCheckRecord, "replaced" | "separated"> | undefined> {
-  for (const of of heard) {
-    const { shard, replicas } = of.shard;
+  for (const checked of statuses) {
+    const { shard, replicas } = checked.shard;
     const times = separated.find((before) => before.shard === shard)?.times ?? 0;
-    const next = underReplicated(of).length > 0 ? undefined : nextSeparation(of.shard, of.answers, times);
+    const next =
+      underReplicated(checked).length > 0 ? undefined : nextSeparation(checked.shard, checked.answers, times);
     const name = replicas.find(({ replica }) => replica === next?.replica)?.name;
     if (next === undefined || name === undefined) continue;
     const inEpoch = await replace(next, epoch, {});
@@ -249,25 +257,25 @@ async function maybeReplaceLost(
   ports: HealthCheckPorts,
   replaceAfterMs: number,
   { atMs, epoch, unreachable }: HealthCheckRecord,
-  heard: readonly Heard[],
+  statuses: readonly ShardStatuses[],
 ): Promise<HealthCheckRecord["replaced"]> {
   const due = unreachable
     .filter(({ sinceMs }) => atMs - sinceMs >= replaceAfterMs)
     .toSorted((left, right) => left.sinceMs - right.sinceMs);
   for (const { name } of due) {
-    const of = heard.find(({ shard }) => shard.replicas.some((replica) => replica.name === name));
-    const lost = of?.shard.replicas.find((replica) => replica.name === name);
-    if (of === undefined || lost === undefined || !(await hasMajority(ports, of))) continue;
-    const probe = of.shard.replicas.find((replica) => of.answers.has(replica.name));
-    // Replaces the lost replica only if another replica does not reach it either. Otherwise the sweep itself is cut
-    // off.
+    const checked = statuses.find(({ shard }) => shard.replicas.some((replica) => replica.name === name));
+    const lost = checked?.shard.replicas.find((replica) => replica.name === name);
+    if (checked === undefined || lost === undefined || !(await hasMajority(ports, checked))) continue;
+    const probe = checked.shard.replicas.find((replica) => checked.answers.has(replica.name));
+    // Replaces the lost replica only if another replica does not reach it either. Otherwise the health check itself is
+    // cut off.
     if (probe === undefined || (await ports.reaches(probe, memberId(lost)))) continue;
-    const region = successorRegion(lost, of.shard, heard);
-    const inEpoch = await ports.replace({ shard: of.shard.shard, replica: lost.replica, region }, epoch, {
+    const region = successorRegion(lost, checked.shard, statuses);
+    const inEpoch = await ports.replace({ shard: checked.shard.shard, replica: lost.replica, region }, epoch, {
       onlyOfTheDead: true,
     });
-    // What prevented this replacement (another change, a lost majority) may prevent others too. So the sweep tries no
-    // other replica.
+    // What prevented this replacement (another change, a lost majority) may prevent others too. So the health check
+    // tries no other replica.
     return inEpoch === undefined ? undefined : { atMs, name, epoch: inEpoch };
   }
   return undefined;
@@ -277,7 +285,7 @@ async function maybeReplaceLost(
  * Whether a majority of the listed replicas and a majority of the voters answer; the two sets differ while members
  * change. If too few listed replicas are left, the voters that are no longer listed may still make up a majority.
  */
-async function hasMajority({ status }: HealthCheckPorts, { shard, answers }: Heard): Promise<boolean> {
+async function hasMajority({ status }: HealthCheckPorts, { shard, answers }: ShardStatuses): Promise<boolean> {
   const voters = newestStatus(answers)?.voters ?? [];
   const answering = shard.replicas.filter(({ name }) => answers.has(name));
   const voting = answering.filter((replica) => voters.includes(memberId(replica)));
@@ -292,12 +300,14 @@ async function hasMajority({ status }: HealthCheckPorts, { shard, answers }: Hea
 export function successorRegion(
   lost: Pick<ReplicaView, "region">,
   shard: Pick<ShardView, "replicas">,
-  heard: readonly { readonly shard: ShardView; readonly answers: ReadonlyMap<string, unknown> }[],
+  statuses: readonly { readonly shard: ShardView; readonly answers: ReadonlyMap<string, unknown> }[],
 ): Region {
-  const wanted = isSpread([shard]) ? lost.region : homeOf(shard.replicas);
-  const isReached = heard.some(({ shard: { replicas }, answers }) =>
-    replicas.some(({ region, name }) => region === wanted && answers.has(name)),
+  const preferred = isSpread([shard]) ? lost.region : homeOf(shard.replicas);
+  const isReached = statuses.some(({ shard: { replicas }, answers }) =>
+    replicas.some(({ region, name }) => region === preferred && answers.has(name)),
   );
-  if (isReached) return wanted;
-  return regionsByDistance(wanted).find((near) => shard.replicas.every(({ region }) => region !== near)) ?? wanted;
+  if (isReached) return preferred;
+  return (
+    regionsByDistance(preferred).find((near) => shard.replicas.every(({ region }) => region !== near)) ?? preferred
+  );
 }

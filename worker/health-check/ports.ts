@@ -1,4 +1,4 @@
-// Connects the sweep (health-check.ts) to the platform: stubs, deadlines and the Directory.
+// Connects the health check (health-check.ts) to the platform: stubs, deadlines and the Directory.
 
 import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";

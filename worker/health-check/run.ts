@@ -1,4 +1,4 @@
-// What the cron trigger runs: the sweep, and the push of its metrics.
+// The cron trigger's handler: runs the health check, and pushes its metrics.
 
 import { VERSION } from "../../common/version.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
@@ -13,8 +13,8 @@ export async function runHealthCheck(env: Variables): Promise<void> {
   if (!read.ok) throw new Error(read.problems.join("; "));
   const { cluster, telemetry } = edgeConfigOf(read.settings);
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
-  const heard = new Overheard(healthCheckPorts(env, cluster.cluster));
-  const { unreachable, underReplicated, replaced } = await healthCheck(heard.ports, { replaceAfterMs });
+  const recorder = new Overheard(healthCheckPorts(env, cluster.cluster));
+  const { unreachable, underReplicated, replaced } = await healthCheck(recorder.ports, { replaceAfterMs });
   const found = { unreachable: unreachable.length, underReplicated: underReplicated.length, replaced };
   const { otlp } = telemetry;
   const deps = {
@@ -22,6 +22,6 @@ export async function runHealthCheck(env: Variables): Promise<void> {
     version: VERSION,
     fetch: (url: string, init: RequestInit) => fetch(url, init),
   };
-  const isPushed = otlp === undefined ? undefined : await pushReplicas({ ...deps, otlp }, heard.reports, Date.now());
+  const isPushed = otlp === undefined ? undefined : await pushReplicas({ ...deps, otlp }, recorder.reports, Date.now());
   console.log(JSON.stringify({ event: "healthCheck", ...found, pushed: isPushed }));
 }

@@ -8,14 +8,16 @@ import { regionsByDistance } from "../../routing/regions/region-distance.ts";
 import type { ReplicaView, ShardView } from "../../routing/topology/topology-view.ts";
 
 /**
- * The most replicas of a shard that sweeps ever replace because they share an isolate. The last one is placed in a
- * neighbouring region. More attempts would only cost calls.
+ * The maximum number of replicas of a shard that health checks ever replace because they share an isolate. The last one
+ * is placed in a neighbouring region. More attempts would only cost calls.
  */
 export const SEPARATIONS_MAX = 3;
 
 type Located = Pick<ReplicaStatus, "isolate">;
 
-/** Names of the replicas that share an isolate with another one. `answers`: statuses of one shard's replicas, by name. */
+/**
+ * Names of the replicas that share an isolate with another one. `answers`: statuses of one shard's replicas, by name.
+ */
 export function sharingIsolate(answers: ReadonlyMap<string, Located>): readonly string[] {
   const isolates = [...answers.values()].map(({ isolate }) => isolate);
   const isShared = (isolate: string | undefined) =>

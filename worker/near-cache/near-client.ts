@@ -1,14 +1,14 @@
-// NearCache: a shard client that keeps copies of hot keys. The replicas say which keys are hot. Copies answer only reads below
-// `strong`, and only as long as serving.ts allows. A read of any other key costs one extra look-up.
+// The near cache: a shard client that caches the replies for hot keys in this isolate. The replicas say which keys are
+// hot. An entry answers only reads below `strong`, and only while serving.ts allows it.
 //
-//   read ──▶ hot? ──no──▶ shard ──"it is hot"──▶ keep
+//   read ──▶ hot? ──no──▶ shard ──"it is hot"──▶ mark the key as hot
 //             │yes
-//             ├─ this isolate has a copy that may answer: return it
-//             ├─ another request is fetching one: look again in a moment
-//             └─ otherwise fetch: the data centre's copy, or a replica, the less busy of two
+//             ├─ this isolate has an entry that may answer: return it
+//             ├─ another request is fetching the entry: poll for it
+//             └─ otherwise fetch it: from the data centre's cache, or from the less busy of two replicas
 //
-// When a write through this isolate is acknowledged, the copies of its keys are dropped. No later copy here shows the
-// value from before it, although a follower may.
+// A write through this isolate invalidates the entries of its keys. No later entry here has the value from before that
+// write, although a follower may.
 
 import { LRUCache } from "lru-cache";
 import { operationsOf } from "../../durable/wire/commands.ts";
@@ -21,29 +21,28 @@ import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { CallCounts } from "../telemetry/edge-metrics.ts";
 import { mayServe, type NearCacheOrigin, SHARED_SKEW_MS } from "./serving.ts";
 
-/** The most bytes of copies in one isolate, whose many requests share 128 MB of memory. */
+/** The maximum number of bytes of entries in one isolate, whose many requests share 128 MB of memory. */
 export const NEAR_CACHE_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * The largest value to keep. A larger one would displace many others, and sending it again costs less than keeping it.
  */
 export const NEAR_CACHE_VALUE_BYTES_MAX = 256 * 1024;
-/** The most keys that this isolate remembers as hot. */
+/** The maximum number of keys that this isolate remembers as hot. */
 export const HOT_KEYS_MAX = 1_024;
 /** How long a key stays hot in this isolate after a replica has last called it hot. */
 export const HOT_KEY_MS = 2_000;
 /**
- * The shortest time for which a read waits while another request fetches the copy. After that, it asks a replica
+ * The shortest time for which a read waits while another request fetches the entry. After that, it asks a replica
  * itself, because the other request may have ended, and its fetch with it. If answers take longer, the read waits
  * longer.
  */
 export const JOIN_WAIT_MS = 250;
 /**
- * The first pause of a read that waits for a copy. After each pause, it looks for the copy. Each further pause is twice
- * as long, up to JOIN_LOOK_MS_MAX.
+ * The first polling interval of a read that waits for an entry. It doubles up to JOIN_POLL_MS_MAX.
  */
-const JOIN_LOOK_MS = 2;
-const JOIN_LOOK_MS_MAX = 32;
-/** The estimated memory of a copy, apart from its key and value. */
+const JOIN_POLL_MS = 2;
+const JOIN_POLL_MS_MAX = 32;
+/** The estimated memory of an entry, apart from its key and value. */
 const ENTRY_OVERHEAD_BYTES = 1_024;
 /**
  * The balance policy for hot keys. The default policy would send all their reads to the nearest replica, and overload
@@ -55,11 +54,11 @@ export interface NearCacheEntry extends NearCacheOrigin {
   readonly answer: ReadOk;
 }
 
-/** Copies that the isolates of one data centre share. If this cache fails, the read asks a replica. */
+/** Entries that the isolates of one data centre share. If this cache fails, the read asks a replica. */
 export interface SharedNearCache {
   get(key: string): Promise<NearCacheEntry | undefined>;
-  /** Resolves when the copy is stored. Callers need not wait for that. */
-  put(key: string, copy: NearCacheEntry): Promise<void>;
+  /** Resolves when the entry is stored. Callers need not wait for that. */
+  put(key: string, cached: NearCacheEntry): Promise<void>;
   delete(key: string): Promise<void>;
 }
 
@@ -67,29 +66,29 @@ export interface NearClientDeps {
   readonly topology: TopologyHolder;
   readonly timers: Timers;
   now(): number;
-  /** The copies of the data centre. Absent: copies stay in this isolate. */
+  /** The entries of the data centre. Absent: entries stay in this isolate. */
   readonly shared?: SharedNearCache | undefined;
   /** Keeps the work going after the request has been answered. */
   background(work: Promise<unknown>): void;
-  /** Counts answers from copies, for the metrics; absent: they are not exported. */
+  /** Counts answers from entries, for the metrics; absent: they are not exported. */
   readonly counts?: Pick<CallCounts, "nearCacheHits"> | undefined;
-  /** The greatest age at which a copy answers `eventual` reads. At most `NEAR_CACHE_AGE_MS_MAX`. */
+  /** The greatest age at which an entry answers `eventual` reads. At most `NEAR_CACHE_AGE_MS_MAX`. */
   readonly eventualMs: number;
 }
 
 interface HotKey {
   untilMs: number;
   /**
-   * Copies from reads that began at this time or earlier are not served, because the key may have been written since.
+   * Entries from reads that began at this time or earlier are not served, because the key may have been written since.
    */
-  droppedMs: number;
-  /** By shard: the log index of this isolate's last write when the copies were dropped. */
+  invalidatedMs: number;
+  /** By shard: the log index of this isolate's last write when the entries were invalidated. */
   written: ReadonlyMap<number, number>;
-  /** The number of reads that copies have answered since the last call to a replica. The next call reports it. */
+  /** The number of reads that entries have answered since the last call to a replica. The next call reports it. */
   served: number;
   /** Whether the value is too large to keep, or not the same for all readers. */
   isUncacheable: boolean;
-  /** The time at which a request began to fetch a copy. Undefined: no request is fetching one. */
+  /** The time at which a request began to fetch an entry. Undefined: no request is fetching one. */
   fetchingSinceMs: number | undefined;
 }
 
@@ -105,12 +104,12 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
       });
       const operations = mutation.kind === "transaction" ? operationsOf(mutation) : [mutation];
       return written.finally(() => {
-        for (const { kind, key } of operations) if (kind !== "get") near.drop(key);
+        for (const { kind, key } of operations) if (kind !== "get") near.invalidate(key);
       });
     },
-    batch(operations, wanted) {
+    batch(operations, options) {
       const written = operations.flatMap(({ kind, key }) => (kind === "get" ? [] : [key]));
-      const answer = client.batch(operations, wanted);
+      const answer = client.batch(operations, options);
       if (written.length === 0) return answer;
       return answer
         .then((result) => {
@@ -118,7 +117,7 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
           return result;
         })
         .finally(() => {
-          for (const key of written) near.drop(key);
+          for (const key of written) near.invalidate(key);
         });
     },
     purge: (...request) =>
@@ -128,14 +127,14 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
           for (const { result } of shards) if (result.status === "ok") near.noteWritten(result.from);
           return shards;
         })
-        .finally(() => near.dropAll()),
+        .finally(() => near.invalidateAll()),
   };
 }
 
 class NearReads {
   readonly #client: ShardClient;
   readonly #deps: NearClientDeps;
-  readonly #copies = new LRUCache<string, NearCacheEntry>({
+  readonly #entries = new LRUCache<string, NearCacheEntry>({
     maxSize: NEAR_CACHE_BYTES_MAX,
     sizeCalculation: ({ answer }, key) => (answer.entry?.size ?? 0) + 2 * key.length + ENTRY_OVERHEAD_BYTES,
   });
@@ -143,9 +142,9 @@ class NearReads {
   /** By shard: the log index of the write that was last acknowledged to this isolate. */
   readonly #written = new Map<number, number>();
   /** How long replicas take to answer reads of hot keys. */
-  readonly #answers = new LatencyEstimator(JOIN_WAIT_MS, 0);
-  /** Copies from reads that began at this time or earlier are not served, whatever their key. */
-  #allDroppedMs = Number.NEGATIVE_INFINITY;
+  readonly #latency = new LatencyEstimator(JOIN_WAIT_MS, 0);
+  /** Entries from reads that began at this time or earlier are not served, whatever their key. */
+  #allInvalidatedMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ShardClient, deps: NearClientDeps) {
     this.#client = client;
@@ -157,19 +156,19 @@ class NearReads {
     const hotKey = this.#hotKeys.get(read.key);
     if (hotKey === undefined || beganMs >= hotKey.untilMs) return this.#ask(read, undefined);
     if (hotKey.isUncacheable || !isPlain(read)) return this.#ask(read, hotKey);
-    return this.#fromCopy(read, hotKey, beganMs, beganMs) ?? this.#fetchOrJoin(read, hotKey, beganMs);
+    return this.#fromCache(read, hotKey, beganMs, beganMs) ?? this.#fetchOrJoin(read, hotKey, beganMs);
   }
 
-  /** Fetches a copy, or waits for the request that is already fetching one. */
+  /** Fetches an entry, or waits for the request that is already fetching one. */
   async #fetchOrJoin(read: ClientRead, hotKey: HotKey, beganMs: number): Promise<ReadResult> {
-    const waitMs = this.#answers.timeoutMs(beganMs);
-    for (let lookMs = JOIN_LOOK_MS, nowMs = beganMs; ; lookMs = Math.min(2 * lookMs, JOIN_LOOK_MS_MAX)) {
+    const waitMs = this.#latency.timeoutMs(beganMs);
+    for (let pollMs = JOIN_POLL_MS, nowMs = beganMs; ; pollMs = Math.min(2 * pollMs, JOIN_POLL_MS_MAX)) {
       if (hotKey.fetchingSinceMs === undefined || nowMs - hotKey.fetchingSinceMs >= waitMs)
         return this.#fetchForAll(read, hotKey);
       if (nowMs - beganMs >= waitMs) return this.#ask(read, hotKey);
-      await this.#pause(lookMs);
+      await this.#pause(pollMs);
       nowMs = this.#deps.now();
-      const answer = this.#fromCopy(read, hotKey, beganMs, nowMs);
+      const answer = this.#fromCache(read, hotKey, beganMs, nowMs);
       if (answer !== undefined) return answer;
     }
   }
@@ -182,30 +181,30 @@ class NearReads {
     }
   }
 
-  drop(key: string): void {
+  invalidate(key: string): void {
     const hotKey = this.#hotKeys.peek(key);
     if (hotKey === undefined) return;
-    hotKey.droppedMs = this.#deps.now();
+    hotKey.invalidatedMs = this.#deps.now();
     hotKey.written = new Map(this.#written);
-    this.#copies.delete(key);
+    this.#entries.delete(key);
     const { shared } = this.#deps;
     if (shared !== undefined) this.#deps.background(shared.delete(key).catch(ignore));
   }
 
-  dropAll(): void {
-    this.#allDroppedMs = this.#deps.now();
-    this.#copies.clear();
+  invalidateAll(): void {
+    this.#allInvalidatedMs = this.#deps.now();
+    this.#entries.clear();
     const written = new Map(this.#written);
     for (const hotKey of this.#hotKeys.values()) hotKey.written = written;
   }
 
-  #fromCopy(read: ClientRead, hotKey: HotKey, beganMs: number, nowMs: number): ReadResult | undefined {
-    const copy = this.#copies.get(read.key);
-    return copy === undefined ? undefined : this.#answerOf(copy, read, hotKey, beganMs, nowMs);
+  #fromCache(read: ClientRead, hotKey: HotKey, beganMs: number, nowMs: number): ReadResult | undefined {
+    const cached = this.#entries.get(read.key);
+    return cached === undefined ? undefined : this.#answerOf(cached, read, hotKey, beganMs, nowMs);
   }
 
   #answerOf(
-    copy: NearCacheEntry,
+    cached: NearCacheEntry,
     read: ClientRead,
     hotKey: HotKey,
     beganMs: number,
@@ -214,14 +213,14 @@ class NearReads {
     const { eventualMs, topology } = this.#deps;
     const { level, boundMs, after, slot } = read;
     const owner = topology.view.ownerOf(slot).shard;
-    const wish = { level, boundMs, after, owner, epoch: topology.view.epoch, beganMs };
-    if (!mayServe(copy, wish, nowMs, eventualMs)) return undefined;
+    const lookup = { level, boundMs, after, owner, epoch: topology.view.epoch, beganMs };
+    if (!mayServe(cached, lookup, nowMs, eventualMs)) return undefined;
     hotKey.served += 1;
     if (this.#deps.counts !== undefined) this.#deps.counts.nearCacheHits++;
-    return { ...copy.answer, level, nearCacheAgeMs: Math.max(0, nowMs - copy.startedMs) };
+    return { ...cached.answer, level, nearCacheAgeMs: Math.max(0, nowMs - cached.startedMs) };
   }
 
-  /** Fetches a copy. Other requests of this isolate wait for it. */
+  /** Fetches an entry. Other requests of this isolate wait for it. */
   async #fetchForAll(read: ClientRead, hotKey: HotKey): Promise<ReadResult> {
     const startedMs = this.#deps.now();
     hotKey.fetchingSinceMs = startedMs;
@@ -247,12 +246,12 @@ class NearReads {
     const shared = await this.#deps.shared?.get(read.key).catch(ignore);
     if (
       shared !== undefined &&
-      shared.startedMs > this.#droppedMs(hotKey) + SHARED_SKEW_MS &&
+      shared.startedMs > this.#invalidatedMs(hotKey) + SHARED_SKEW_MS &&
       hasOwnWrites(shared, hotKey)
     ) {
       const answer = this.#answerOf(shared, read, hotKey, startedMs, this.#deps.now());
       if (answer !== undefined) {
-        this.#copies.set(read.key, shared);
+        this.#entries.set(read.key, shared);
         return answer;
       }
     }
@@ -267,21 +266,20 @@ class NearReads {
     const { hot, tookMs: _, ...kept } = answer;
     if (hot === undefined) return answer;
     const nowMs = this.#deps.now();
-    this.#answers.onReply(nowMs - startedMs, nowMs);
-    const marked = this.#hotKey(read.key);
-    // The answer to a special read may lack the value, or be staler than other reads allow. So it is not kept as a
-    // copy.
+    this.#latency.onReply(nowMs - startedMs, nowMs);
+    const state = this.#hotKey(read.key);
+    // The answer to a read with options may lack the value, or be staler than other reads allow. So it is not cached.
     if (!isPlain(asked) || asked.omitValueOfVersions !== undefined) return answer;
     const { shard, term, index } = answer.from;
-    if (!isCacheable(answer)) marked.isUncacheable = true;
-    else if (!marked.isUncacheable)
-      this.#keep(read.key, marked, { answer: kept, shard, term, index, ...timesOf(hot, startedMs) });
+    if (!isCacheable(answer)) state.isUncacheable = true;
+    else if (!state.isUncacheable)
+      this.#store(read.key, state, { answer: kept, shard, term, index, ...timesOf(hot, startedMs) });
     return answer;
   }
 
   /**
    * Returns the read to send for a hot key. It asks for the value even if this client already has it, because other
-   * clients get the copy too.
+   * clients get the entry too.
    */
   #hotRead(read: ClientRead, hotKey: HotKey): ClientRead {
     const nearCacheHits = hotKey.served;
@@ -301,9 +299,9 @@ class NearReads {
     }
     const hotKey: HotKey = {
       untilMs,
-      // Race: a write may have been acknowledged during this read. `drop` could not note that, because the key had no
-      // mark yet. So the answer to this read is not kept.
-      droppedMs: this.#deps.now(),
+      // Race: a write may have been acknowledged during this read. `invalidate` could not note that, because the key
+      // was not marked as hot yet. So the answer to this read is not kept.
+      invalidatedMs: this.#deps.now(),
       written: new Map(this.#written),
       served: 0,
       isUncacheable: false,
@@ -313,15 +311,15 @@ class NearReads {
     return hotKey;
   }
 
-  #keep(key: string, hotKey: HotKey, copy: NearCacheEntry): void {
-    if (copy.startedMs <= this.#droppedMs(hotKey) || !hasOwnWrites(copy, hotKey)) return;
-    this.#copies.set(key, copy);
+  #store(key: string, hotKey: HotKey, cached: NearCacheEntry): void {
+    if (cached.startedMs <= this.#invalidatedMs(hotKey) || !hasOwnWrites(cached, hotKey)) return;
+    this.#entries.set(key, cached);
     const { shared } = this.#deps;
-    if (shared !== undefined) this.#deps.background(shared.put(key, copy).catch(ignore));
+    if (shared !== undefined) this.#deps.background(shared.put(key, cached).catch(ignore));
   }
 
-  #droppedMs(hotKey: HotKey): number {
-    return Math.max(hotKey.droppedMs, this.#allDroppedMs);
+  #invalidatedMs(hotKey: HotKey): number {
+    return Math.max(hotKey.invalidatedMs, this.#allInvalidatedMs);
   }
 }
 
@@ -331,7 +329,7 @@ function hasOwnWrites({ shard, index }: NearCacheEntry, { written }: HotKey): bo
 }
 
 /**
- * Whether a copy of the answer can serve other reads. Three kinds of values are not copied. Values in parts are not in
+ * Whether the answer can be cached for other reads. Three kinds of values are not cached. Values in parts are not in
  * the answer. Reads of values with a sliding lifetime must be recorded. Stale values become staler with time.
  */
 function isCacheable({ entry }: ReadOk): boolean {
@@ -342,7 +340,7 @@ function isCacheable({ entry }: ReadOk): boolean {
 
 /**
  * Whether the read gets the same answer as other reads: it wants the value, and accepts only the staleness that the
- * entry itself allows.
+ * stored value allows.
  */
 function isPlain(read: ClientRead): boolean {
   return read.omitValue !== true && read.maxStaleMs === undefined;

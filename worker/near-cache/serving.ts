@@ -1,5 +1,5 @@
-// Pure. Decides whether a copy in NearCache may answer a read, so that every consistency level promises the same with NearCache as
-// without it. All times are milliseconds on the clock of the isolate.
+// Pure. Decides whether a near cache entry may answer a read, so that each consistency level gives the same guarantee
+// with and without the near cache. All times are milliseconds on the clock of the isolate.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { LogPosition } from "../../durable/wire/protocol.ts";
@@ -8,13 +8,13 @@ import { type Bookmark, epochOf } from "../http/bookmark.ts";
 
 export interface NearCacheOrigin extends LogPosition {
   readonly shard: number;
-  /** The start of the read that fetched the copy. */
+  /** The start of the read that fetched the entry. */
   readonly startedMs: number;
-  /** The copy includes every write that was acknowledged before this time. Minus infinity: the time is unknown. */
+  /** The entry includes every write that was acknowledged before this time. Minus infinity: the time is unknown. */
   readonly asOfMs: number;
-  /** The time at which the entry expires or goes stale. Infinity: never. */
+  /** The time at which the value expires or goes stale. Infinity: never. */
   readonly changesAtMs: number;
-  /** Whether another isolate made the copy. Its times are then from another clock. */
+  /** Whether another isolate made the entry. Its times are then from another clock. */
   readonly isShared: boolean;
 }
 
@@ -31,25 +31,25 @@ export interface NearCacheRead {
 }
 
 /**
- * The most by which the clocks of one data centre differ. It is added to the staleness of a copy from another isolate,
- * so that the copy is never staler than a `bounded` read allows.
+ * The most by which the clocks of one data centre differ. It is added to the staleness of an entry from another
+ * isolate, so that the entry is never staler than a `bounded` read allows.
  */
 export const SHARED_SKEW_MS = 250;
 
-/** Whether the copy may answer the read. `eventualMs`: the greatest age of a copy for `eventual` reads. */
-export function mayServe(copy: NearCacheOrigin, wish: NearCacheRead, nowMs: number, eventualMs: number): boolean {
-  const ageMs = nowMs - copy.startedMs;
+/** Whether the entry may answer the read. `eventualMs`: the greatest age of an entry for `eventual` reads. */
+export function mayServe(entry: NearCacheOrigin, read: NearCacheRead, nowMs: number, eventualMs: number): boolean {
+  const ageMs = nowMs - entry.startedMs;
   // A negative age means that the clock was set back, so the real age is unknown.
-  if (ageMs < (copy.isShared ? -SHARED_SKEW_MS : 0) || ageMs > NEAR_CACHE_AGE_MS_MAX || nowMs >= copy.changesAtMs)
+  if (ageMs < (entry.isShared ? -SHARED_SKEW_MS : 0) || ageMs > NEAR_CACHE_AGE_MS_MAX || nowMs >= entry.changesAtMs)
     return false;
-  switch (wish.level) {
+  switch (read.level) {
     case "strong":
       return false;
     case "session":
-      return isSeenBy(copy, wish);
+      return isSeenBy(entry, read);
     case "bounded": {
-      const staleMs = wish.beganMs - copy.asOfMs + (copy.isShared ? SHARED_SKEW_MS : 0);
-      return staleMs <= (wish.boundMs ?? 0);
+      const staleMs = read.beganMs - entry.asOfMs + (entry.isShared ? SHARED_SKEW_MS : 0);
+      return staleMs <= (read.boundMs ?? 0);
     }
     case "eventual":
       return ageMs <= eventualMs;
@@ -57,11 +57,11 @@ export function mayServe(copy: NearCacheOrigin, wish: NearCacheRead, nowMs: numb
 }
 
 /**
- * Whether the copy includes everything that the session has seen. If the session has seen a newer topology than this
- * isolate, the answer is no, because the slot may have another owner.
+ * Whether the entry includes everything that the session has seen. If the session has seen a newer topology than this
+ * isolate, it does not, because the slot may have another owner.
  */
-function isSeenBy(copy: NearCacheOrigin, { after, owner, epoch }: NearCacheRead): boolean {
-  if (copy.shard !== owner) return false;
+function isSeenBy(entry: NearCacheOrigin, { after, owner, epoch }: NearCacheRead): boolean {
+  if (entry.shard !== owner) return false;
   if (after === undefined) return true;
-  return epochOf(after) <= epoch && copy.index >= (after.get(owner)?.index ?? 0);
+  return epochOf(after) <= epoch && entry.index >= (after.get(owner)?.index ?? 0);
 }

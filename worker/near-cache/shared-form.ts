@@ -1,6 +1,7 @@
-// The form of a copy in the data centre's cache. Everything is in the body, because the cache would act on headers.
+// The encoding of an entry in the data centre's cache. Everything is in the body, because the cache would act on
+// headers.
 //
-//   | 4 bytes: length of the text | text of the copy, JSON | its value |
+//   | 4 bytes: length of the text | the entry as JSON | its value |
 
 import { pack, unpack } from "../../durable/wire/codec.ts";
 import type { NearCacheEntry } from "./near-client.ts";
@@ -8,13 +9,13 @@ import type { NearCacheEntry } from "./near-client.ts";
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
 
-/** A copy as the cache stores it. JSON has no infinity, so infinite times are left out. */
+/** An entry as the cache stores it. JSON has no infinity, so infinite times are left out. */
 type SharedEntry = Omit<NearCacheEntry, "asOfMs" | "changesAtMs"> &
   Partial<Pick<NearCacheEntry, "asOfMs" | "changesAtMs">>;
 
-export function encodeSharedEntry({ asOfMs, changesAtMs, ...copy }: NearCacheEntry): Uint8Array {
+export function encodeSharedEntry({ asOfMs, changesAtMs, ...entry }: NearCacheEntry): Uint8Array {
   const shared: SharedEntry = {
-    ...copy,
+    ...entry,
     ...(Number.isFinite(asOfMs) ? { asOfMs } : {}),
     ...(Number.isFinite(changesAtMs) ? { changesAtMs } : {}),
   };
@@ -30,6 +31,6 @@ export function encodeSharedEntry({ asOfMs, changesAtMs, ...copy }: NearCacheEnt
 export function decodeSharedEntry(bytes: Uint8Array): NearCacheEntry {
   const valueAt = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
   const text = new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, valueAt));
-  const copy = unpack<SharedEntry>({ text, bytes: bytes.subarray(valueAt) });
-  return { asOfMs: Number.NEGATIVE_INFINITY, changesAtMs: Number.POSITIVE_INFINITY, ...copy, isShared: true };
+  const entry = unpack<SharedEntry>({ text, bytes: bytes.subarray(valueAt) });
+  return { asOfMs: Number.NEGATIVE_INFINITY, changesAtMs: Number.POSITIVE_INFINITY, ...entry, isShared: true };
 }

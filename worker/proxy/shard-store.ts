@@ -22,7 +22,7 @@ import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import type { KeyMutation, Outcome } from "../../durable/wire/commands.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
 import type { ClientRead, ReadResult } from "../shards/operations.ts";
-import { writePatiently } from "../shards/retrying-write.ts";
+import { writeWithRetries } from "../shards/retrying-write.ts";
 import type { KvDeps } from "../v1/kv/kv-context.ts";
 import { DEFAULT_CONTENT_TYPE } from "../v1/kv/kv-write.ts";
 import { streamParts, Upload } from "../v1/kv/large-value.ts";
@@ -178,7 +178,7 @@ export class ShardStore implements Store {
   }
 
   async #write(key: string, mutation: KeyMutation): Promise<Outcome["kind"]> {
-    const result = await writePatiently(this.#deps, mutation);
+    const result = await writeWithRetries(this.#deps, mutation);
     this.#seen.delete(key);
     return accepted(result).outcome.kind;
   }

@@ -12,12 +12,12 @@ import {
   type ShardCallOptions,
   VIEWS_MAX,
 } from "./operations.ts";
-import { OVERTAKEN, weakest } from "./shard-answers.ts";
+import { TOPOLOGY_UNSTABLE, weakest } from "./shard-answers.ts";
 import type { ShardBatchResult, ShardRequests } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
 /** An operation and its position in the batch. */
-interface Placed {
+interface IndexedOperation {
   readonly operation: BatchOperation;
   readonly at: number;
 }
@@ -26,29 +26,29 @@ export async function batchByShard(
   requests: ShardRequests,
   topology: TopologyHolder,
   operations: readonly BatchOperation[],
-  wanted: ShardCallOptions,
+  options: ShardCallOptions,
 ): Promise<BatchAnswer> {
-  const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(OVERTAKEN);
+  const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(TOPOLOGY_UNSTABLE);
   const from: Provenance[] = [];
   const levels: ConsistencyLevel[] = [];
-  const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = wanted;
+  const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = options;
   const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValues).length);
   let clockMs = 0;
-  let open: readonly Placed[] = operations.map((operation, at) => ({ operation, at }));
+  let open: readonly IndexedOperation[] = operations.map((operation, at) => ({ operation, at }));
   for (let round = 1; round <= VIEWS_MAX && open.length > 0; round++) {
-    const answers = await askOwners(requests, topology, open, wanted, bytesPerValue);
-    const moved: Placed[] = [];
+    const answers = await askOwners(requests, topology, open, options, bytesPerValue);
+    const moved: IndexedOperation[] = [];
     for (const { group, reply, isOutdated } of answers) {
       if (reply.status === "ok") {
         from.push(reply.from);
         levels.push(reply.level);
         clockMs = Math.max(clockMs, reply.clockMs);
       }
-      for (const [position, placed] of group.entries()) {
-        const item = itemAt(reply, position, placed.operation);
+      for (const [position, indexed] of group.entries()) {
+        const item = itemAt(reply, position, indexed.operation);
         const hasMoved = (reply.status === "unavailable" && isOutdated) || learnMove(topology, item);
-        if (hasMoved && round < VIEWS_MAX) moved.push(placed);
-        else items[placed.at] = item;
+        if (hasMoved && round < VIEWS_MAX) moved.push(indexed);
+        else items[indexed.at] = item;
       }
     }
     open = moved;
@@ -63,17 +63,17 @@ export async function batchByShard(
 async function askOwners(
   requests: ShardRequests,
   topology: TopologyHolder,
-  open: readonly Placed[],
-  wanted: ShardCallOptions,
+  open: readonly IndexedOperation[],
+  options: ShardCallOptions,
   bytesPerValue: number,
-): Promise<readonly { group: readonly Placed[]; reply: ShardBatchResult; isOutdated: boolean }[]> {
+): Promise<readonly { group: readonly IndexedOperation[]; reply: ShardBatchResult; isOutdated: boolean }[]> {
   const { view } = topology;
   const groups = Map.groupBy(open, ({ operation }) => view.ownerOf(operation.slot).shard);
   const replies = await Promise.all(
     [...groups].map(async ([shard, group]) => {
       const operations = group.map(({ operation }) => operation);
       const replyBytesMax = Math.floor(operations.filter(returnsValues).length * bytesPerValue);
-      return { group, reply: await requests.batch(shard, view, operations, wanted, replyBytesMax) };
+      return { group, reply: await requests.batch(shard, view, operations, options, replyBytesMax) };
     }),
   );
   const isOutdated = topology.view !== view;
@@ -92,9 +92,9 @@ function learnMove(topology: TopologyHolder, item: BatchItem | FinalRefusal): bo
 }
 
 function itemAt(reply: ShardBatchResult, position: number, operation: BatchOperation): BatchItem | FinalRefusal {
-  if (reply.status === "ok") return reply.items[position] ?? OVERTAKEN;
+  if (reply.status === "ok") return reply.items[position] ?? TOPOLOGY_UNSTABLE;
   if (reply.status !== "unknown") return reply;
-  // A get changes nothing, so a missing reply leaves no doubt about its effect.
+  // A get changes nothing, so a missing reply does not make its outcome unknown.
   if (operation.kind === "get") return { status: "unavailable", reason: reply.reason, term: reply.term };
   return { kind: "unknown", reason: reply.reason };
 }

@@ -22,8 +22,8 @@ export function createOperations(deps: ShardRequestDeps): Operations {
   let purges = 0;
   const newId = () => `${deps.context.random()} ${++purges}`;
   return {
-    batch: (operations, wanted) => batchByShard(requests, topology, operations, wanted),
-    fill: (wish) => requests.fill(wish),
+    batch: (operations, options) => batchByShard(requests, topology, operations, options),
+    fill: (options) => requests.fill(options),
     scan: (query) => scanShards(requests, topology, query),
     count: (query) => countShards(requests, topology, query),
     purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),

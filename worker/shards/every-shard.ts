@@ -12,7 +12,7 @@ import {
   type ShardPurge,
   VIEWS_MAX,
 } from "./operations.ts";
-import { mergePages, OVERTAKEN } from "./shard-answers.ts";
+import { mergePages, TOPOLOGY_UNSTABLE } from "./shard-answers.ts";
 import type { ShardPurgeRequest, ShardRequests } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
@@ -115,7 +115,7 @@ async function withOneView<T>(
     const answer = await ask(view);
     if (isComplete(answer) || topology.view === view) return answer;
   }
-  return OVERTAKEN;
+  return TOPOLOGY_UNSTABLE;
 }
 
 function isPurged(shards: readonly ShardPurge[]): boolean {

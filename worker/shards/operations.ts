@@ -29,7 +29,8 @@ export interface Forbidden {
 }
 export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
 /**
- * The result of a read. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a replica has answered.
+ * The result of a read. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a replica has
+ * answered.
  */
 export type ReadResult = (ReadOk & { readonly nearCacheAgeMs?: number | undefined }) | FinalRefusal;
 export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
@@ -48,7 +49,7 @@ export interface ShardCallOptions extends Omit<Freshness, "after"> {
   readonly trace?: string | undefined;
   /** If set, `get` operations return everything about an entry except its value. */
   readonly omitValues?: true | undefined;
-  /** The most bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
+  /** The maximum number of bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
   readonly replyBytesMax?: number | undefined;
 }
 
@@ -168,7 +169,7 @@ export interface ShardClient extends Operations {
  */
 export const VIEWS_MAX = 32;
 /**
- * The most bytes of values in one reply of the edge, for all shards together. Many requests share the memory of an
- * isolate.
+ * The maximum number of bytes of values in one reply of the edge, for all shards together. Many requests share the
+ * memory of an isolate.
  */
 export const REPLY_VALUE_BYTES_MAX = 16 * 1024 * 1024;

@@ -1,11 +1,14 @@
-// Repeats large writes that their shard has shed. A shard has room for only a few at a time, and sheds the others
+// Repeats large writes that their shard has shed. A shard has capacity for only a few at a time, and sheds the others
 // before it applies anything. Waiting here costs less than having the client send all the bytes again.
 
 import type { KeyMutation } from "../../durable/wire/commands.ts";
 import type { WriteOptions, WriteResult } from "./operations.ts";
 import type { Timers } from "./ports.ts";
 
-/** The most retries of one write. Before each, the edge waits as long as the shard asks for, usually a second. */
+/**
+ * The maximum number of retries of one write. Before each, the edge waits as long as the shard asks for, usually a
+ * second.
+ */
 export const SHED_RETRIES_MAX = 10;
 
 export interface RetryingWriter {
@@ -15,7 +18,7 @@ export interface RetryingWriter {
   random(): number;
 }
 
-export async function writePatiently(
+export async function writeWithRetries(
   { client, timers, random }: RetryingWriter,
   mutation: KeyMutation,
   options?: WriteOptions,

@@ -13,15 +13,14 @@ import type { Operations, ShardClient } from "./operations.ts";
 import type { Timers } from "./ports.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
-/** The shortest time between two questions to the Directory about the epochs of bookmarks. */
+/** The minimum time between two calls to the Directory about the epochs of bookmarks. */
 export const EPOCH_READ_INTERVAL_MS = 250;
 /** How long a read waits for the answer of the Directory. After that, the read goes to the leader. */
 export const EPOCH_READ_MS_MAX = 500;
 /**
- * The first pause of a request that waits while another request asks the Directory. After each pause, it looks for the
- * answer. Each further pause is twice as long.
+ * The first polling interval of a request that waits while another one asks the Directory. It doubles each time.
  */
-const LOOK_MS = 5;
+const POLL_MS = 5;
 
 export interface SessionEpochDeps {
   readonly topology: TopologyHolder;
@@ -33,10 +32,10 @@ export interface SessionEpochDeps {
 }
 
 /**
- * What the edge has found out about the epoch of a bookmark. `met`: this edge routes by the epoch or a later one.
- * `impossible`: the cluster has no such epoch. `unsure`: the Directory does not answer.
+ * What the edge has found out about the epoch of a bookmark. `known`: this edge routes by the epoch or a later one.
+ * `impossible`: the cluster has no such epoch. `unverified`: the Directory does not answer.
  */
-type Finding = "met" | "impossible" | "unsure";
+type EpochCheck = "known" | "impossible" | "unverified";
 
 interface Session {
   readonly level: ConsistencyLevel;
@@ -46,7 +45,7 @@ interface Session {
 class SessionEpochs {
   readonly #deps: SessionEpochDeps;
   #askedMs = Number.NEGATIVE_INFINITY;
-  /** The time at which the edge sent the latest question that the Directory has answered. */
+  /** The time at which the edge sent the latest call that the Directory has answered. */
   #answeredMs = Number.NEGATIVE_INFINITY;
   #isUnreachable = false;
 
@@ -54,30 +53,30 @@ class SessionEpochs {
     this.#deps = deps;
   }
 
-  isMet({ level, after }: Session): boolean {
+  isKnown({ level, after }: Session): boolean {
     return level !== "session" || after === undefined || epochOf(after) <= this.#deps.topology.view.epoch;
   }
 
-  async find(session: Session): Promise<Finding> {
+  async find(session: Session): Promise<EpochCheck> {
     const { now, timers } = this.#deps;
     const arrivedMs = now();
-    for (let lookMs = LOOK_MS; ; lookMs *= 2) {
-      if (this.isMet(session)) return "met";
+    for (let pollMs = POLL_MS; ; pollMs *= 2) {
+      if (this.isKnown(session)) return "known";
       // The Directory was asked after the bookmark arrived, and its answer has an older epoch. So the bookmark's epoch
       // does not exist.
       if (this.#answeredMs > arrivedMs) return "impossible";
       const waitMs = this.#askedMs + EPOCH_READ_INTERVAL_MS - now();
       if (waitMs <= 0) return this.#ask(session);
-      if (this.#isUnreachable) return "unsure";
+      if (this.#isUnreachable) return "unverified";
       // Each request polls with a timer of its own. On the platform, a promise that another request resolves may never
       // continue in this one.
-      await new Promise<void>((resolve) => timers.after(Math.min(lookMs, waitMs), resolve));
+      await new Promise<void>((resolve) => timers.after(Math.min(pollMs, waitMs), resolve));
     }
   }
 
-  async #ask(session: Session): Promise<Finding> {
+  async #ask(session: Session): Promise<EpochCheck> {
     const { now, timers, readTopology, maybeInstall } = this.#deps;
-    if (readTopology === undefined) return "unsure";
+    if (readTopology === undefined) return "unverified";
     const askedMs = now();
     this.#askedMs = askedMs;
     const document = await inTime(readTopology(), EPOCH_READ_MS_MAX, timers);
@@ -86,8 +85,8 @@ class SessionEpochs {
       this.#answeredMs = Math.max(this.#answeredMs, askedMs);
       maybeInstall(document);
     }
-    if (this.isMet(session)) return "met";
-    return document === undefined ? "unsure" : "impossible";
+    if (this.isKnown(session)) return "known";
+    return document === undefined ? "unverified" : "impossible";
   }
 }
 
@@ -100,26 +99,26 @@ const IMPOSSIBLE: Refusal & { readonly status: "invalid" } = {
 /** Wraps `client` so that `session` reads wait until the edge knows the epoch of their bookmark. */
 export function withSessionEpochs(client: ShardClient, deps: SessionEpochDeps): ShardClient {
   const epochs = new SessionEpochs(deps);
-  const ask = async <Wish extends Session, Reply>(
-    wish: Wish,
-    send: (wish: Wish) => Promise<Reply>,
+  const ask = async <Request extends Session, Reply>(
+    request: Request,
+    send: (request: Request) => Promise<Reply>,
   ): Promise<Reply | typeof IMPOSSIBLE> => {
-    const finding = await epochs.find(wish);
-    if (finding === "impossible") return IMPOSSIBLE;
-    // If the epoch is unsure, the leader answers, because it has applied everything that the session can have seen.
-    return send(finding === "met" ? wish : { ...wish, level: "strong", after: undefined });
+    const check = await epochs.find(request);
+    if (check === "impossible") return IMPOSSIBLE;
+    // If the epoch is unverified, the leader answers, because it has applied everything that the session can have seen.
+    return send(check === "known" ? request : { ...request, level: "strong", after: undefined });
   };
-  const batch: Operations["batch"] = async (operations, wanted) => {
-    const answer = await ask(wanted, (wish) => client.batch(operations, wish));
+  const batch: Operations["batch"] = async (operations, options) => {
+    const answer = await ask(options, (request) => client.batch(operations, request));
     if (!("status" in answer)) return answer;
     return { items: operations.map(() => answer), from: [], level: undefined, clockMs: 0 };
   };
   return {
     ...client,
-    read: (read) => (epochs.isMet(read) ? client.read(read) : ask(read, client.read)),
-    batch: (operations, wanted) =>
-      epochs.isMet(wanted) ? client.batch(operations, wanted) : batch(operations, wanted),
-    scan: (query) => (epochs.isMet(query) ? client.scan(query) : ask(query, client.scan)),
-    count: (query) => (epochs.isMet(query) ? client.count(query) : ask(query, client.count)),
+    read: (read) => (epochs.isKnown(read) ? client.read(read) : ask(read, client.read)),
+    batch: (operations, options) =>
+      epochs.isKnown(options) ? client.batch(operations, options) : batch(operations, options),
+    scan: (query) => (epochs.isKnown(query) ? client.scan(query) : ask(query, client.scan)),
+    count: (query) => (epochs.isKnown(query) ? client.count(query) : ask(query, client.count)),
   };
 }

@@ -6,7 +6,7 @@ import type { ScanOk } from "../../durable/wire/protocol.ts";
 import type { FinalRefusal, ScanPage } from "./operations.ts";
 
 /** The answer to an operation that started over too often, because slots moved each time. */
-export const OVERTAKEN: FinalRefusal = {
+export const TOPOLOGY_UNSTABLE: FinalRefusal = {
   status: "unavailable",
   reason: "the topology changes faster than the request can follow",
   term: 0,

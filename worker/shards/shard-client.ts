@@ -69,7 +69,7 @@ export const SHARD_CLIENT_DEFAULTS: ShardClientOptions = {
 };
 
 /**
- * The shortest time between two calls to the Directory for a newer topology. The edge asks only if no replica
+ * The minimum time between two calls to the Directory for a newer topology. The edge asks only if no replica
  * answers, because replicas send newer topologies themselves.
  */
 export const TOPOLOGY_READ_INTERVAL_MS = 1_000;
@@ -100,13 +100,15 @@ export interface ShardClientDeps {
 }
 
 /**
- * How much longer a replica may take for a key that is read everywhere. A change waits until the read replicas of all
- * regions have it, which takes two messages around the world. If one of them has died, the change waits for the end of
+ * How much longer a replica may take for a key that is read everywhere. A write waits until the read replicas of all
+ * regions have it, which takes two messages around the world. If one of them has died, the write waits for the end of
  * its lease.
  */
 const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
 
-/** How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election. */
+/**
+ * How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election.
+ */
 const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
 
 export function createShardClient(deps: ShardClientDeps): ShardClient {
@@ -226,7 +228,7 @@ function createCallContext(
       const nowMs = now();
       if (nowMs - lastTopologyReadMs < TOPOLOGY_READ_INTERVAL_MS) return;
       lastTopologyReadMs = nowMs;
-      // The call does not wait for the Directory. Most often an election is under way, and the known replicas will
+      // The call does not wait for the Directory. Most often an election is in progress, and the known replicas will
       // answer soon.
       deps.readTopology?.().then(maybeInstall, ignore);
     },

@@ -10,7 +10,7 @@ import { parseTopology } from "../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
 
 /** The new owner of a slot, according to the log of its former owner. */
-interface Handover {
+interface NewOwner {
   readonly to: number;
   readonly epoch: number;
 }
@@ -19,7 +19,7 @@ export class TopologyHolder {
   /** The newest topology that was published. */
   #document: TopologyView;
   /** Moves that `#document` does not record yet, by slot. */
-  #handovers: ReadonlyMap<number, Handover> = new Map();
+  #newOwners: ReadonlyMap<number, NewOwner> = new Map();
   #view: TopologyView;
 
   constructor(initial: TopologyView) {
@@ -44,32 +44,32 @@ export class TopologyHolder {
     if (!read.ok) return false;
     if (read.topology.cluster !== this.#document.topology.cluster) return false;
     this.#document = new TopologyView(read.topology);
-    this.#keep([...this.#handovers]);
+    this.#update([...this.#newOwners]);
     return true;
   }
 
   /** Notes the new owner of a slot that a replica has named. Returns whether the edge did not know that yet. */
   maybeMove({ slot, shard, epoch }: MovedSlot): boolean {
     if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT || !Number.isInteger(epoch)) return false;
-    const handover: Handover = { to: shard, epoch };
-    if (epoch <= (this.#handovers.get(slot)?.epoch ?? 0) || !this.#isNews(slot, handover)) return false;
-    this.#keep([...this.#handovers, [slot, handover]]);
+    const newOwner: NewOwner = { to: shard, epoch };
+    if (epoch <= (this.#newOwners.get(slot)?.epoch ?? 0) || !this.#isUnrecorded(slot, newOwner)) return false;
+    this.#update([...this.#newOwners, [slot, newOwner]]);
     return true;
   }
 
   /** Returns false if the document already records this move or a later one, or does not have the new owner. */
-  #isNews(slot: number, { to, epoch }: Handover): boolean {
+  #isUnrecorded(slot: number, { to, epoch }: NewOwner): boolean {
     return epoch > this.#document.movedAt(slot) && this.#document.shard(to) !== undefined;
   }
 
-  #keep(handovers: readonly (readonly [number, Handover])[]): void {
-    this.#handovers = new Map(handovers.filter(([slot, handover]) => this.#isNews(slot, handover)));
+  #update(newOwners: readonly (readonly [number, NewOwner])[]): void {
+    this.#newOwners = new Map(newOwners.filter(([slot, newOwner]) => this.#isUnrecorded(slot, newOwner)));
     const { topology } = this.#document;
-    this.#view = this.#handovers.size === 0 ? this.#document : new TopologyView(this.#moved(topology));
+    this.#view = this.#newOwners.size === 0 ? this.#document : new TopologyView(this.#moved(topology));
   }
 
   #moved(topology: Topology): Topology {
-    return { ...topology, slots: topology.slots.map((owner, slot) => this.#handovers.get(slot)?.to ?? owner) };
+    return { ...topology, slots: topology.slots.map((owner, slot) => this.#newOwners.get(slot)?.to ?? owner) };
   }
 }
 

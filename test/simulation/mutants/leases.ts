@@ -96,15 +96,15 @@ export const LEASES: readonly Mutant[] = [
     name: "near-cache-ignores-bound",
     mistake: "the near cache ignores how stale an entry already was when it was cached",
     file: "worker/near-cache/serving.ts",
-    find: "return staleMs <= (wish.boundMs ?? 0);",
+    find: "return staleMs <= (read.boundMs ?? 0);",
     replace: "return staleMs <= Number.POSITIVE_INFINITY && ageMs <= eventualMs;",
   },
   {
     name: "near-cache-ignores-bookmark",
     mistake: "the near cache serves a session that has seen a later version",
     file: "worker/near-cache/serving.ts",
-    find: "return epochOf(after) <= epoch && copy.index >= (after.get(owner)?.index ?? 0);",
-    replace: "return epochOf(after) <= epoch && owner === copy.shard;",
+    find: "return epochOf(after) <= epoch && entry.index >= (after.get(owner)?.index ?? 0);",
+    replace: "return epochOf(after) <= epoch && owner === entry.shard;",
   },
   {
     name: "expiry-by-own-clock",

@@ -89,7 +89,7 @@ describe("bounded loads", () => {
     const tooTight = placeSlots(equalShards([0, 1, 2, 3]), undefined, 0.9);
     expect(tooTight).toEqual({
       ok: false,
-      problem: "the shards have room for 924 slots under the load bound, not 1024",
+      problem: "the shards have capacity for 924 slots under the load bound, not 1024",
     });
     expect(placeSlots([]).ok).toBe(false);
     expect(placeSlots([{ shard: 0, weight: 0 }]).ok).toBe(false);
@@ -121,7 +121,7 @@ describe("bounded loads", () => {
         const spare = [...capacities.values()].reduce((sum, capacity) => sum + capacity, 0);
         const result = placeSlots(shards, undefined, loadFactor);
         expect(result.ok).toBe(spare >= SLOT_COUNT);
-        if (!result.ok) expect(result.problem).toContain(`room for ${spare} slots`);
+        if (!result.ok) expect(result.problem).toContain(`capacity for ${spare} slots`);
         else
           for (const [shard, capacity] of capacities)
             expect(countOf(result.slots, shard)).toBeLessThanOrEqual(capacity);

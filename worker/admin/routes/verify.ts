@@ -5,7 +5,7 @@ import { problem } from "../../../common/http/problem.ts";
 import type { StateSummary, StatusRequest } from "../../../durable/wire/protocol.ts";
 import type { ShardView } from "../../../routing/topology/topology-view.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
-import { agreementOf, type Known } from "../../health-check/agreement.ts";
+import { agreementOf, type ReplicaStates } from "../../health-check/agreement.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { replicaReport, type StatusDeps } from "../../v1/status.ts";
@@ -57,7 +57,7 @@ async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes
 }
 
 /** Whether all replicas that report hashes have one for the same log index. */
-function areComparable(known: readonly Known[]): boolean {
+function areComparable(known: readonly ReplicaStates[]): boolean {
   const reporting = known.filter(({ states }) => states.length > 0);
   return reporting.length < 2 || agreementOf(reporting)?.silent.length === 0;
 }

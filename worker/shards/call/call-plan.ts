@@ -90,8 +90,9 @@ export interface CallPlan<Result extends CallResult> {
    */
   readonly isRepeatable: boolean;
   /**
-   * How long a read waits for its first replica before it asks one more, in milliseconds, beyond the round trip. A point
-   * read uses the replica's tail latency instead, if that is known. Absent: the read waits until the call times out.
+   * How long a read waits for its first replica before it asks one more, in milliseconds, beyond the round trip. A
+   * point read uses the replica's tail latency instead, if that is known. Absent: the read waits until the call times
+   * out.
    */
   readonly hedgeAfterMs?: number | undefined;
   /**
@@ -99,8 +100,8 @@ export interface CallPlan<Result extends CallResult> {
    */
   readonly waitsMs?: number | undefined;
   /**
-   * How much longer the replica may hold the request in rare cases, in milliseconds. It counts as silent before that, but
-   * the call still waits for its answer.
+   * How much longer the replica may hold the request in rare cases, in milliseconds. It counts as silent before that,
+   * but the call still waits for its answer.
    */
   readonly rarelyWaitsMs?: number | undefined;
   /**

@@ -37,12 +37,15 @@ export const HEDGE_AFTER_MS_MIN = 10;
 const ATTEMPT_PER_SILENCE = 2;
 
 /**
- * The share of requests that the edge still sends to a replica that sheds load. The edge rejects the others itself. These
- * probes show when the shedding ends.
+ * The share of requests that the edge still sends to a replica that sheds load. The edge rejects the others itself.
+ * These probes show when the shedding ends.
  */
 const SHED_PROBE_SHARE = 0.1;
 
-/** Rounds with a majority until a quiescent group answers: pre-votes, votes, and the first entry of the term. */
+/**
+ * Number of round trips to a majority before a quiescent group answers: pre-votes, votes, and the first entry of the
+ * term.
+ */
 const ELECTION_ROUNDS = 3;
 
 export const NEVER = Number.POSITIVE_INFINITY;
@@ -75,7 +78,7 @@ export class CallRound<Result extends CallResult> {
     this.#asked = inFlight.map(({ member }) => member);
   }
 
-  /** Returns the replica to ask next, or undefined if the round has asked every replica worth asking. */
+  /** Returns the replica to ask next, or undefined if the round has asked every eligible replica. */
   choose(nowMs: number): GroupMember | undefined {
     const { group } = this;
     this.#order ??= this.#orderAt(nowMs);
@@ -87,11 +90,11 @@ export class CallRound<Result extends CallResult> {
     const trusted = members.filter((member) => group.isTrusted(member, nowMs));
     const open = (trusted.length > 0 ? trusted : members).filter((member) => !this.#asked.includes(member));
     const ordered = this.#context.balanced(open, nowMs, this.#plan.balance);
-    // Race: if all replicas are suspect, the policy might choose the dead leader again and again, and each write would be
-    // lost there. So the suspected leader comes last, and a replica whose breaker allows a probe comes first.
+    // Race: if all replicas are suspect, the policy might choose the dead leader again and again, and each write would
+    // be lost there. So the suspected leader comes last, and a replica whose breaker allows a probe comes first.
     const others = ordered.filter((member) => member !== group.suspectedLeader);
-    // A write that cannot be repeated has one attempt, and by the next write every breaker allows a probe again. So such
-    // writes go to the replica whose last failure is the oldest.
+    // A write that cannot be repeated has one attempt, and by the next write every breaker allows a probe again. So
+    // such writes go to the replica whose last failure is the oldest.
     if (trusted.length === 0 && !this.#plan.isRepeatable)
       others.sort((one, other) => one.health.failedMs - other.health.failedMs);
     return others.find(({ health }) => health.isAllowed(nowMs)) ?? others[0] ?? ordered[0];
@@ -111,8 +114,8 @@ export class CallRound<Result extends CallResult> {
   }
 
   /**
-   * Whether it is worth asking again, because other requests have learned something since `noteGroupState`. `group`: the
-   * group that owns the slot now.
+   * Whether it is worth asking again, because other requests have learned something since `noteGroupState`. `group`:
+   * the group that owns the slot now.
    */
   hasGroupImproved(group: ShardGroup, nowMs: number): boolean {
     if (group !== this.group || this.#known === undefined) return true;
@@ -170,8 +173,8 @@ export class CallRound<Result extends CallResult> {
   }
 
   /**
-   * How much longer than usual the answer may take, because the group may be quiescent and its voters far apart. A request
-   * that needs a leader waits for an election, any other for one round trip to another replica.
+   * How much longer than usual the answer may take, because the group may be quiescent and its voters far apart. A
+   * request that needs a leader waits for an election, any other for one round trip to another replica.
    */
   #wakingMs(member: GroupMember, nowMs: number): number {
     if (nowMs - this.group.servedMs < RECENT_MS || member === this.group.near?.member) return 0;
@@ -236,7 +239,7 @@ export function learnFromReply<Result extends CallResult>(
   const { boundMs } = plan;
   if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);
   if (reply.status !== "ok") {
-    // A refused bound says only that the data is older than that, which `lag` has noted.
+    // A refused bounded read shows only that the replica lags, which `lag` has recorded.
     if (boundMs === undefined && member === group.near?.member) group.near.onRefused(nowMs);
     return;
   }

@@ -10,7 +10,9 @@ import { classifyTransportError } from "./transport-errors.ts";
 
 /** Time between pings to all replicas of a shard, while it has requests. docs/operate/cost.md has the cost. */
 export const PING_INTERVAL_MS = 10_000;
-/** Minimum number of requests between pings to all replicas. With three replicas, pings add at most 20 % to the calls. */
+/**
+ * Minimum number of requests between pings to all replicas. With three replicas, pings add at most 20 % to the calls.
+ */
 export const PING_REQUESTS_MIN = 15;
 /** Time between pings to replicas whose circuit breaker is not closed. */
 export const PING_UNHEALTHY_INTERVAL_MS = 1_000;

@@ -1,5 +1,5 @@
-// The read replica of this edge's region, as far as this isolate knows it. A reply of another replica tells that it may
-// be asked. Then it comes first in reads below `strong`, and the other replicas answer what it cannot.
+// The read replica of this edge's region, as far as this isolate knows it. Once a voter reports that the read replica
+// exists, it comes first in reads below `strong`, and the other replicas answer what it cannot.
 
 import type { Region } from "../../../routing/regions/region.ts";
 import type { GroupMember } from "./group-member.ts";
@@ -19,7 +19,10 @@ export class NearReplica {
     this.member = member;
   }
 
-  /** The region to name in reads, so that the replicas count them. Undefined: the read replica is already in use. */
+  /**
+   * The region to name in reads, so that the voters count its reads and start a read replica there. Undefined: the read
+   * replica is already in use.
+   */
   get requestedRegion(): Region | undefined {
     return this.#isInUse ? undefined : this.member.address.region;
   }

@@ -69,9 +69,9 @@ export class ReplicaOrder {
   }
 
   /**
-   * Returns all replicas for a read below `strong`: the read replica of this region, then the voters in the order of the
-   * policy, then those whose circuit breaker is open. Writes and strong reads need the leader. So unless the policy puts
-   * the leader first, it comes after the other healthy voters.
+   * Returns all replicas for a read below `strong`: the read replica of this region, then the voters in the order of
+   * the policy, then those whose circuit breaker is open. Writes and strong reads need the leader. So unless the policy
+   * puts the leader first, it comes after the other healthy voters.
    */
   anyReplica({ members, leader, near }: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
     // The policy sees only healthy replicas. Otherwise all turns of an unhealthy one would go to the one after it.

@@ -78,9 +78,9 @@ export class ShardCall<Result extends CallResult> {
     });
   }
 
-  /** Asks the next replica, or pauses if this round has asked every replica worth asking. */
+  /** Asks the next replica, or pauses if this round has asked every eligible replica. */
   #proceed(nowMs: number): void {
-    // This late, a write would have no answer before the deadline, and would end as `unknown`. So it is not sent.
+    // A write is not sent just before the deadline: it would get no reply in time, and end as `unknown`.
     const { replyMarginMs } = this.#context.times;
     if (isWrite(this.#plan) && nowMs > this.#deadlineAtMs - replyMarginMs) {
       this.#giveUp(this.#lastReason);
@@ -109,7 +109,7 @@ export class ShardCall<Result extends CallResult> {
     // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
     // return together.
     this.#resumeAtMs = nowMs + backoffMs * (0.5 + this.#context.random() / 2);
-    // Followers whose data is too old would only name the leader again, whose answer is not late yet.
+    // A bounded read waits for the leader's reply until it times out: lagging followers would only redirect it again.
     const atLeader = this.#attempts.find(({ member }) => member === this.#round.group.leader);
     if (this.#plan.boundMs !== undefined) this.#resumeAtMs = Math.max(this.#resumeAtMs, atLeader?.silentAtMs ?? nowMs);
     this.#arm(nowMs);
@@ -294,7 +294,8 @@ export class ShardCall<Result extends CallResult> {
 
   #onDue(nowMs: number): void {
     if (nowMs >= this.#deadlineAtMs) {
-      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory has their successors.
+      // If all known replicas were replaced and are silent, no round ends in time, and only the Directory has their
+      // successors.
       this.#context.refreshTopology();
       this.#giveUp(this.#lastReason);
       return;

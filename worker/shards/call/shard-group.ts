@@ -17,7 +17,7 @@ import { NearReplica } from "./near-replica.ts";
  */
 export const SUSPICION_MS = 1_000;
 /**
- * The shortest time between two reports of a silent leader. The followers check a report among themselves, so one
+ * The minimum time between two reports of a silent leader. The followers check a report among themselves, so one
  * report in this time is enough.
  */
 export const REPORT_EVERY_MS = 100;
@@ -64,7 +64,7 @@ export class ShardGroup {
   #leaderTerm = 0;
   /** When the edge first heard that `#leader` leads this term. */
   #ledSinceMs = Number.NEGATIVE_INFINITY;
-  #leaderHeardMs = Number.NEGATIVE_INFINITY;
+  #leaderRepliedMs = Number.NEGATIVE_INFINITY;
   #suspicion: Suspicion | undefined;
   /** The highest log position that a leader has reported to this edge as committed. */
   #acknowledged: LogPosition | undefined;
@@ -167,13 +167,13 @@ export class ShardGroup {
 
   /** Whether the group's objects are certainly in memory. */
   isAwake(nowMs: number): boolean {
-    return nowMs - this.#leaderHeardMs < AWAKE_MS;
+    return nowMs - this.#leaderRepliedMs < AWAKE_MS;
   }
 
   /** Notes that a replica has answered as leader. A late answer of a deposed leader does not replace its successor. */
   confirmLeader(member: GroupMember, term: number, nowMs: number): void {
     if (term < this.#leaderTerm && this.#leader !== undefined) return;
-    this.#leaderHeardMs = nowMs;
+    this.#leaderRepliedMs = nowMs;
     if (this.#leader !== member || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
     this.#leader = member;
     this.#leaderTerm = term;
@@ -191,8 +191,7 @@ export class ShardGroup {
     if (this.#isSuspected(hinted.address.replica, nowMs) && term <= (this.#suspicion?.term ?? 0)) return;
     // The hinted replica has won an election since its breaker opened, so it is up.
     if (term > this.#leaderTerm && this.#leaderTerm > 0) hinted.health.reset();
-    // `#ledSinceMs` excuses silence during an election. A hint about a leader that the edge already knows must not
-    // extend that excuse.
+    // Calls that began before `#ledSinceMs` do not make the leader suspect. A repeated hint must not move that time.
     if (this.#leader !== hinted || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
     this.#leader = hinted;
     this.#leaderTerm = term;

@@ -1,8 +1,11 @@
-// The edge's side of durable/wire/bootstrap-regions.ts: decides which requests carry the regions that this edge assumes.
+// The edge's side of durable/wire/bootstrap-regions.ts: decides which requests carry the regions that this edge
+// assumes.
 
 import type { BootstrapRegions, RegionCorrection } from "../../../durable/wire/bootstrap-regions.ts";
 
-/** Minimum time between two checks. The check repeats, because a new replica does not know the bootstrap regions yet. */
+/**
+ * Minimum time between two checks. The check repeats, because a new replica does not know the bootstrap regions yet.
+ */
 export const REGION_CHECK_INTERVAL_MS = 10_000;
 
 export class RegionCheck {

@@ -28,7 +28,9 @@ import { RequestBatcher } from "./request-batcher.ts";
  */
 const NO_RETRIES = { maxRetries: 0 } as const;
 
-/** Maximum number of read batchers, one for each replica. The limit matters only after many replacements of replicas. */
+/**
+ * Maximum number of read batchers, one for each replica. The limit matters only after many replacements of replicas.
+ */
 const BATCHERS_MAX = 4_096;
 
 export interface ReadReplicaPort {

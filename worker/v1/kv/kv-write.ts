@@ -16,7 +16,7 @@ import { orThrow, type ReplyHeaders } from "../../router/replies.ts";
 import { type EdgeContext, route } from "../../router/route.ts";
 import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
-import { writePatiently } from "../../shards/retrying-write.ts";
+import { writeWithRetries } from "../../shards/retrying-write.ts";
 import { trimmed } from "../schemas/mutations.ts";
 import { withIdempotency } from "./idempotency.ts";
 import { readConditions, readLifetime, readTarget } from "./key-request.ts";
@@ -94,7 +94,7 @@ export async function handleWrite(c: EdgeContext): Promise<Response> {
   const bookmark = orThrow(readBookmark(deps, request.headers));
   const mutation = orThrow(await mutationOf(deps, target, request));
   const options = { balance, urgency: parseUrgency(request.headers.get("Priority")) };
-  const written = isLarge(mutation) ? writePatiently(deps, mutation, options) : deps.client.write(mutation, options);
+  const written = isLarge(mutation) ? writeWithRetries(deps, mutation, options) : deps.client.write(mutation, options);
   // The write must finish even if the client disconnects.
   waitUntil(written);
   return writeReply(deps, bookmark, mutation, await written, outcomeReply);

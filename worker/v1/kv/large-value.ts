@@ -12,7 +12,7 @@ import type { RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
 import { problemOfRefusal } from "../../router/replies.ts";
 import type { FinalRefusal, Operations, WriteResult } from "../../shards/operations.ts";
-import { type RetryingWriter, writePatiently } from "../../shards/retrying-write.ts";
+import { type RetryingWriter, writeWithRetries } from "../../shards/retrying-write.ts";
 import { digestOf } from "./idempotency.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 
@@ -104,7 +104,14 @@ export class Upload {
     const value = this.#part.take();
     if (this.#isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
     const { slot, key } = this.#target;
-    const sent = writePatiently(this.#deps, { kind: "stage", slot, key, upload: this.#id, part: this.#count++, value });
+    const sent = writeWithRetries(this.#deps, {
+      kind: "stage",
+      slot,
+      key,
+      upload: this.#id,
+      part: this.#count++,
+      value,
+    });
     // The upload reads no more of the body until a place is free. So the client stops sending.
     this.#inFlight.push(sent.then(problemOfStage));
     if (this.#inFlight.length < PARTS_IN_FLIGHT_MAX) return undefined;
