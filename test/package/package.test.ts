@@ -16,7 +16,13 @@ import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 const WORKER = ["wrangler", "typescript"];
 const GENERATED_TYPES = ["./worker-configuration.d.ts"];
 /** Texts from the console, the admin routes, the OpenAPI document and the JWT library. */
-const HTTP_ONLY = ["console/app.js", '"/admin/topology"', '"/admin/export"', "securitySchemes", "ERR_JWT_EXPIRED"];
+const HTTP_ONLY = [
+  "console/app.js",
+  '"/admin/v1/topology"',
+  '"/admin/v1/export"',
+  "securitySchemes",
+  "ERR_JWT_EXPIRED",
+];
 
 let directory: string;
 let tarball: string;
