@@ -1,7 +1,7 @@
 // Builds the edge from the Worker's environment, once per isolate, and connects it to the platform. If a setting is
 // invalid, the whole deployment refuses requests and names the setting.
 
-import { waitUntil } from "cloudflare:workers";
+import { env as startupEnv, waitUntil } from "cloudflare:workers";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
@@ -11,13 +11,12 @@ import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.t
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
-import { ReplicaLoads } from "../routing/balancing/replica-loads.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { regionNear } from "../routing/regions/region-distance.ts";
 import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
 import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
-import { readSettings, type Variables } from "../settings/read.ts";
+import { readSettings, type Settings, type Variables } from "../settings/read.ts";
 import type { EdgeApp } from "./app.ts";
 import { type EdgeConfig, edgeConfigOf } from "./config.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
@@ -28,7 +27,7 @@ import { createServices } from "./services.ts";
 import type { Timers } from "./shards/ports.ts";
 import { RegionCheck } from "./shards/rpc/region-check.ts";
 import { createReplicaPort } from "./shards/rpc/replica-port.ts";
-import { SharedTimers, type TimerPlatform } from "./shards/rpc/shared-timers.ts";
+import type { BatcherPlatform } from "./shards/rpc/request-batcher.ts";
 import { TopologyHolder } from "./shards/topology-holder.ts";
 import type { Analytics } from "./telemetry/edge-telemetry.ts";
 
@@ -46,40 +45,35 @@ const WAKE_INTERVAL_MS = 1_000;
 /** The services of the isolate or, if its settings are invalid, the function that refuses every request. */
 type Edge = EdgeServices | ((request: Request) => Response);
 
-/**
- * Timers that are never cleared: a cancelled timer still fires, and does nothing. Clearing costs as much as arming, in
- * nearly every request, and a pending timer does not keep the request alive.
- */
-const ownTimers: Timers = {
+const timers: Timers = {
   after(delayMs, callback) {
-    let isCancelled = false;
-    setTimeout(() => {
-      if (!isCancelled) callback();
-    }, delayMs);
-    return () => {
-      isCancelled = true;
-    };
+    const timer = setTimeout(callback, delayMs);
+    return () => clearTimeout(timer);
   },
 };
 
 /** Whether a promise that one request resolves continues in another. Without this compatibility flag, it does not. */
 const { handle_cross_request_promise_resolution: isResolvedAcrossRequests } = Cloudflare.compatibilityFlags;
 
-const platform: TimerPlatform | undefined = isResolvedAcrossRequests
-  ? { ...ownTimers, now: () => Date.now(), keepAlive: waitUntil }
+const platform: BatcherPlatform | undefined = isResolvedAcrossRequests
+  ? { ...timers, now: () => Date.now(), keepAlive: waitUntil }
   : undefined;
-const timers: Timers = platform === undefined ? ownTimers : new SharedTimers(platform);
 
 /** Looks up the global `fetch` on each call, because the platform requires it to be called by that name. */
 const fetchPlainly = (url: string, init: RequestInit) => fetch(url, init);
 
-/** The edge of this isolate. The first request creates it, because only a request brings the environment. */
+/** The edge of this isolate. The first request creates it, because only a request tells the region. */
 let edge: Edge | undefined;
 /** The region of this isolate, which never moves. Undefined until a request says where it is. */
 let region: Region | undefined;
 
 /** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
 let bootstrapped: BootstrapRegions | undefined;
+
+// A request may have only 10 ms of CPU, and start-up a second. So start-up builds the services once and discards them:
+// that caches the placement of the slots and compiles the code. The first request reports invalid settings.
+const startupSettings = readSettings(startupEnv as Variables);
+if (startupSettings.ok) servicesOf(startupEnv as Env, startupSettings.settings, "start-up");
 
 /** Answers a request with `app`, which gets the services of this isolate as its environment. */
 export async function serve(app: EdgeApp, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
@@ -105,11 +99,14 @@ function createEdge(env: Env): Edge {
     for (const problem of problems) console.error(`halo: ${problem}`);
     return createClosedEdge(env, problems);
   }
-  const { settings } = read;
+  return servicesOf(env, read.settings, isolateId());
+}
+
+/** Also runs at start-up, where the platform allows no I/O, timers or random bytes. */
+function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices {
   const config = edgeConfigOf(settings, bootstrapped);
-  const loads = new ReplicaLoads();
   const from = region ?? firstRegionOf(config);
-  const balancers = new Balancers({ from, loads, weights: settings.HALO_REGION_WEIGHTS });
+  const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
   const { regions, leadsFromFirst } = config.cluster;
   const topology = new TopologyHolder(new TopologyView(bootstrapTopologyOf(config.cluster)));
   const regionCheck = new RegionCheck({ regions, leadsFromFirst }, (correction) => {
@@ -132,7 +129,6 @@ function createEdge(env: Env): Edge {
     topology,
     admin: createTopologyAdmin(env, config.cluster.cluster, directory),
     timers,
-    loads,
     balancer: balancers.of(settings.HALO_BALANCE),
     policies: {
       balancers,
@@ -158,7 +154,7 @@ function createEdge(env: Env): Edge {
     readStandbys: (topology, region) => readStandbys(env, topology, region),
     findReadReplica: (address) => port.readReplica(address),
     telemetry: {
-      isolate: isolateId(),
+      isolate,
       version: VERSION,
       log: (line) => console.log(line),
       background: (work) => waitUntil(work),

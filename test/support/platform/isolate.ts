@@ -87,13 +87,15 @@ class Isolate {
       Object.defineProperty(exports, name, { get: () => this.scope.ports.exports[name] });
     }
     const waitUntil = (work: Promise<unknown>) => this.scope.waitUntil(work);
-    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil };
+    // Tests pass the variables with each event. Invalid ones at start-up save placing the slots of a default cluster.
+    const env = { HALO_SHARDS: "0" };
+    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
     const log = (line: string) => this.scope.log(line);
     const module = { exports: {} };
     const globals: Record<(typeof GLOBALS)[number], unknown> = {
       module,
-      // The other imports are the console's files, and an HTTP server that is never started.
-      require: (name: string) => (name === "cloudflare:workers" ? workers : {}),
+      // The other imports are the console's files, as JSON text, and an HTTP server that is never started.
+      require: (name: string) => (name === "cloudflare:workers" ? workers : name.endsWith(".txt") ? "{}" : {}),
       setTimeout: (run: () => void, ms = 0) => this.scope.setTimer(ms, run),
       clearTimeout: (timer: number) => this.scope.endTimer(timer),
       console: { log, warn: log, error: log },
