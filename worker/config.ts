@@ -20,7 +20,7 @@ export interface EdgeConfig {
   readonly signingKeys: readonly SigningKey[];
 }
 
-/** `bootstrapped`: the regions with which the cluster was founded, if they are known not to be those of the settings. */
+/** `bootstrapped`: the regions with which the cluster was bootstrapped, if they are known not to be those of the settings. */
 export function edgeConfigOf(settings: Settings, bootstrapped?: BootstrapRegions): EdgeConfig {
   const { HALO_TOKEN, HALO_TOKEN_PREVIOUS, HALO_TOKENS, HALO_SIGNING_KEY, HALO_SIGNING_KEY_PREVIOUS } = settings;
   return {

@@ -43,7 +43,7 @@ type Env = HaloEnv & {
 const WAKE_INTERVAL_MS = 1_000;
 
 /** The services of the isolate or, if its settings are invalid, the function that refuses every request. */
-type Edge = EdgeServices | ((request: Request) => Response);
+type Edge = EdgeServices | ((request: Request) => Promise<Response>);
 
 const timers: Timers = {
   after(delayMs, callback) {
@@ -67,7 +67,7 @@ let edge: Edge | undefined;
 /** The region of this isolate, which never moves. Undefined until a request says where it is. */
 let region: Region | undefined;
 
-/** The regions with which the cluster was founded. Undefined: those of the variables, as far as this isolate knows. */
+/** The regions with which the cluster was bootstrapped. Undefined: those of the variables, as far as this isolate knows. */
 let bootstrapped: BootstrapRegions | undefined;
 
 // A request may have only 10 ms of CPU, and start-up a second. So start-up builds the services once and discards them:
@@ -87,7 +87,7 @@ export async function serve(app: EdgeApp, request: Request, env: Env, context: E
     edge = createEdge(env);
   }
   if (typeof edge !== "function") return app.fetch(request, edge, context);
-  const refusal = edge(request);
+  const refusal = await edge(request);
   await discardUnreadBody(timers, request);
   return refusal;
 }

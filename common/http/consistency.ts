@@ -13,20 +13,10 @@ export interface Consistency {
 /** The greatest bound: one day. For more staleness, use `eventual`. */
 export const BOUND_MS_MAX = 86_400_000;
 
-const STRONG: Consistency = { level: "strong" };
-const SESSION: Consistency = { level: "session" };
-const EVENTUAL: Consistency = { level: "eventual" };
 const BOUNDED = /^bounded=([0-9]{1,8})$/;
 
 export function parseConsistency(header: string): Parsed<Consistency> {
-  switch (header) {
-    case "strong":
-      return parsed(STRONG);
-    case "session":
-      return parsed(SESSION);
-    case "eventual":
-      return parsed(EVENTUAL);
-  }
+  if (header === "strong" || header === "session" || header === "eventual") return parsed({ level: header });
   const boundMs = Number(BOUNDED.exec(header)?.[1] ?? Number.NaN);
   if (boundMs <= BOUND_MS_MAX) return parsed({ level: "bounded", boundMs });
   return refused(

@@ -79,8 +79,8 @@ async function admin<T>({ url }: LocalCluster, what: string): Promise<T> {
 /** Whether the copy of each shard has everything that its replicas have. */
 async function areCopied(at: LocalCluster): Promise<boolean> {
   const { shards } = await admin<ClusterView>(at, "cluster");
-  const { copies } = await admin<StandbysView>(at, "copies?region=enam");
-  return shards.every(({ replicas }, at) => replicas.every(({ lastIndex }) => lastIndex === copies[at]?.index));
+  const { standbys } = await admin<StandbysView>(at, "standbys?region=enam");
+  return shards.every(({ replicas }, at) => replicas.every(({ lastIndex }) => lastIndex === standbys[at]?.index));
 }
 
 /** Variables as `NAME=value` in what the command prints. */

@@ -66,8 +66,8 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       const crashed = crashAtEachKey(cluster, point);
       await eventually(cluster, () => store(halo));
       await time.pass(2 * 60_000);
-      const { copies } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
-      expect(copies).toMatchObject([{ keys: KEYS.length }]);
+      const { standbys } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
+      expect(standbys).toMatchObject([{ keys: KEYS.length }]);
       expect([...crashed]).toEqual(expect.arrayContaining(["standby_sync", "alarm"]));
     }),
   );
@@ -131,7 +131,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       await time.pass(25 * HOUR_MS);
       expect([...crashed]).toContain("deleteAll");
       expect(operator.object(nameIn("apac")).stored.tables).toEqual([]);
-      const { copies } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
-      expect(copies).toMatchObject([{ keys: KEYS.length }]);
+      const { standbys } = await operator.admin.read("/admin/v1/standbys?region=enam", standbysSchema);
+      expect(standbys).toMatchObject([{ keys: KEYS.length }]);
     }));
 });

@@ -8,7 +8,7 @@ import type { ByteStream } from "../../client/transport.ts";
 import { validate } from "../../common/validate.ts";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import { type ClusterView, clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
-import { changeReplySchema, topologyReplySchema } from "../../worker/v1/schemas/schemas.ts";
+import { changeReplySchema, topologyReplySchema } from "../../worker/admin/topology-schemas.ts";
 
 export type ChangeReply = z.infer<typeof changeReplySchema>;
 export type TopologyReply = z.infer<typeof topologyReplySchema>;

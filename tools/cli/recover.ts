@@ -77,8 +77,8 @@ const COLUMNS = [
   { title: "MAXIMUM DATA LOSS" },
 ] as const;
 
-function printStandbys({ out }: Session, { atMs, copies, slotsAtRisk }: StandbysView): void {
-  const rows = copies.map(({ shard, index, keys, writtenMs }) =>
+function printStandbys({ out }: Session, { atMs, standbys, slotsAtRisk }: StandbysView): void {
+  const rows = standbys.map(({ shard, index, keys, writtenMs }) =>
     index === 0
       ? [shard, "-", "-", { text: "no data", paint: out.paint("red") }, "everything, if it was ever written"]
       : [shard, index, formatCount(keys), new Date(writtenMs).toISOString(), missingText(atMs - writtenMs)],
@@ -102,16 +102,16 @@ function missingText(ms: number): string {
 }
 
 /** Pure. Throws if the region has no data at all: a new home without any is certainly a mistake. */
-export function refuseWithoutStandbys({ copies }: Pick<StandbysView, "copies">, region: Region): void {
-  if (copies.some(({ index }) => index > 0)) return;
+export function refuseWithoutStandbys({ standbys }: Pick<StandbysView, "standbys">, region: Region): void {
+  if (standbys.some(({ index }) => index > 0)) return;
   const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
   throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
 }
 
 /** Pure. What may be lost at most, for the question. */
-export function lossText({ atMs, copies }: Pick<StandbysView, "atMs" | "copies">): string {
-  const empty = copies.filter(({ index }) => index === 0);
-  const lateMs = Math.max(0, ...copies.filter(({ index }) => index > 0).map(({ writtenMs }) => atMs - writtenMs));
+export function lossText({ atMs, standbys }: Pick<StandbysView, "atMs" | "standbys">): string {
+  const empty = standbys.filter(({ index }) => index === 0);
+  const lateMs = Math.max(0, ...standbys.filter(({ index }) => index > 0).map(({ writtenMs }) => atMs - writtenMs));
   const writes = `the writes of the last ${formatDuration(lateMs)}`;
   return empty.length === 0 ? writes : `${writes} and all data of ${plural(empty.length, "shard")}`;
 }

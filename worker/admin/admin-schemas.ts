@@ -3,17 +3,14 @@
 
 import * as z from "zod/mini";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
-import { named, queryFlag, queryNumber } from "../v1/schemas/schema-parts.ts";
+import { named, queryFlag, queryNumber, shardNumber } from "../v1/schemas/schema-parts.ts";
 import { readValueSchema } from "../v1/schemas/values.ts";
 import { EVENTS_INTERVAL_MS_MAX, EVENTS_INTERVAL_MS_MIN } from "./event-interval.ts";
 
 export * from "./event-interval.ts";
 
-const shardNumber = z.int().check(z.minimum(0));
 const replicaNumber = z.int().check(z.minimum(0));
-const time = z
-  .int()
-  .check(z.meta({ description: "Milliseconds since the Unix epoch, on the clock of the edge that was asked" }));
+const time = z.int().check(z.describe("A time in milliseconds since the Unix epoch, on the edge's clock."));
 const known = <T extends z.ZodMiniType>(schema: T) => z.nullable(schema);
 
 // --- the cluster ---
@@ -26,17 +23,23 @@ export const replicaViewSchema = named(
       shard: shardNumber,
       replica: replicaNumber,
       generation: z.int(),
-      region: z.string().check(z.meta({ description: "The region where it was placed" })),
-      colo: known(z.string()).check(z.meta({ description: "Code of the data centre where it runs; null: unknown" })),
+      region: z.string().check(z.describe("The region in which the replica was placed.")),
+      colo: known(z.string()).check(
+        z.describe("The code of the data centre in which the replica runs, or null if unknown."),
+      ),
       isolate: known(z.string()).check(
-        z.meta({ description: "Replicas with the same one die together; null: unknown" }),
+        z.describe("The ID of the isolate, or null if unknown. Replicas in one isolate fail together."),
       ),
-      health: z.enum(["alive", "suspect", "dead"]).check(
-        z.meta({
-          description: "suspect: the replica did not answer. dead: it did not answer the last health check either.",
-        }),
+      health: z
+        .enum(["alive", "suspect", "dead"])
+        .check(
+          z.describe(
+            "A replica is `suspect` if it did not respond, and `dead` if it also failed the last health check.",
+          ),
+        ),
+      error: known(z.string()).check(
+        z.describe("The reason why the replica did not respond. If set, its other figures are null."),
       ),
-      error: known(z.string()).check(z.meta({ description: "It did not answer; the rest is null then" })),
       role: known(z.enum(["leader", "follower", "candidate", "learner"])),
       term: known(z.int()),
       firstIndex: known(z.int()),
@@ -45,19 +48,23 @@ export const replicaViewSchema = named(
       appliedIndex: known(z.int()),
       checkpointIndex: known(z.int()),
       lag: known(z.int()).check(
-        z.meta({ description: "Entries that the leader has committed and this one has not applied" }),
+        z.describe("The number of committed log entries that this replica has not applied yet."),
       ),
       keys: known(z.int()),
       transactions: z
         .optional(z.object({ intents: z.int(), records: z.int() }))
-        .check(z.meta({ description: "Of transactions over several shards that have not ended" })),
+        .check(z.describe("The intents and records of unfinished cross-shard transactions.")),
       logBytes: known(z.int()),
-      bytes: known(z.int()).check(z.meta({ description: "Of all values, keys and what is kept with them" })),
-      quiesced: known(z.boolean()).check(z.meta({ description: "Whether the replica runs no timers until a request" })),
+      bytes: known(z.int()).check(z.describe("The total size of all keys, values and metadata, in bytes.")),
+      quiesced: known(z.boolean()).check(
+        z.describe("Whether the replica is quiescent: it does no work until the next request."),
+      ),
       leaseRemainingMs: known(z.number()),
-      counters: known(z.record(z.string(), z.number())).check(z.meta({ description: "Since the object woke" })),
+      counters: known(z.record(z.string(), z.number())).check(
+        z.describe("The replica's counters since its object last started."),
+      ),
     })
-    .check(z.meta({ description: "What a replica says of itself, and what is known of it" })),
+    .check(z.describe("The status and health of one replica.")),
 );
 export type ReplicaView = z.infer<typeof replicaViewSchema>;
 
@@ -67,10 +74,10 @@ const standbySchema = z
     region: z.string(),
     behindMs: z
       .number()
-      .check(z.meta({ description: "How long ago the oldest write was made that it may lack; 0: none" })),
-    behindMsMax: z.number().check(z.meta({ description: "What that may be at most, by HALO_STANDBY_SECONDS" })),
+      .check(z.describe("The age of the oldest write that the standby may lack, or 0 if it is up to date.")),
+    behindMsMax: z.number().check(z.describe("The upper bound of `behindMs`, derived from HALO_STANDBY_SECONDS.")),
   })
-  .check(z.meta({ description: "The copy of the shard that survives the loss of its home; absent: there is none" }));
+  .check(z.describe("The standby that survives the loss of the home region. Omitted if the shard has none."));
 
 export const shardViewSchema = named(
   "ShardView",
@@ -78,12 +85,10 @@ export const shardViewSchema = named(
     shard: shardNumber,
     weight: z.number(),
     slots: z.int(),
-    state: z.enum(["active", "draining", "empty"]).check(
-      z.meta({
-        description: "draining: of weight 0, and still the owner of slots; empty: owns none",
-      }),
-    ),
-    leader: known(z.string()).check(z.meta({ description: "A replica's name; null: none says that it leads" })),
+    state: z
+      .enum(["active", "draining", "empty"])
+      .check(z.describe("A `draining` shard has weight 0 and still owns slots. An `empty` shard owns none.")),
+    leader: known(z.string()).check(z.describe("The name of the leader, or null if no replica reports that it leads.")),
     term: known(z.int()),
     keys: z.int(),
     bytes: z.int(),
@@ -97,7 +102,7 @@ const movePairSchema = z.object({
   from: shardNumber,
   to: shardNumber,
   epoch: z.int(),
-  slots: z.int().check(z.meta({ description: "How many are left" })),
+  slots: z.int().check(z.describe("The number of slots that remain to be moved.")),
 });
 export type MovePair = z.infer<typeof movePairSchema>;
 
@@ -115,46 +120,36 @@ export const clusterViewSchema = named(
       waiting: z.optional(
         z
           .array(z.object({ slot: z.int(), from: shardNumber, to: shardNumber, reason: z.string() }))
-          .check(
-            z.meta({ description: "Some of the pending ones whose targets have no room; absent: none has said so" }),
-          ),
+          .check(z.describe("A sample of the migrations that are waiting for capacity on their target shard.")),
       ),
     }),
-    underReplicated: z.array(z.object({ shard: shardNumber, missing: z.readonly(z.array(z.string())) })).check(
-      z.meta({
-        description: "Shards with listed replicas that do not answer or do not vote",
-      }),
-    ),
+    underReplicated: z
+      .array(z.object({ shard: shardNumber, missing: z.readonly(z.array(z.string())) }))
+      .check(z.describe("The shards with replicas that do not respond or are not voters yet.")),
     ownership: z.optional(
       z
         .object({
           unowned: z
             .array(z.int())
-            .check(z.meta({ description: "Slots that the log of their listed shard does not own" })),
-          conflicting: z.array(z.int()).check(z.meta({ description: "Slots that the log of another shard owns" })),
+            .check(z.describe("The slots that their assigned shard does not own, according to its log.")),
+          conflicting: z.array(z.int()).check(z.describe("The slots that another shard owns, according to its log.")),
         })
-        .check(
-          z.meta({ description: "Where the shards' logs contradict the topology, apart from moves; absent: nowhere" }),
-        ),
+        .check(z.describe("Conflicts between the shards' logs and the topology. Omitted if there are none.")),
     ),
     background: z.object({
       paused: z.boolean(),
-      untilMs: known(z.int()).check(z.meta({ description: "When it goes on by itself" })),
+      untilMs: known(z.int()).check(z.describe("The time at which background work resumes automatically.")),
     }),
     hits: z
       .array(
         z.object({
-          namespace: z.string().check(z.meta({ description: "Empty: the default one" })),
+          namespace: z.string().check(z.describe("The namespace. An empty string is the default namespace.")),
           reads: z.int(),
-          hits: z.int().check(z.meta({ description: "Reads that found a value" })),
-          copied: z.int().check(z.meta({ description: "Reads that edges answered from their copies of hot keys" })),
+          hits: z.int().check(z.describe("The number of reads that found a value.")),
+          copied: z.int().check(z.describe("The number of reads that were served from a near cache.")),
         }),
       )
-      .check(
-        z.meta({
-          description: "Reads of the last five to ten minutes; the 64 most read namespaces, the most read first",
-        }),
-      ),
+      .check(z.describe("The reads of the last five to ten minutes in the 64 busiest namespaces, busiest first.")),
     shards: z.array(shardViewSchema),
   }),
 );
@@ -164,7 +159,7 @@ export const slotsViewSchema = named(
   "SlotsView",
   z.object({
     epoch: z.int(),
-    owners: z.array(shardNumber).check(z.meta({ description: "Of each of the 1,024 slots" })),
+    owners: z.array(shardNumber).check(z.describe("The shard that owns each of the 1,024 slots.")),
     moving: z.array(z.object({ slot: z.int(), from: shardNumber, to: shardNumber })),
   }),
 );
@@ -197,7 +192,7 @@ export type EventsEnd = z.infer<typeof eventsEndSchema>;
 
 export const transferSchema = named(
   "TransferRequest",
-  z.strictObject({ to: replicaNumber.check(z.meta({ description: "Number of the replica that is to lead" })) }),
+  z.strictObject({ to: replicaNumber.check(z.describe("The number of the replica that should become the leader.")) }),
 );
 export const transferReplySchema = named("TransferReply", z.object({ leader: z.string(), term: z.int() }));
 export type TransferReply = z.infer<typeof transferReplySchema>;
@@ -206,10 +201,15 @@ export type TransferReply = z.infer<typeof transferReplySchema>;
 export const replaceSchema = named(
   "ReplaceRequest",
   z.strictObject({
-    epoch: z.int().check(z.minimum(0), z.meta({ description: "Of the topology for which it was decided" })),
+    epoch: z
+      .int()
+      .check(
+        z.minimum(0),
+        z.describe("The expected current epoch. The request is refused if the topology has changed."),
+      ),
     region: z
       .optional(z.string().check(z.maxLength(32)))
-      .check(z.meta({ description: "Absent: where the replica is now" })),
+      .check(z.describe("The region of the new replica. Defaults to that of the replaced one.")),
   }),
 );
 
@@ -231,20 +231,22 @@ export const keyViewSchema = named(
         contentType: z.string(),
         modifiedMs: z.int(),
         expiresMs: known(z.int()),
-        staleMs: known(z.int()).check(z.meta({ description: "Since when, or from when on, it is stale" })),
+        staleMs: known(z.int()).check(z.describe("The time at which the value became or will become stale.")),
         stale: z.boolean(),
         tags: z.array(z.string()),
         metadata: known(z.string()),
         sourceVersion: known(z.int()),
-        value: z.optional(readValueSchema).check(z.meta({ description: "If it was asked for, and is not in parts" })),
+        value: z.optional(readValueSchema).check(z.describe("The value, if it was requested and has at most 1 MiB.")),
       }),
-    ).check(z.meta({ description: "As the leader has it; null: there is none" })),
+    ).check(z.describe("The entry on the leader, or null if the key does not exist.")),
     replicas: z.array(
       z.object({
         name: z.string(),
         role: known(z.enum(["leader", "follower", "candidate", "learner"])),
         appliedIndex: known(z.int()),
-        version: known(z.int()).check(z.meta({ description: "null: it has no such key, or did not answer" })),
+        version: known(z.int()).check(
+          z.describe("The version on this replica, or null if it lacks the key or did not respond."),
+        ),
         error: known(z.string()),
       }),
     ),
@@ -268,9 +270,7 @@ export const hotKeysReplySchema = named(
           writesPerSecond: z.int(),
         }),
       )
-      .check(
-        z.meta({ description: "The hottest first; rates are estimates from a sample. A key is in it once a replica" }),
-      ),
+      .check(z.describe("The hot keys of each replica, busiest first. Rates are estimated from a sample.")),
   }),
 );
 export type HotKeysReply = z.infer<typeof hotKeysReplySchema>;
@@ -287,7 +287,7 @@ export const backgroundSchema = named(
     paused: z.boolean(),
     forMs: z
       .optional(z.int().check(z.minimum(1_000), z.maximum(PAUSE_MS_MAX)))
-      .check(z.meta({ description: "How long it is paused at most; absent: an hour" })),
+      .check(z.describe("The maximum duration of the pause in milliseconds. Defaults to one hour.")),
   }),
 );
 export const backgroundReplySchema = named(
@@ -297,7 +297,7 @@ export const backgroundReplySchema = named(
     untilMs: known(z.int()),
     unreachable: z
       .array(z.string())
-      .check(z.meta({ description: "Replicas that did not answer, and go on as before" })),
+      .check(z.describe("The replicas that did not respond and may keep their previous state.")),
   }),
 );
 export type BackgroundReply = z.infer<typeof backgroundReplySchema>;
@@ -316,17 +316,13 @@ export const importQuerySchema = z.strictObject({
 export const importReplySchema = named(
   "ImportReply",
   z.object({
-    complete: z
-      .boolean()
-      .check(z.meta({ description: "false: the file says that there is more, in a segment of its own" })),
-    start: known(z.string()).check(
-      z.meta({ description: "The cursor at which the file begins; null: it has the start" }),
-    ),
-    entries: z.int().check(z.meta({ description: "In the file" })),
+    complete: z.boolean().check(z.describe("Whether this was the last segment of the export.")),
+    start: known(z.string()).check(z.describe("The cursor at which the file begins, or null for the first segment.")),
+    entries: z.int().check(z.describe("The number of entries in the file.")),
     stored: z.int(),
-    skipped: z.int().check(z.meta({ description: "What is there was kept" })),
+    skipped: z.int().check(z.describe("The number of entries for which the existing value was kept.")),
     expired: z.int(),
-    resumed: z.int().check(z.meta({ description: "Passed over, up to where it was resumed" })),
+    resumed: z.int().check(z.describe("The number of entries that were skipped because they precede `resume`.")),
   }),
 );
 export type ImportReply = z.infer<typeof importReplySchema>;
@@ -349,13 +345,13 @@ export const slowLogSchema = named(
         namespace: known(z.string()),
         key: known(z.string()),
         shard: known(shardNumber),
-        replica: z.string().check(z.meta({ description: "Who measured: the name of a replica, or edge" })),
+        replica: z.string().check(z.describe("The name of the replica that measured the request, or `edge`.")),
         level: known(z.string()),
         status: z.string(),
         traceId: known(z.string()),
       }),
     ),
-    unanswered: z.array(z.string()).check(z.meta({ description: "Replicas that have not answered" })),
+    unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond.")),
   }),
 );
 export type SlowLogView = z.infer<typeof slowLogSchema>;
@@ -366,20 +362,16 @@ export const standbysSchema = named(
   "Standbys",
   z.object({
     atMs: time,
-    incarnation: z
-      .int()
-      .check(z.meta({ description: "The cluster's era; `npx halo-cache recover` begins the next one" })),
-    epoch: z.int().check(z.meta({ description: "The newest topology that the copies or this edge know" })),
-    slotsAtRisk: z.array(z.object({ slot: z.int(), owner: shardNumber })).check(
-      z.meta({
-        description: "Slots that moved shortly before the loss and may lack data, each with its owner after a recovery",
-      }),
-    ),
-    copies: z.array(
+    incarnation: z.int().check(z.describe("The cluster's incarnation. `npx halo-cache recover` starts the next one.")),
+    epoch: z.int().check(z.describe("The latest topology epoch known to the standbys or to this edge.")),
+    slotsAtRisk: z
+      .array(z.object({ slot: z.int(), owner: shardNumber }))
+      .check(z.describe("The recently migrated slots that may lack data, each with its owner after a recovery.")),
+    standbys: z.array(
       z.object({
         shard: shardNumber,
-        index: z.int().check(z.meta({ description: "The last log position that is stored there; 0: nothing is" })),
-        writtenMs: time.check(z.meta({ description: "When the last stored write was made; later writes are missing" })),
+        index: z.int().check(z.describe("The last log index that the standby has stored, or 0 if it is empty.")),
+        writtenMs: time.check(z.describe("The time of the last write that the standby has stored.")),
         keys: z.int(),
       }),
     ),
@@ -387,16 +379,16 @@ export const standbysSchema = named(
 );
 export type StandbysView = z.infer<typeof standbysSchema>;
 
-const dollars = z.number().check(z.meta({ description: "US dollars at list prices" }));
+const dollars = z.number().check(z.describe("An amount in US dollars, at list prices."));
 export const costSchema = named(
   "Cost",
   z.object({
-    today: dollars.check(z.meta({ description: "US dollars since midnight UTC, at the present rate" })),
-    month: dollars.check(z.meta({ description: "US dollars for 30 days, at the present rate" })),
+    today: dollars.check(z.describe("The cost since midnight UTC at the current rate, in US dollars.")),
+    month: dollars.check(z.describe("The cost of 30 days at the current rate, in US dollars.")),
     causes: z
       .array(z.object({ what: z.string(), share: z.number(), advice: z.string() }))
-      .check(z.meta({ description: "The three dearest parts of the cost, and what would make them cheaper" })),
-    sinceMs: known(time).check(z.meta({ description: "Since when the replica that was loaded first has counted" })),
+      .check(z.describe("The three largest cost components, with advice on how to reduce them.")),
+    sinceMs: known(time).check(z.describe("The time at which the longest-running replica started counting.")),
     perDay: z.object({
       worker_requests: dollars,
       worker_cpu: dollars,
@@ -407,13 +399,13 @@ export const costSchema = named(
       storage: dollars,
       total: dollars,
     }),
-    perMillion: known(dollars).check(z.meta({ description: "Of requests of clients, at the present mix" })),
+    perMillion: known(dollars).check(
+      z.describe("The cost of one million client requests with the current workload, in US dollars."),
+    ),
     requestsPerDay: z.number(),
     lines: z.array(z.object({ what: z.string(), units: z.number(), unit: z.string(), usd: dollars })),
     prices: z.object({ asOf: z.string(), plan: z.string(), sources: z.array(z.string()) }),
-    unanswered: z
-      .array(z.string())
-      .check(z.meta({ description: "Replicas that have not answered, and are not in it" })),
+    unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond and are not included.")),
   }),
 );
 export type CostView = z.infer<typeof costSchema>;
@@ -424,25 +416,25 @@ export const regionsSchema = named(
   "RegionsView",
   z.object({
     atMs: time,
-    home: z.string().check(z.meta({ description: "The region of most voters" })),
+    home: z.string().check(z.describe("The region that has the most voters.")),
     readReplicas: z
       .array(
         z.object({
           region: z.string(),
           shards: z.int(),
-          readMs: time.check(z.meta({ description: "The last read there; after a pause, up to an hour too early" })),
-          lag: known(z.int()).check(z.meta({ description: "Maximum lag in entries; null if all are quiescent" })),
+          readMs: time.check(
+            z.describe("The time of the last read. After hibernation, it may be up to an hour too early."),
+          ),
+          lag: known(z.int()).check(
+            z.describe("The maximum lag in log entries, or null if all of them are quiescent."),
+          ),
           usdPerDay: known(dollars).check(
-            z.meta({
-              description: "Beyond the reads themselves; null: awake for less than ten minutes",
-            }),
+            z.describe("The daily cost in US dollars, excluding reads. Null during the first ten minutes of activity."),
           ),
         }),
       )
-      .check(z.meta({ description: "The most recently read first" })),
-    unanswered: z
-      .array(z.string())
-      .check(z.meta({ description: "Replicas that have not answered, and are not in it" })),
+      .check(z.describe("The regions that have read replicas, most recently read first.")),
+    unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond and are not included.")),
   }),
 );
 export type RegionsView = z.infer<typeof regionsSchema>;
@@ -450,7 +442,7 @@ export type RegionsView = z.infer<typeof regionsSchema>;
 // --- verify ---
 
 export const verifyRequestSchema = z.strictObject({
-  shard: z.optional(shardNumber).check(z.meta({ description: "Absent: all of them" })),
+  shard: z.optional(shardNumber).check(z.describe("The shard to verify. Defaults to all shards.")),
 });
 
 export const verifyViewSchema = named(
@@ -461,20 +453,18 @@ export const verifyViewSchema = named(
       z.object({
         shard: shardNumber,
         index: known(z.int()).check(
-          z.meta({ description: "Of the log, at which they were compared; null: no two could be" }),
+          z.describe("The log index of the comparison, or null if no two replicas could be compared."),
         ),
         replicas: z.array(
           z.object({
             name: z.string(),
             agrees: known(z.boolean()).check(
-              z.meta({ description: "With most of them; null: it says nothing of that index" }),
+              z.describe("Whether the replica matches the majority, or null if it has no hash for that index."),
             ),
             ranges: known(z.array(z.int())).check(
-              z.meta({
-                description: "Ranges of slots (slot modulo 64) in which it differs; null as above",
-              }),
+              z.describe("The slot ranges (slot modulo 64) in which it differs, or null if it was not compared."),
             ),
-            error: known(z.string()).check(z.meta({ description: "It did not answer" })),
+            error: known(z.string()).check(z.describe("The reason why the replica did not respond.")),
           }),
         ),
       }),

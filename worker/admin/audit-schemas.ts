@@ -12,7 +12,8 @@ export const auditQuerySchema = z.strictObject({
 });
 export const auditReplySchema = z.object({
   entries: z.array(auditEntrySchema),
-  /** Record numbers on this page whose record was lost or has expired. */
-  missing: z.array(z.int()),
+  missing: z
+    .array(z.int())
+    .check(z.describe("The numbers of the records on this page that were lost or have expired.")),
   cursor: z.optional(z.string()),
 });

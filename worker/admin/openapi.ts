@@ -82,7 +82,7 @@ export function openApiDocument(): object {
     info: {
       title: "Halo",
       version: VERSION,
-      description: "A highly available, low-latency edge cache. What the fields and headers mean: docs/use/api.md.",
+      description: "A highly available, low-latency edge cache. See docs/use/api.md for a guide to this API.",
       license: { name: "MIT", identifier: "MIT" },
     },
     servers: [{ url: "/" }],
@@ -96,19 +96,19 @@ export function openApiDocument(): object {
           type: "http",
           scheme: "bearer",
           description:
-            "A root token, a scoped token (halo_…) or a signed one (JWT); listed are the scopes that it needs",
+            "A root token, a scoped token (halo_…) or a signed token (JWT). Each operation lists its scopes.",
         },
         signedUrl: {
           type: "apiKey",
           in: "query",
           name: "halo-signature",
           description:
-            "With halo-expires, and halo-namespace unless it is the default: the right to one key and method",
+            "Grants one method on one key. Requires halo-expires, and halo-namespace outside the default namespace.",
         },
       },
       schemas: schemas(),
       headers: mapValues(HEADERS, (description, name) => ({ description, schema: schemaOfHeader(name) })),
-      responses: Object.fromEntries(slugs().map((slug) => [slug, problemResponse(slug)])),
+      responses: Object.fromEntries(slugs().map((slug) => [slug, problemsObject([slug])])),
     },
   };
   return document;
@@ -242,20 +242,16 @@ function problemResponses(problems: readonly ProblemSlug[]): object {
     [...byStatus].map(([status, list]) => {
       const [only] = list;
       if (list.length === 1 && only !== undefined) return [status, { $ref: `#/components/responses/${only}` }];
-      return [status, problemsObject(list.map((slug) => PROBLEMS[slug].title).join("; "), list)];
+      return [status, problemsObject(list)];
     }),
   );
 }
 
-function problemResponse(slug: ProblemSlug): object {
-  return problemsObject(PROBLEMS[slug].title, [slug]);
-}
-
-function problemsObject(description: string, list: readonly ProblemSlug[]): object {
+function problemsObject(list: readonly ProblemSlug[]): object {
   const type = { enum: list.map((slug) => `${PROBLEM_TYPE_PREFIX}${slug}`) };
   const schema = { allOf: [{ $ref: `${REFERENCE}Problem` }, { properties: { type } }] };
   return {
-    description,
+    description: list.map((slug) => `${PROBLEMS[slug].title}.`).join(" "),
     headers: headersObject(list.flatMap((slug) => PROBLEM_HEADERS[slug] ?? [])),
     content: { [PROBLEM_CONTENT_TYPE]: { schema } },
   };

@@ -1,8 +1,5 @@
 // Recognises the sender of a request by its bearer token (RFC 6750). The time of a comparison depends only on what the
-// sender presents. This is a plain function, because a chain of Hono middleware would cost every request more than the
-// check itself.
-//
-// Root tokens are compared first, without a promise. Other tokens need a digest, which is asynchronous.
+// sender presents.
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 import { TOKEN_CHARS_MAX } from "../../settings/access.ts";
@@ -17,8 +14,8 @@ export interface Caller {
   readonly token?: ScopedToken | undefined;
 }
 
-/** Recognises the sender by the Authorization header. Returns a promise only if the token is not a root token. */
-export type Authenticator = (authorization: string | null) => Parsed<Caller> | Promise<Parsed<Caller>>;
+/** Identifies the caller by the Authorization header. */
+export type Authenticator = (authorization: string | null) => Promise<Parsed<Caller>>;
 
 export interface OtherTokens {
   readonly scopedTokens: readonly ScopedToken[];
@@ -28,17 +25,14 @@ export interface OtherTokens {
 }
 
 /**
- * The longest header. It has room for a signed token with all its claims, and bounds the time of a comparison and of a
+ * The longest header. It fits a signed token with all its claims, and bounds the time of a comparison and of a
  * digest.
  */
 export const AUTHORIZATION_CHARS_MAX = 8_192;
-const SPACE = 0x20;
 /** The shape of a JWT in compact form. */
 const SIGNED_TOKEN = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/;
-const BEARER = /^bearer +/i;
+const BEARER = /^bearer +(.*)$/is;
 
-/** The result for every root token. Callers compare with this object. */
-export const ROOT_CALLER: Parsed<Caller> = parsed({ principal: ROOT });
 const CLOSED: Parsed<Caller> = refused(
   "no-token-configured",
   "no token is set, so every data request is refused; set one with `npx wrangler secret put HALO_TOKEN`, " +
@@ -49,21 +43,14 @@ const UNKNOWN: Parsed<Caller> = refused("unauthorized", "the token is not one of
 
 export function createAuthenticator(rootTokens: readonly string[], others?: OtherTokens): Authenticator {
   const hasOthers = others !== undefined && (others.scopedTokens.length > 0 || others.signedTokens !== undefined);
-  if (rootTokens.length === 0 && !hasOthers) return () => CLOSED;
-  return (authorization) => {
+  if (rootTokens.length === 0 && !hasOthers) return async () => CLOSED;
+  return async (authorization) => {
     if (authorization === null) return MISSING;
-    const presented = bearerToken(authorization);
+    const presented = BEARER.exec(authorization)?.[1];
     if (presented === undefined || authorization.length > AUTHORIZATION_CHARS_MAX) return MISSING;
-    if (isRootToken(rootTokens, presented)) return ROOT_CALLER;
+    if (isRootToken(rootTokens, presented)) return parsed({ principal: ROOT });
     return hasOthers ? otherCaller(others, presented) : UNKNOWN;
   };
-}
-
-/** Returns the token in the header. Tries the usual spelling first, because it needs no pattern. */
-function bearerToken(authorization: string): string | undefined {
-  if (authorization.startsWith("Bearer ") && authorization.charCodeAt(7) !== SPACE) return authorization.slice(7);
-  const scheme = BEARER.exec(authorization);
-  return scheme === null ? undefined : authorization.slice(scheme[0].length);
 }
 
 /** Compares all tokens, so that the time does not reveal which one matched. */

@@ -1,9 +1,9 @@
-// Pure. Enforces the rights of a token to keys. Handlers get this client in place of the shard client. So every request
+// Pure. Enforces a token's permissions for keys. Handlers get this client in place of the shard client. So every request
 // to a shard is checked here, by the stored key, and no handler can forget the check. Root tokens get the shard client
 // itself, at no extra cost.
 //
 // Each operation of a batch is checked by itself, and a transaction as a whole. A write that returns the previous
-// value also needs the right to read it.
+// value also needs permission to read it.
 
 import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
 import { type KeyName, parseKey } from "../../common/keys/keyspace.ts";
@@ -16,19 +16,19 @@ import type { BatchAnswer, BatchOperation, Forbidden, ShardCallOptions, ShardCli
  * Kinds of keys that only Halo itself uses. Data requests cannot name them. If a bug lets such a request through, it is
  * refused here.
  */
-const HALOS_OWN: ReadonlySet<KeyName["kind"]> = new Set(["audit", "quota"]);
+const INTERNAL_KINDS: ReadonlySet<KeyName["kind"]> = new Set(["audit", "quota"]);
 
-const OUTSIDE: Forbidden = { status: "forbidden", reason: "the token has no right to this key" };
+const OUTSIDE: Forbidden = { status: "forbidden", reason: "the token has no permission for this key" };
 const OUTSIDE_PREFIX: Forbidden = {
   status: "forbidden",
-  reason: "the token has no right to all keys with this prefix or tag",
+  reason: "the token has no permission for all keys with this prefix or tag",
 };
 
 export function lacks(scope: Scope): Forbidden {
   return { status: "forbidden", reason: `the token lacks the scope ${scope}` };
 }
 
-type Judged = Pick<Principal, "id" | "scopes" | "allows" | "allowsPrefix">;
+type Permissions = Pick<Principal, "id" | "scopes" | "allows" | "allowsPrefix">;
 
 /**
  * Returns a client that checks each request. `changing`: the scope that is needed to change a key. It is `purge` for
@@ -36,7 +36,7 @@ type Judged = Pick<Principal, "id" | "scopes" | "allows" | "allowsPrefix">;
  */
 export function guardedClient(
   client: ShardClient,
-  principal: Judged,
+  principal: Permissions,
   changing: "write" | "purge" = "write",
 ): ShardClient {
   const onKey = (scope: Scope, stored: string) => keyRefusal(principal, scope, stored);
@@ -51,24 +51,26 @@ export function guardedClient(
     breakers: () => client.breakers(),
     read: async (read) => onKey("read", read.key) ?? client.read(read),
     write: async (mutation, options) => onOperation(mutation) ?? client.write(owned(mutation), options),
-    batch: (operations, wanted) =>
+    batch: (operations, options) =>
       guardedBatch(
         client,
         operations.map((operation) => (operation.kind === "get" ? operation : owned(operation))),
-        wanted,
+        options,
         onOperation,
       ),
     // While one caller loads a value, all other readers wait until that caller writes it. So the caller must be allowed
     // to write.
-    fill: async (wish) => onKey("read", wish.key) ?? onKey(changing, wish.key) ?? client.fill(owned(wish)),
+    fill: async (fillRequest) =>
+      onKey("read", fillRequest.key) ?? onKey(changing, fillRequest.key) ?? client.fill(owned(fillRequest)),
     scan: async (query) => onPrefix(query.namespace, query.prefix) ?? client.scan(query),
     count: async (query) => onPrefix(query.namespace, query.prefix) ?? client.count(query),
     part: async (slot, key, upload, part) => onKey("read", key) ?? client.part(slot, key, upload, part),
-    // The call names no key, so it needs no right to keys.
+    // The call names no key, so it needs no permission for keys.
     leader: (shard) => client.leader(shard),
     purge: async (scopes, isSoft, _owner, id) => {
       // The route has already checked the whole purge. A refusal here, shard by shard, would leave the purge half done.
-      if (purgeRefusal(principal, scopes) !== undefined) throw new Error("halo: a purge is judged before it is sent");
+      if (purgeRefusal(principal, scopes) !== undefined)
+        throw new Error("halo: a purge is authorized before it is sent");
       return client.purge(scopes, isSoft, owner, id);
     },
   };
@@ -78,7 +80,7 @@ export function guardedClient(
  * Returns the refusal of a purge, or undefined if it is allowed. Any key can have a tag, so purging by tag needs the
  * whole namespace.
  */
-export function purgeRefusal(principal: Judged, scopes: readonly PurgeScope[]): Forbidden | undefined {
+export function purgeRefusal(principal: Permissions, scopes: readonly PurgeScope[]): Forbidden | undefined {
   const isAllowed = scopes.every((scope) =>
     principal.allowsPrefix(scope.namespace, scope.kind === "prefix" ? scope.prefix : ""),
   );
@@ -87,35 +89,35 @@ export function purgeRefusal(principal: Judged, scopes: readonly PurgeScope[]): 
   return scopeRefusal(principal, "purge") ?? notAdmin ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
 }
 
-export function keyRefusal(principal: Judged, scope: Scope, stored: string): Forbidden | undefined {
+export function keyRefusal(principal: Permissions, scope: Scope, stored: string): Forbidden | undefined {
   const name = parseKey(stored);
-  const isAllowed = name !== undefined && !HALOS_OWN.has(name.kind) && principal.allows(name.namespace, name.key);
+  const isAllowed = name !== undefined && !INTERNAL_KINDS.has(name.kind) && principal.allows(name.namespace, name.key);
   const refusal = scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
   const writesResponse = scope === "write" && name?.key.startsWith(RESPONSE_PREFIX) === true;
   return refusal ?? (writesResponse ? scopeRefusal(principal, "responses") : undefined);
 }
 
-function scopeRefusal({ scopes }: Judged, scope: Scope): Forbidden | undefined {
+function scopeRefusal({ scopes }: Permissions, scope: Scope): Forbidden | undefined {
   return scopes.has(scope) ? undefined : lacks(scope);
 }
 
-type Judge = (scope: Scope, stored: string) => Forbidden | undefined;
+type Check = (scope: Scope, stored: string) => Forbidden | undefined;
 
 function operationRefusal(
-  judge: Judge,
+  check: Check,
   changing: "write" | "purge",
   operation: BatchOperation | KeyMutation | TransactionOperation,
 ): Forbidden | undefined {
-  if (operation.kind === "get") return judge("read", operation.key);
+  if (operation.kind === "get") return check("read", operation.key);
   if (operation.kind === "transaction") {
     return firstOf([
-      ...operation.compare.map((comparison) => judge("read", comparison.key)),
-      ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(judge, changing, one)),
+      ...operation.compare.map((comparison) => check("read", comparison.key)),
+      ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(check, changing, one)),
     ]);
   }
   const command = commandOf(operation);
-  const refusal = judge(command.needsOnlyRead?.(operation) === true ? "read" : changing, operation.key);
-  return refusal ?? (command.returnsValues(operation) ? judge("read", operation.key) : undefined);
+  const refusal = check(command.needsOnlyRead?.(operation) === true ? "read" : changing, operation.key);
+  return refusal ?? (command.returnsValues(operation) ? check("read", operation.key) : undefined);
 }
 
 function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | undefined {
@@ -126,14 +128,14 @@ function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | unde
 async function guardedBatch(
   client: Pick<ShardClient, "batch">,
   operations: readonly BatchOperation[],
-  wanted: ShardCallOptions,
-  judge: (operation: BatchOperation) => Forbidden | undefined,
+  options: ShardCallOptions,
+  check: (operation: BatchOperation) => Forbidden | undefined,
 ): Promise<BatchAnswer> {
-  const refusals = operations.map(judge);
+  const refusals = operations.map(check);
   const allowed = operations.filter((_, at) => refusals[at] === undefined);
   if (allowed.length === 0)
     return { items: refusals.flatMap((one) => one ?? []), from: [], level: undefined, clockMs: 0 };
-  const answer = await client.batch(allowed, wanted);
+  const answer = await client.batch(allowed, options);
   if (allowed.length === operations.length) return answer;
   let at = 0;
   const items = refusals.map((refusal) => {

@@ -1,4 +1,4 @@
-// Tokens with limited rights: `halo_<id>_<secret>`. The deployment stores only the SHA-256 of each token, so a reader
+// Tokens with limited permissions: `halo_<id>_<secret>`. The deployment stores only the SHA-256 of each token, so a reader
 // of its variables cannot use them. One round of a fast digest is enough, because a secret has at least 192 random bits
 // and cannot be guessed as a password can.
 //

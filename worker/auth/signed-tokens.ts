@@ -1,4 +1,4 @@
-// Signed tokens: short-lived JSON Web Tokens (RFC 7519) that state the rights of their bearer. The edge checks them
+// Signed tokens: short-lived JSON Web Tokens (RFC 7519) that state the permissions of their bearer. The edge checks them
 // with a key of the deployment, without a look-up. The key determines the algorithm (RFC 8725 section 3.1): a token
 // that names another one, or `none`, is refused.
 //
@@ -30,7 +30,7 @@ export const VERIFIED_TOKENS_MAX = 1_000;
 
 const EXPECTED_CLAIMS = "the claims of a token are scope, ns, prefix, sub, exp, aud, iss, iat, nbf and jti";
 
-/** Accepts a registered claim of RFC 7519 that has no effect on the token's rights. */
+/** Accepts a registered claim of RFC 7519 that has no effect on the token's permissions. */
 const ignored = z.optional(z.unknown());
 
 /** Refuses unknown claims, such as `namespaces`. Otherwise, a signer could rely on a limit that Halo ignores. */

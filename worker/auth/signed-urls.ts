@@ -1,4 +1,4 @@
-// Signed URLs: the right to use one method on one key, for clients that cannot send a header:
+// Signed URLs: permission to use one method on one key, for clients that cannot send a header:
 //
 //   /v1/kv/avatars/7?halo-expires=1785542400&halo-signature=<43 characters>[&halo-namespace=users]
 //
@@ -6,6 +6,7 @@
 // character in it can pass for another field, and proxies may escape it differently. A URL for GET also allows HEAD. It
 // can be used any number of times until it expires.
 
+import { decodeBase64Url } from "hono/utils/encode";
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 import type { SigningKey } from "../../settings/access.ts";
 import { type Principal, principalOfKey } from "../../settings/principal.ts";
@@ -108,13 +109,9 @@ function readUrl({ url, method, headers }: Request): Parsed<ReadUrl> {
     expires,
     namespace: namespace.value,
     key: key.value,
-    signature: bytesOfBase64Url(signature),
+    signature: decodeBase64Url(signature),
     plainUrl,
   });
-}
-
-function bytesOfBase64Url(text: string): Uint8Array<ArrayBuffer> {
-  return Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (char) => char.charCodeAt(0));
 }
 
 /**

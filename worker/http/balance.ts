@@ -10,10 +10,8 @@ import {
 
 /** Parses the header. `header` is null if the request has none. */
 export function parseBalance(header: string | null): Parsed<BalancePolicy | undefined> {
-  if (header === null) return NONE;
+  if (header === null) return parsed(undefined);
   const policy = balancePolicyOf(header);
   if (policy !== undefined) return parsed(policy);
   return refused("malformed-balance", `"${header.slice(0, 40)}" is not a balance policy; ${EXPECTED_BALANCE_POLICY}`);
 }
-
-const NONE: Parsed<undefined> = parsed(undefined);

@@ -18,7 +18,7 @@ export type Bookmark = ReadonlyMap<number, LogPosition>;
 
 export const BOOKMARK_VERSION = "1";
 /**
- * The longest bookmark. It has room for the most shards that a cluster can have, and stays below the 8 KiB that proxies
+ * The longest bookmark. It fits the most shards that a cluster can have, and stays below the 8 KiB that proxies
  * allow for a header.
  */
 export const BOOKMARK_CHARS_MAX = 7_168;

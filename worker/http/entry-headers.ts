@@ -14,7 +14,7 @@ import { SERVED_BY, servedBy } from "./served-by.ts";
 const REQUEST_HEADERS_OF_THE_VALUE = "Authorization, Halo-Namespace";
 
 /**
- * The answer that the headers describe. `nearCacheAgeMs`: the age of the copy at the edge that has answered. Absent: a
+ * The answer that the headers describe. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a
  * replica has answered.
  */
 export interface FoundAnswer extends Pick<ReadOk, "entry" | "level" | "clockMs" | "from"> {

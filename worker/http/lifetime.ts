@@ -12,12 +12,10 @@ export interface LifetimeHeaders {
   readonly slidingTtl: string | null;
 }
 
-const FOR_EVER: Parsed<Lifetime> = parsed({});
 const SECONDS = /^[0-9]{1,9}$/;
 
 /** Parses the headers of a lifetime. Without any of them, returns `{}`: the value never expires. */
 export function parseLifetime({ cacheControl, expires, slidingTtl }: LifetimeHeaders, nowMs: number): Parsed<Lifetime> {
-  if (cacheControl === null && expires === null && slidingTtl === null) return FOR_EVER;
   const directives = cacheControl === null ? parsed<StorageDirectives>({}) : parseStorageDirectives(cacheControl);
   if (!directives.ok) return directives;
   const { ttlMs, staleWhileRevalidateMs, staleIfErrorMs } = directives.value;

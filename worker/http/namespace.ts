@@ -3,10 +3,8 @@
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../common/keys/keyspace.ts";
 
-const DEFAULT: Parsed<string> = parsed(DEFAULT_NAMESPACE);
-
 export function parseNamespace(header: string | null): Parsed<string> {
-  if (header === null) return DEFAULT;
+  if (header === null) return parsed(DEFAULT_NAMESPACE);
   if (NAMESPACE_PATTERN.test(header)) return parsed(header);
   return refused(
     "malformed-namespace",

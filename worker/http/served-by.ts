@@ -1,5 +1,5 @@
-// Pure. The Halo-Served-By header: which replica answered, and from which position in its log. It is one dictionary
-// (RFC 9651), because every further header makes a reply more expensive:
+// Pure. The Halo-Served-By header: which replica answered, and from which position in its log. It is a dictionary
+// (RFC 9651):
 //
 //   Halo-Served-By: shard=0, replica=1, role=leader, term=3, index=42
 //

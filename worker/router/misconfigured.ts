@@ -3,7 +3,7 @@
 
 import { problem } from "../../common/http/problem.ts";
 import { readSetting, textOf, type Variables } from "../../settings/read.ts";
-import { createAuthenticator, ROOT_CALLER } from "../auth/authenticator.ts";
+import { createAuthenticator } from "../auth/authenticator.ts";
 import { isFromBinding } from "../auth/binding-callers.ts";
 import { problemReply } from "./replies.ts";
 
@@ -12,15 +12,18 @@ const HIDDEN_PROBLEM =
   "`npx halo-cache doctor` and a request with the root token";
 
 /** Creates the edge. `problems`: what `readSettings` found wrong. */
-export function createClosedEdge(variables: Variables, problems: readonly string[]): (request: Request) => Response {
+export function createClosedEdge(
+  variables: Variables,
+  problems: readonly string[],
+): (request: Request) => Promise<Response> {
   const token = textOf(variables.HALO_TOKEN);
   const authenticate = createAuthenticator(token === "" ? [] : [token]);
   const own = readSetting("HALO_TOKEN", token);
   // If HALO_TOKEN itself is invalid, it may be short enough to guess. Its holder then learns only what is wrong with
   // the token.
   const said = own.ok ? problems.join("; ") : own.problem;
-  return (request) => {
-    const isRoot = isFromBinding(request) || authenticate(request.headers.get("Authorization")) === ROOT_CALLER;
+  return async (request) => {
+    const isRoot = isFromBinding(request) || (await authenticate(request.headers.get("Authorization"))).ok;
     return problemReply(problem("misconfigured", isRoot ? said : HIDDEN_PROBLEM));
   };
 }

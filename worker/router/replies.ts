@@ -20,7 +20,7 @@ export type ReplyHeaders = Record<string, string>;
 
 /** The usual Retry-After, in whole seconds. A group of replicas recovers within about one election. */
 const RETRY_AFTER_SECONDS = 1;
-/** Retry-After of `table-full`. A sweep for old purges begins at once, and most leases last a few seconds. */
+/** Retry-After of `table-full`. The cleanup of old purges begins at once, and most leases last a few seconds. */
 export const TABLE_RETRY_AFTER_SECONDS = 5;
 
 const INVALID_PROBLEMS = {

@@ -295,9 +295,14 @@ function shardOf(response: Response): number | null {
  * Adds the W3C's `Server-Timing` header to the reply: the time at the replica, the whole time at the edge, and the
  * trace, if there is one.
  */
-function timed(response: Response, ms: number, trace?: ActiveTrace, { replicaMs, isCopy }: RequestNote = {}): Response {
+function timed(
+  response: Response,
+  ms: number,
+  trace?: ActiveTrace,
+  { replicaMs, isNearCacheHit }: RequestNote = {},
+): Response {
   let said = `e;dur=${ms}`;
-  if (isCopy === true) said = `nearCache;dur=0, ${said}`;
+  if (isNearCacheHit === true) said = `nearCache;dur=0, ${said}`;
   else if (replicaMs !== undefined) said = `r;dur=${replicaMs}, ${said}`;
   if (trace !== undefined) said += `, trace;desc=${trace.traceId}`;
   response.headers.set(SERVER_TIMING, said);

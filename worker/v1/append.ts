@@ -28,8 +28,8 @@ export const appendRoutes = [
     async handler(c) {
       const { deps } = c.var;
       const target = orThrow(readTarget(c.req.raw));
-      const conditions = orThrow(readConditions(c.req.raw.headers));
-      const lifetime = orThrow(readLifetime(c.req.raw.headers));
+      const conditions = readConditions(c.req.raw.headers);
+      const lifetime = readLifetime(c.req.raw.headers);
       const contentType = orThrow(parseContentType(c.req.raw.headers));
       const value = orThrow(await readBytes(deps, c.req.raw, VALUE_BYTES_MAX, "value-too-large"));
       const mutation = {

@@ -1,9 +1,10 @@
 // POST /v1/batch: runs many operations, with one call for each shard that owns some of their keys. Each operation has a
 // result.
 
+import * as z from "zod/mini";
 import type { Problem } from "../../common/http/problem.ts";
-import type { BatchItem } from "../../durable/wire/protocol.ts";
-import { jsonListReply, orThrow, refusalReply } from "../router/replies.ts";
+import { BATCH_OPERATIONS_MAX, type BatchItem } from "../../durable/wire/protocol.ts";
+import { jsonListReply, refusalReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
@@ -12,9 +13,17 @@ import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
 import { endingFillsIn, endingRefusedFills } from "./kv/refused-fill.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { batchOperationOf } from "./schemas/mutations.ts";
+import { operationSchema } from "./schemas/operations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfItem, resultOfProblem } from "./schemas/results.ts";
-import { type ApiResult, batchReplySchema, batchSchema } from "./schemas/schemas.ts";
+import { named } from "./schemas/schema-parts.ts";
+import { type ApiResult, resultSchema } from "./schemas/schemas.ts";
+
+const batchSchema = named(
+  "BatchRequest",
+  z.strictObject({ operations: z.array(operationSchema).check(z.minLength(1), z.maxLength(BATCH_OPERATIONS_MAX)) }),
+);
+const batchReplySchema = named("BatchReply", z.strictObject({ results: z.array(resultSchema) }));
 
 export const batchRoutes = [
   route({
@@ -29,7 +38,7 @@ export const batchRoutes = [
       bytesMax: JSON_BODY_BYTES_MAX,
       onInvalid(c, json) {
         const { deps, waitUntil } = c.var;
-        return endingFillsIn(deps.client, orThrow(readMany(deps, c.req.raw.headers)).namespace, json, waitUntil);
+        return endingFillsIn(deps.client, readMany(deps, c.req.raw.headers).namespace, json, waitUntil);
       },
     },
     responses: {
@@ -41,12 +50,12 @@ export const batchRoutes = [
     problems: SHARD_PROBLEMS,
     async handler(c) {
       const { deps, waitUntil } = c.var;
-      const many = orThrow(readMany(deps, c.req.raw.headers));
+      const many = readMany(deps, c.req.raw.headers);
       const body = c.req.valid("json");
-      const { namespace, wanted } = many;
+      const { namespace, options } = many;
       const read = await Promise.all(body.operations.map((operation) => batchOperationOf(namespace, operation)));
       const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
-      const batch = deps.client.batch(operations, wanted);
+      const batch = deps.client.batch(operations, options);
       waitUntil(batch);
       const { items, from, level } = await batch;
       const foreign = items.find(isForeign);

@@ -1,5 +1,6 @@
 // POST /v1/counters/{key}: adds to a number that is stored as decimal text, and returns the sum.
 
+import * as z from "zod/mini";
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
@@ -8,8 +9,14 @@ import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
 import { mutationProblem, trimmed } from "./schemas/mutations.ts";
-import { counterOf } from "./schemas/operations.ts";
-import { counterReplySchema, counterSchema } from "./schemas/schemas.ts";
+import { counterFields, counterOf } from "./schemas/operations.ts";
+import { named, time, version } from "./schemas/schema-parts.ts";
+
+const counterSchema = named("CounterRequest", z.strictObject(counterFields));
+const counterReplySchema = named(
+  "CounterReply",
+  z.strictObject({ value: z.string(), version, created: z.boolean(), expiresMs: z.optional(time) }),
+);
 
 export const counterRoutes = [
   route({
@@ -30,8 +37,8 @@ export const counterRoutes = [
     problems: [...WRITE_PROBLEMS, "not-a-number", "out-of-range"],
     handler(c) {
       const target = orThrow(readTarget(c.req.raw));
-      const conditions = orThrow(readConditions(c.req.raw.headers));
-      const lifetime = orThrow(readLifetime(c.req.raw.headers));
+      const conditions = readConditions(c.req.raw.headers);
+      const lifetime = readLifetime(c.req.raw.headers);
       const counter = c.req.valid("json");
       const mutation = trimmed({
         kind: "increment" as const,

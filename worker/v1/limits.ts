@@ -1,13 +1,29 @@
 // POST /v1/limits/{name}: takes a cost out of a budget, or says when the budget will suffice, in one round trip.
 
-import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
+import * as z from "zod/mini";
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
+import { jsonReply, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { PROVENANCE, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
 import { mutationProblem } from "./schemas/mutations.ts";
-import { limitReplySchema, limitSchema } from "./schemas/schemas.ts";
+import { count, named, time } from "./schemas/schema-parts.ts";
+
+const limitSchema = named(
+  "LimitRequest",
+  z.strictObject({
+    limit: count(1, LIMIT_MAX),
+    windowMs: count(1, LIMIT_WINDOW_MS_MAX),
+    cost: z.optional(count(0, LIMIT_MAX)),
+    algorithm: z.optional(z.enum(["fixed_window", "sliding_window"])),
+  }),
+);
+const limitReplySchema = named(
+  "LimitReply",
+  z.strictObject({ allowed: z.boolean(), remaining: z.int(), resetMs: time }),
+);
 
 export const limitRoutes = [
   route({
@@ -27,7 +43,7 @@ export const limitRoutes = [
     },
     problems: WRITE_PROBLEMS,
     handler(c) {
-      const target = orThrow(readSystemTarget(c.req.raw, "limit"));
+      const target = readSystemTarget(c.req.raw, "limit");
       const { limit, windowMs, cost = 1, algorithm = "sliding_window" } = c.req.valid("json");
       const mutation = { kind: "limit", ...target, limit, windowMs, cost, algorithm } as const;
       const refused = mutationProblem(mutation);

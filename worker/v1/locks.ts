@@ -1,6 +1,7 @@
 // /v1/locks/{name}: a lock is an entry that exists while the lock is held. Its version is the fencing token. Versions
 // of a shard only grow, so each holder has a higher token than all earlier ones, independent of clocks.
 
+import * as z from "zod/mini";
 import { type Parsed, parsed, problem, refused } from "../../common/http/problem.ts";
 import type { Conditions } from "../../common/keys/conditions.ts";
 import type { Failure } from "../../durable/wire/commands.ts";
@@ -10,7 +11,16 @@ import { NAMESPACE, PROVENANCE, WRITE } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS, WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
 import { change, failureReply } from "./kv/write-reply.ts";
-import { lockRenewalSchema, lockReplySchema, lockSchema } from "./schemas/schemas.ts";
+import { count, named, time, version } from "./schemas/schema-parts.ts";
+
+/** The longest lease of a lock: one day. The holder can renew it. */
+export const LOCK_TTL_MS_MAX = 24 * 60 * 60 * 1_000;
+const lockSchema = named("LockRequest", z.strictObject({ ttlMs: count(1, LOCK_TTL_MS_MAX) }));
+const lockRenewalSchema = named(
+  "LockRenewal",
+  z.strictObject({ token: count(1, Number.MAX_SAFE_INTEGER), ttlMs: count(1, LOCK_TTL_MS_MAX) }),
+);
+const lockReplySchema = named("LockReply", z.strictObject({ token: version, expiresMs: time }));
 
 /**
  * The seconds after which a caller may try again. Most holders release a lock before its time is over, so this is
@@ -32,7 +42,7 @@ export const lockRoutes = [
     responses: { 201: { description: "The lock was acquired.", body: lockReplySchema, headers: PROVENANCE } },
     problems: [...WRITE_PROBLEMS, "lock-held"],
     handler(c) {
-      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const target = readSystemTarget(c.req.raw, "lock");
       const body = c.req.valid("json");
       const mutation = {
         kind: "put",
@@ -61,7 +71,7 @@ export const lockRoutes = [
     responses: { 200: { description: "The lease was extended.", body: lockReplySchema, headers: PROVENANCE } },
     problems: [...WRITE_PROBLEMS, "lock-lost"],
     handler(c) {
-      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const target = readSystemTarget(c.req.raw, "lock");
       const { token, ttlMs } = c.req.valid("json");
       const mutation = { kind: "touch", ...target, ...holding(token), ttlMs } as const;
       return change(
@@ -82,7 +92,7 @@ export const lockRoutes = [
     responses: { 204: { description: "The lock was released.", headers: PROVENANCE } },
     problems: [...WRITE_PROBLEMS, "malformed-condition", "lock-lost"],
     handler(c) {
-      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const target = readSystemTarget(c.req.raw, "lock");
       const token = orThrow(parseToken(c.req.raw.headers.get("Halo-Lock-Token")));
       const mutation = { kind: "delete", ...target, ...holding(token) } as const;
       return change(c, mutation, (_result, headers) => new Response(null, { status: 204, headers }), lostReply);
@@ -99,7 +109,7 @@ export const lockRoutes = [
     problems: [...SHARD_PROBLEMS, "not-found"],
     async handler(c) {
       const { deps } = c.var;
-      const target = orThrow(readSystemTarget(c.req.raw, "lock"));
+      const target = readSystemTarget(c.req.raw, "lock");
       const { items } = await deps.client.batch([{ kind: "get", ...target }], { level: "strong" });
       const [item] = items;
       if (item === undefined || ("kind" in item && item.kind !== "entry")) throw new Error("halo: a get has an entry");

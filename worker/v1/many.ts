@@ -2,40 +2,31 @@
 // up the answers of several shards.
 
 import { parseConsistency } from "../../common/http/consistency.ts";
-import { type Parsed, parsed } from "../../common/http/problem.ts";
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Provenance } from "../../durable/wire/protocol.ts";
 import { parseBalance } from "../http/balance.ts";
 import { advanceFrom, type Bookmark, encodeBookmark } from "../http/bookmark.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import { parseUrgency } from "../http/priority.ts";
-import type { ReplyHeaders } from "../router/replies.ts";
+import { orThrow, type ReplyHeaders } from "../router/replies.ts";
 import type { ShardCallOptions } from "../shards/operations.ts";
+import { readHeader } from "./kv/key-request.ts";
 import { type KvDeps, readBookmark, seenSoFar } from "./kv/kv-context.ts";
 
 export interface ManyRequest {
   readonly namespace: string;
-  readonly wanted: ShardCallOptions;
+  readonly options: ShardCallOptions;
   readonly bookmark: Bookmark | undefined;
 }
 
-export function readMany(deps: KvDeps, headers: Headers): Parsed<ManyRequest> {
-  const namespace = parseNamespace(headers.get("Halo-Namespace"));
-  if (!namespace.ok) return namespace;
-  const level = headers.get("Halo-Consistency");
-  const consistency = level === null ? parsed(deps.settings.HALO_DEFAULT_CONSISTENCY) : parseConsistency(level);
-  if (!consistency.ok) return consistency;
-  const balance = parseBalance(headers.get("Halo-Balance"));
-  if (!balance.ok) return balance;
+export function readMany(deps: KvDeps, headers: Headers): ManyRequest {
+  const namespace = orThrow(parseNamespace(headers.get("Halo-Namespace")));
+  const consistency = readHeader(headers, "Halo-Consistency", parseConsistency);
+  const balance = readHeader(headers, "Halo-Balance", parseBalance);
   const bookmark = readBookmark(deps, headers);
-  if (!bookmark.ok) return bookmark;
-  const wanted = {
-    ...consistency.value,
-    after: bookmark.value,
-    balance: balance.value,
-    urgency: parseUrgency(headers.get("Priority")),
-  };
-  return parsed({ namespace: namespace.value, wanted, bookmark: bookmark.value });
+  const urgency = parseUrgency(headers.get("Priority"));
+  const options = { ...(consistency ?? deps.settings.HALO_DEFAULT_CONSISTENCY), after: bookmark, balance, urgency };
+  return { namespace, options, bookmark };
 }
 
 /**
@@ -44,13 +35,13 @@ export function readMany(deps: KvDeps, headers: Headers): Parsed<ManyRequest> {
  */
 export function manyHeaders(
   deps: KvDeps,
-  { bookmark, wanted }: ManyRequest,
+  { bookmark, options }: ManyRequest,
   from: readonly Provenance[],
   level: ConsistencyLevel | undefined,
   hasWritten = false,
 ): ReplyHeaders {
   const headers: ReplyHeaders = level === undefined ? {} : { "Halo-Consistency": level };
-  if (!hasWritten && bookmark === undefined && wanted.level !== "session") return headers;
+  if (!hasWritten && bookmark === undefined && options.level !== "session") return headers;
   let seen = seenSoFar(deps, bookmark);
   for (const one of from) seen = advanceFrom(seen, one);
   if (seen.size > 0) headers["Halo-Bookmark"] = encodeBookmark(deps.bookmarkTag, seen);

@@ -1,13 +1,14 @@
 // POST /v1/purge: removes everything in the given scopes, on all shards. The reply is 200 only if every shard has
 // confirmed. Otherwise it lists those that have, and the client can safely repeat the purge.
 
-import type * as z from "zod/mini";
+import * as z from "zod/mini";
 import { problem } from "../../common/http/problem.ts";
 import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
 import { tagsOf } from "../../common/http/tags.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
+import { PURGE_SCOPES_MAX } from "../../common/keys/limits.ts";
 import type { PurgeScope } from "../../durable/wire/commands.ts";
-import type { BatchMutation, Provenance } from "../../durable/wire/protocol.ts";
+import { BATCH_OPERATIONS_MAX, type BatchMutation, type Provenance } from "../../durable/wire/protocol.ts";
 import { type AccessDeps, FORBIDDEN } from "../audit/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
 import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
@@ -29,7 +30,53 @@ import type { KvDeps } from "./kv/kv-context.ts";
 import { problemOfOutcome } from "./kv/outcomes.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfItem } from "./schemas/results.ts";
-import { purgeReplySchema, purgeSchema } from "./schemas/schemas.ts";
+import { flag, keySchema, named, shardNumber, tag } from "./schemas/schema-parts.ts";
+
+/** The most keys in one purge. They are sent as one batch of deletions. */
+export const PURGE_KEYS_MAX = BATCH_OPERATIONS_MAX;
+const purgeSchema = named(
+  "PurgeRequest",
+  z
+    .strictObject({
+      keys: z.optional(z.array(keySchema).check(z.minLength(1), z.maxLength(PURGE_KEYS_MAX))),
+      tags: z.optional(z.array(tag).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX))),
+      prefixes: z.optional(
+        z.array(z.string().check(z.minLength(1))).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX)),
+      ),
+      all: z.optional(flag),
+      locksAndLimits: z
+        .optional(flag)
+        .check(
+          z.describe("Also releases all locks and resets all rate limits in the namespace. Requires the admin scope."),
+        ),
+      soft: z.optional(z.boolean()),
+    })
+    .check(
+      z.refine(
+        ({ keys, tags, prefixes, all, locksAndLimits }) =>
+          [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
+        {
+          error: "expected keys, tags, prefixes, all or locksAndLimits",
+        },
+      ),
+      z.refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), {
+        error: "expected no soft beside locksAndLimits",
+      }),
+      z.refine(
+        ({ tags = [], prefixes = [], all, locksAndLimits }) =>
+          tags.length + prefixes.length + (all ? 1 : 0) + (locksAndLimits ? 1 : 0) <= PURGE_SCOPES_MAX,
+        {
+          error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
+        },
+      ),
+    ),
+);
+const purgeReplySchema = named(
+  "PurgeReply",
+  z.strictObject({
+    shards: z.array(z.strictObject({ shard: shardNumber, status: z.string(), detail: z.optional(z.string()) })),
+  }),
+);
 
 interface ShardReport {
   readonly shard: number;
@@ -94,7 +141,7 @@ export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSche
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));
   const purged = await purge;
-  // Race: followers and copies at other edges answer the proxy until its bound has passed.
+  // Race: followers and the near caches of other edges answer the proxy until its bound has passed.
   if (namespace === PROXY_NAMESPACE && deps.settings.HALO_ORIGIN !== undefined)
     await new Promise<void>((resolve) => deps.timers.after(PROXY_PURGE_WAIT_MS, resolve));
   const { shards, failedKeys } = purged;

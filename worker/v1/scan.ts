@@ -1,5 +1,6 @@
 // GET /v1/scan lists the keys of a namespace that start with a prefix, a page at a time. GET /v1/count counts them.
 
+import * as z from "zod/mini";
 import { parsed } from "../../common/http/problem.ts";
 import { userKey } from "../../common/keys/keyspace.ts";
 import type { ScanItem } from "../../durable/wire/protocol.ts";
@@ -9,15 +10,22 @@ import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { type CursorScope, decodeCursor, encodeCursor } from "./schemas/cursor.ts";
-import {
-  type ApiScanItem,
-  countQuerySchema,
-  countReplySchema,
-  SCAN_LIMIT_DEFAULT,
-  scanQuerySchema,
-  scanReplySchema,
-} from "./schemas/schemas.ts";
+import { named, queryFlag, queryNumber } from "./schemas/schema-parts.ts";
+import { type ApiScanItem, scanReplySchema } from "./schemas/schemas.ts";
 import { valueOfBytes } from "./schemas/values.ts";
+
+/** The most items in one page of a scan. */
+export const SCAN_LIMIT_MAX = 1_000;
+const SCAN_LIMIT_DEFAULT = 100;
+const prefixSchema = z.string().check(z.refine((text) => text.isWellFormed(), "expected well-formed Unicode text"));
+const countQuerySchema = z.strictObject({ prefix: z.optional(prefixSchema) });
+const scanQuerySchema = z.strictObject({
+  prefix: z.optional(prefixSchema),
+  limit: z.optional(queryNumber(1, SCAN_LIMIT_MAX)),
+  cursor: z.optional(z.string()),
+  values: z.optional(queryFlag),
+});
+const countReplySchema = named("CountReply", z.strictObject({ count: z.int() }));
 
 export const scanRoutes = [
   route({
@@ -34,13 +42,13 @@ export const scanRoutes = [
     problems: [...SHARD_PROBLEMS, "malformed-cursor"],
     async handler(c) {
       const { deps } = c.var;
-      const many = orThrow(readMany(deps, c.req.raw.headers));
+      const many = readMany(deps, c.req.raw.headers);
       const { prefix = "", limit, cursor, values } = c.req.valid("query");
-      const { namespace, wanted } = many;
+      const { namespace, options } = many;
       const scope: CursorScope = { cluster: deps.bookmarkTag, namespace, prefix };
       const start = orThrow(cursor === undefined ? parsed(undefined) : decodeCursor(scope, cursor));
       const page = await deps.client.scan({
-        ...wanted,
+        ...options,
         namespace,
         prefix,
         start,
@@ -69,10 +77,10 @@ export const scanRoutes = [
     problems: SHARD_PROBLEMS,
     async handler(c) {
       const { deps } = c.var;
-      const many = orThrow(readMany(deps, c.req.raw.headers));
+      const many = readMany(deps, c.req.raw.headers);
       const query = c.req.valid("query");
-      const { namespace, wanted } = many;
-      const count = await deps.client.count({ ...wanted, namespace, prefix: query.prefix ?? "" });
+      const { namespace, options } = many;
+      const count = await deps.client.count({ ...options, namespace, prefix: query.prefix ?? "" });
       return typeof count === "number" ? jsonReply({ count }, {}) : refusalReply(count);
     },
   }),

@@ -1,6 +1,7 @@
 // GET /v1/status: the status of every replica, asked directly and in parallel, so that it shows the cluster as this
 // edge reaches it. A replica that does not answer in time is listed with the reason.
 
+import * as z from "zod/mini";
 import { inTime } from "../../common/time/in-time.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../durable/wire/protocol.ts";
@@ -10,7 +11,17 @@ import type { EdgeDeps } from "../router/context.ts";
 import { route } from "../router/route.ts";
 import { classifyTransportError } from "../shards/call/transport-errors.ts";
 import type { ReplicaAddress } from "../shards/ports.ts";
-import { statusReplySchema } from "./schemas/schemas.ts";
+import { named, shardNumber } from "./schemas/schema-parts.ts";
+
+const statusReplySchema = named(
+  "StatusReply",
+  z.looseObject({
+    cluster: z.string(),
+    epoch: z.int(),
+    health: z.nullable(z.looseObject({ healthCheck: z.optional(z.looseObject({ atMs: z.number() })) })),
+    shards: z.array(z.looseObject({ shard: shardNumber })),
+  }),
+);
 
 export type StatusDeps = Pick<EdgeDeps, "port" | "topology" | "timers" | "readHealth">;
 
@@ -70,7 +81,7 @@ export const statusRoutes = [
 ];
 
 /**
- * Hides the names of keys and namespaces that the token may not read. Observers and administrators see everything.
+ * Hides the names of keys and namespaces that the token may not read. The scopes observe and admin show everything.
  * Other tokens see only the hot keys that they may read. They see neither hits by namespace nor waiting moves, because
  * those name namespaces.
  */
@@ -114,10 +125,10 @@ export function healthReport({ readHealth, timers }: StatusDeps): Promise<Health
 export function replicaReport(
   { port, timers }: StatusDeps,
   address: ReplicaAddress,
-  wishes: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wakes" | "isolate"> = {},
+  options: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wakes" | "isolate"> = {},
 ): Promise<ReplicaReport> {
   const { name, replica, region } = address;
-  const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...wishes });
+  const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...options });
   return inTime(status, STATUS_DEADLINE_MS, timers, (error) => {
     const reason =
       error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind;

@@ -20,8 +20,8 @@ export const touchRoutes = [
     problems: [...WRITE_PROBLEMS, "not-found"],
     handler(c) {
       const target = orThrow(readTarget(c.req.raw));
-      const conditions = orThrow(readConditions(c.req.raw.headers));
-      const lifetime = orThrow(readLifetime(c.req.raw.headers));
+      const conditions = readConditions(c.req.raw.headers);
+      const lifetime = readLifetime(c.req.raw.headers);
       const mutation = { kind: "touch", ...target, ...conditions, ...lifetime } as const;
       return change(c, mutation, ({ outcome }, headers) => {
         return new Response(null, { status: 204, headers: { ...headers, ETag: entityTag(outcome.version) } });

@@ -1,6 +1,7 @@
 // POST /v1/transactions: compares entries, then applies one of two lists of operations. The whole transaction goes to the
 // shard of its first key, which involves the other shards (docs/understand/transactions.md).
 
+import * as z from "zod/mini";
 import { type Parsed, type Problem, parsed, problem, refused } from "../../common/http/problem.ts";
 import {
   TRANSACTION_BYTES_MAX,
@@ -26,9 +27,29 @@ import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { problemOfFailure } from "./kv/outcomes.ts";
 import { change, failureReply } from "./kv/write-reply.ts";
 import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
+import { transactionOperationSchema } from "./schemas/operations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
 import { resultOfOutcome } from "./schemas/results.ts";
-import { transactionReplySchema, transactionSchema } from "./schemas/schemas.ts";
+import { conditions, keySchema, named } from "./schemas/schema-parts.ts";
+import { resultSchema } from "./schemas/schemas.ts";
+
+const comparisonSchema = named("Comparison", z.strictObject({ key: keySchema, ...conditions }));
+/** The route checks this limit, because its error names the first item beyond it. */
+const listLimit = { maxItems: TRANSACTION_OPERATIONS_MAX };
+const branch = z.optional(z.array(transactionOperationSchema).check(z.meta(listLimit)));
+const transactionSchema = named(
+  "TransactionRequest",
+  z.strictObject({
+    compare: z.optional(z.array(comparisonSchema).check(z.meta(listLimit))),
+    // biome-ignore lint/suspicious/noThenProperty: a list, which no `await` takes for a promise
+    then: branch,
+    else: branch,
+  }),
+);
+const transactionReplySchema = named(
+  "TransactionReply",
+  z.strictObject({ succeeded: z.boolean(), results: z.array(resultSchema) }),
+);
 
 export const transactionRoutes = [
   route({

@@ -14,7 +14,7 @@ import type { KvDeps } from "./kv/kv-context.ts";
 import { deleteValue, handleWrite, putValue } from "./kv/kv-write.ts";
 import { readMany } from "./many.ts";
 import { handlePurge } from "./purge.ts";
-import { SCAN_LIMIT_MAX } from "./schemas/schemas.ts";
+import { SCAN_LIMIT_MAX } from "./scan.ts";
 
 const UNSTORAGE_PATH = "/v1/unstorage/";
 /** The most keys in one list. There are no pages, because the driver expects all keys in one reply. */
@@ -134,13 +134,13 @@ function valueRequest(request: Request, key: string): Request {
 }
 
 async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise<Response> {
-  const many = orThrow(readMany(deps, request.headers));
-  const { namespace, wanted } = many;
+  const many = readMany(deps, request.headers);
+  const { namespace, options } = many;
   const keys: string[] = [];
   let start: RowPosition | undefined;
   do {
     const page = await deps.client.scan({
-      ...wanted,
+      ...options,
       namespace,
       prefix,
       start,

@@ -6,8 +6,8 @@ describe("the authenticator", () => {
   const authenticate = createAuthenticator(["correct-token", "older"]);
 
   for (const header of ["Bearer correct-token", "bearer correct-token", "BEARER  correct-token", "Bearer older"]) {
-    it(`lets "${header}" in`, () => {
-      expect(authenticate(header)).toEqual({ ok: true, value: { principal: ROOT } });
+    it(`lets "${header}" in`, async () => {
+      expect(await authenticate(header)).toEqual({ ok: true, value: { principal: ROOT } });
     });
   }
 
@@ -27,17 +27,17 @@ describe("the authenticator", () => {
     `Bearer ${"x".repeat(5_000)}`,
   ];
   for (const header of refusedHeaders) {
-    it(`refuses ${JSON.stringify(header?.slice(0, 40) ?? null)}`, () => {
-      expect(authenticate(header)).toMatchObject({ ok: false, problem: { slug: "unauthorized" } });
+    it(`refuses ${JSON.stringify(header?.slice(0, 40) ?? null)}`, async () => {
+      expect(await authenticate(header)).toMatchObject({ ok: false, problem: { slug: "unauthorized" } });
     });
   }
 
-  it("refuses every request while no token is set, and says how to set one", () => {
+  it("refuses every request while no token is set, and says how to set one", async () => {
     const closed = createAuthenticator([]);
     for (const header of [null, "Bearer ", "Bearer undefined"]) {
-      expect(closed(header)).toMatchObject({ ok: false, problem: { slug: "no-token-configured" } });
+      expect(await closed(header)).toMatchObject({ ok: false, problem: { slug: "no-token-configured" } });
     }
     const detail = expect.stringContaining("npx wrangler secret put HALO_TOKEN");
-    expect(closed(null)).toMatchObject({ ok: false, problem: { detail } });
+    expect(await closed(null)).toMatchObject({ ok: false, problem: { detail } });
   });
 });

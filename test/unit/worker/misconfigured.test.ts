@@ -9,7 +9,10 @@ async function answerTo(token: string | undefined, variables: Record<string, str
   const read = readSettings(variables);
   if (read.ok) throw new Error("expected a wrong variable");
   const headers: Record<string, string> = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-  const reply = createClosedEdge(variables, read.problems)(new Request("https://halo.example/v1/kv/k", { headers }));
+  const reply = await createClosedEdge(
+    variables,
+    read.problems,
+  )(new Request("https://halo.example/v1/kv/k", { headers }));
   const { status, detail } = await problemOf(reply);
   expect(status).toBe(500);
   return detail;

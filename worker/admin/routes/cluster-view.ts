@@ -1,5 +1,5 @@
 // Builds the view of the cluster for operators, from the Directory's topology and the status of every replica. A
-// replica that does not answer is listed with the reason. Asking for a status wakes no sleeping group.
+// replica that does not answer is listed with the reason. Asking for a status wakes no quiescent group.
 
 import { describeConsistency } from "../../../common/http/consistency.ts";
 import { isolateId } from "../../../common/isolate.ts";
@@ -35,8 +35,8 @@ export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
   const replicas = topology.shards.flatMap((shard) =>
     shard.replicas.map((placed) => ({ ...placed, shard: shard.shard })),
   );
-  const wishes = { wantsColo: true, isolate: isolateId() } as const;
-  const reports = await Promise.all(replicas.map((address) => replicaReport(deps, address, wishes)));
+  const options = { wantsColo: true, isolate: isolateId() } as const;
+  const reports = await Promise.all(replicas.map((address) => replicaReport(deps, address, options)));
   const byName = new Map(reports.map((report) => [report.name, report]));
   return {
     version: VERSION,
@@ -53,7 +53,7 @@ export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
 /**
  * Returns the Directory's topology, and installs it in this edge. If the Directory does not answer, returns the edge's
  * own. The two may differ in epoch 0: the edge takes the regions from the variables, and the Directory knows those with
- * which the cluster was founded.
+ * which the cluster was bootstrapped.
  */
 export async function readTopology({ admin, topology, timers }: EdgeDeps): Promise<TopologyView> {
   const document = await inTime(admin.read(), STATUS_DEADLINE_MS, timers);
@@ -113,7 +113,7 @@ function ownershipAmong(view: TopologyView, reports: Findings["reports"]): Pick<
   return unowned.length + conflicting.length === 0 ? {} : { ownership: { unowned, conflicting } };
 }
 
-/** Returns the moves that wait for room in their target shard. The leaders of the source shards report them. */
+/** Returns the moves that wait for capacity in their target shard. The leaders of the source shards report them. */
 function waitingAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView["moves"], "waiting"> {
   const waiting = view.shards.flatMap((listed) => {
     const leader = leaderAmong([...answersOf(listed, reports).values()]);

@@ -6,6 +6,7 @@
 // ten more seconds (docs/operate/cost.md, "Idle costs"). With `replicas=none`, no replica is
 // asked.
 
+import * as z from "zod/mini";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { prefersOpenMetrics } from "../../http/accept.ts";
 import { route } from "../../router/route.ts";
@@ -13,8 +14,9 @@ import { FamilySet } from "../../telemetry/families.ts";
 import { OPENMETRICS_CONTENT_TYPE, openMetricsText } from "../../telemetry/openmetrics.ts";
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "../../telemetry/otel-form.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
-import { metricsQuerySchema } from "../../v1/schemas/schemas.ts";
 import { shardReports } from "../../v1/status.ts";
+
+const metricsQuerySchema = z.strictObject({ replicas: z.optional(z.enum(["all", "none"])) });
 
 export const metricsRoutes = [
   route({

@@ -5,7 +5,7 @@ import { EVENTS_INTERVAL_MS_MAX } from "../event-interval.ts";
 
 export interface StreamLimits {
   readonly max: number;
-  /** The most streams of one caller, so that others find room. */
+  /** The most streams of one caller, so that others can still open one. */
   readonly ofOneMax: number;
 }
 

@@ -8,8 +8,8 @@ import { jsonReply, orThrow, problemOfRefusal, problemReply } from "../../router
 import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS, TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
 import type { AdminPort } from "../../shards/ports.ts";
-import { changeReplySchema } from "../../v1/schemas/schemas.ts";
 import { replaceSchema, type TransferReply, transferReplySchema, transferSchema } from "../admin-schemas.ts";
+import { changeReplySchema } from "../topology-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
 import { published } from "./topology.ts";
 
@@ -61,8 +61,8 @@ export const shardRoutes = [
       const { epoch, region = replaced.region } = body;
       const change = { kind: "replace_replica", shard: shard.shard, replica: replaced.replica, region } as const;
       // The topology change itself checks the region.
-      const wanted = { ...change, region: region as ReplicaView["region"] };
-      return published(deps, wanted, epoch, waitUntil);
+      const replacement = { ...change, region: region as ReplicaView["region"] };
+      return published(deps, replacement, epoch, waitUntil);
     },
   }),
 ];

@@ -10,7 +10,7 @@ import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { type StandbysView, standbysQuerySchema, standbysSchema } from "../admin-schemas.ts";
 
-/** How long the edge waits for the copies. Their objects may have to start. */
+/** How long the edge waits for the standbys. Their objects may have to start. */
 const STANDBYS_MS_MAX = 10_000;
 
 export const standbyRoutes = [
@@ -41,7 +41,7 @@ export const standbyRoutes = [
         slotsAtRisk: recoveredSlots(topology, copies).flatMap(({ slot, owner, mayHaveLostData }) =>
           mayHaveLostData ? [{ slot, owner }] : [],
         ),
-        copies: [...copies]
+        standbys: [...copies]
           .map(([shard, { index, writtenMs, keys }]) => ({ shard, index, writtenMs, keys }))
           .toSorted((one, other) => one.shard - other.shard),
       };

@@ -19,14 +19,14 @@ import { route } from "../../router/route.ts";
 import { NAMESPACE } from "../../router/route-headers.ts";
 import { TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
 import type { WaitUntil } from "../../v1/kv/kv-context.ts";
+import type { ClusterView, MovePair } from "../admin-schemas.ts";
 import {
   changeQuerySchema,
   changeReplySchema,
   epochQuerySchema,
   topologyChangeSchema,
   topologyReplySchema,
-} from "../../v1/schemas/schemas.ts";
-import type { ClusterView, MovePair } from "../admin-schemas.ts";
+} from "../topology-schemas.ts";
 
 /** How long the edge waits for the Directory. After that, the Directory counts as unreachable. */
 export const DIRECTORY_MS_MAX = 5_000;

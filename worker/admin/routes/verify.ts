@@ -12,7 +12,7 @@ import { replicaReport, type StatusDeps } from "../../v1/status.ts";
 import { type VerifyView, verifyRequestSchema, verifyViewSchema } from "../admin-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
 
-/** Maximum number of further questions to a sleeping group: one elects its leader, one wakes it, and one compares. */
+/** Maximum number of further questions to a quiescent group: one elects its leader, one wakes it, and one compares. */
 const REPEATS_MAX = 3;
 /** Time between these questions, in which a leader tells its followers what is committed. */
 const REPEAT_AFTER_MS = 500;
@@ -44,9 +44,9 @@ export const verifyRoutes = [
   }),
 ];
 
-async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, wishes: Pick<StatusRequest, "wakes"> = {}) {
+async function statesOf(deps: StatusDeps, { shard, replicas }: ShardView, options: Pick<StatusRequest, "wakes"> = {}) {
   const reports = await Promise.all(
-    replicas.map((placed) => replicaReport(deps, { ...placed, shard }, { wantsStates: true, ...wishes })),
+    replicas.map((placed) => replicaReport(deps, { ...placed, shard }, { wantsStates: true, ...options })),
   );
   return reports.map((report) => ({
     name: report.name,
@@ -65,7 +65,7 @@ function areComparable(known: readonly ReplicaStates[]): boolean {
 export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<VerifyView["shards"][number]> {
   const { shard } = view;
   let known = await statesOf(deps, view);
-  // Lone writes leave each replica of a sleeping group at another log index.
+  // Single writes leave each replica of a quiescent group at another log index.
   const repeats = known.some(({ isQuiescent }) => isQuiescent) ? REPEATS_MAX : 0;
   for (let repeat = 0; repeat < repeats && !areComparable(known); repeat++) {
     if (repeat > 0) await new Promise<void>((resolve) => deps.timers.after(REPEAT_AFTER_MS, resolve));

@@ -1,5 +1,5 @@
-// Reads the parts that requests on one key share: the key, the conditions of a change, and the idempotency key. The
-// parsers of single headers are in ../http/.
+// Reads the parts that requests on one key share: the key, conditions and a lifetime. The parsers of single headers are
+// in ../../http/. A malformed header throws a `ProblemError`.
 
 import {
   parseIfMatch,
@@ -18,6 +18,9 @@ import { keyOf } from "../../http/key.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import { parseLifetime } from "../../http/lifetime.ts";
 import { parseNamespace } from "../../http/namespace.ts";
+import { orThrow } from "../../router/replies.ts";
+import type { HeaderName } from "../../router/route-headers.ts";
+import { trimmed } from "../schemas/mutations.ts";
 
 /** Reads the key from the URL. A query is refused, except on routes that have one. */
 export function readTarget(request: Request, query?: "with a query"): Parsed<KeyTarget> {
@@ -30,68 +33,49 @@ export function readTarget(request: Request, query?: "with a query"): Parsed<Key
 }
 
 /** Reads the name of a lock or a rate limit. Names follow the rules of keys. */
-export function readSystemTarget(request: Request, kind: "lock" | "limit"): Parsed<KeyTarget> {
-  const namespace = parseNamespace(request.headers.get("Halo-Namespace"));
-  if (!namespace.ok) return namespace;
-  const name = keyOf(request.url);
-  if (!name.ok) return name;
-  const stored = systemKey(kind, namespace.value, name.value);
-  return parsed({ slot: slotOf(stored), key: stored });
+export function readSystemTarget({ url, headers }: Request, kind: "lock" | "limit"): KeyTarget {
+  const stored = systemKey(kind, orThrow(parseNamespace(headers.get("Halo-Namespace"))), orThrow(keyOf(url)));
+  return { slot: slotOf(stored), key: stored };
 }
 
-/** Reads If-Match and If-None-Match. An empty header counts as absent, because workerd does not tell the two apart. */
-function readVersionConditions(headers: Headers): Parsed<Conditions> {
-  const [ifMatch, ifNoneMatch] = [headers.get("If-Match"), headers.get("If-None-Match")];
-  const match = ifMatch === null ? parsed(undefined) : parseIfMatch(ifMatch);
-  if (!match.ok) return match;
-  const noneMatch = ifNoneMatch === null ? parsed(undefined) : parseIfNoneMatch(ifNoneMatch);
-  if (!noneMatch.ok) return noneMatch;
-  return parsed({
-    ...(match.value === undefined ? {} : { ifMatch: match.value }),
-    ...(noneMatch.value === undefined ? {} : { ifNoneMatch: noneMatch.value }),
-  });
+/** Parses a header if it is present. An empty header counts as absent, because workerd does not tell the two apart. */
+export function readHeader<T>(headers: Headers, name: HeaderName, parse: (text: string) => Parsed<T>): T | undefined {
+  const text = headers.get(name);
+  return text === null ? undefined : orThrow(parse(text));
 }
 
 /** Reads the conditions of a read. An invalid date is ignored, as RFC 9110 asks in sections 13.1.3 and 13.1.4. */
-export function readReadConditions(headers: Headers): Parsed<ReadConditions> {
-  const versions = readVersionConditions(headers);
-  if (!versions.ok) return versions;
-  const { ifMatch, ifNoneMatch } = versions.value;
-  // RFC 9110, section 13.2.2: a date is ignored beside entity tags.
-  const unmodifiedSince = ifMatch === undefined ? headers.get("If-Unmodified-Since") : null;
-  const modifiedSince = ifNoneMatch === undefined ? headers.get("If-Modified-Since") : null;
-  return parsed({
-    ...versions.value,
-    ifUnmodifiedSinceMs: unmodifiedSince === null ? undefined : parseHttpDateMs(unmodifiedSince, Date.now()),
-    ifModifiedSinceMs: modifiedSince === null ? undefined : parseHttpDateMs(modifiedSince, Date.now()),
+export function readReadConditions(headers: Headers): ReadConditions {
+  const ifMatch = readHeader(headers, "If-Match", parseIfMatch);
+  const ifNoneMatch = readHeader(headers, "If-None-Match", parseIfNoneMatch);
+  const date = (name: HeaderName) => parseHttpDateMs(headers.get(name) ?? "", Date.now());
+  return {
+    ifMatch,
+    ifNoneMatch,
+    // RFC 9110, section 13.2.2: entity tags override a date.
+    ifUnmodifiedSinceMs: ifMatch === undefined ? date("If-Unmodified-Since") : undefined,
+    ifModifiedSinceMs: ifNoneMatch === undefined ? date("If-Modified-Since") : undefined,
+  };
+}
+
+/** Reads the conditions of a write. */
+export function readConditions(headers: Headers): Conditions {
+  const ifMatch = readHeader(headers, "If-Match", parseIfMatch);
+  const parseDate = (text: string) => parseUnmodifiedSince(text, Date.now());
+  return trimmed({
+    ifMatch,
+    ifNoneMatch: readHeader(headers, "If-None-Match", parseIfNoneMatch),
+    ifUnmodifiedSinceMs: ifMatch === undefined ? readHeader(headers, "If-Unmodified-Since", parseDate) : undefined,
+    ifValue: readHeader(headers, "Halo-If-Value", parseExpectedValue),
+    sourceVersion: readHeader(headers, "Halo-Source-Version", parseSourceVersion),
   });
 }
 
-/** Reads all conditions of a change. */
-export function readConditions(headers: Headers): Parsed<Conditions> {
-  const versions = readVersionConditions(headers);
-  if (!versions.ok) return versions;
-  const since = versions.value.ifMatch === undefined ? headers.get("If-Unmodified-Since") : null;
-  const [value, source] = [headers.get("Halo-If-Value"), headers.get("Halo-Source-Version")];
-  const ifUnmodifiedSinceMs = since === null ? parsed(undefined) : parseUnmodifiedSince(since, Date.now());
-  if (!ifUnmodifiedSinceMs.ok) return ifUnmodifiedSinceMs;
-  const ifValue = value === null ? parsed(undefined) : parseExpectedValue(value);
-  if (!ifValue.ok) return ifValue;
-  const sourceVersion = source === null ? parsed(undefined) : parseSourceVersion(source);
-  if (!sourceVersion.ok) return sourceVersion;
-  return parsed({
-    ...versions.value,
-    ...(ifUnmodifiedSinceMs.value === undefined ? {} : { ifUnmodifiedSinceMs: ifUnmodifiedSinceMs.value }),
-    ...(ifValue.value === undefined ? {} : { ifValue: ifValue.value }),
-    ...(sourceVersion.value === undefined ? {} : { sourceVersion: sourceVersion.value }),
-  });
-}
-
-export function readLifetime(headers: Headers): Parsed<Lifetime> {
+export function readLifetime(headers: Headers): Lifetime {
   const given = {
     cacheControl: headers.get("Cache-Control"),
     expires: headers.get("Expires"),
     slidingTtl: headers.get("Halo-Sliding-TTL"),
   };
-  return parseLifetime(given, Date.now());
+  return orThrow(parseLifetime(given, Date.now()));
 }

@@ -1,12 +1,12 @@
 // What the handlers of /v1 share: their dependencies, and the session's bookmark.
 
-import { type Parsed, parsed } from "../../../common/http/problem.ts";
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { MemoryBudget } from "../../../common/memory-budget.ts";
 import type { Provenance, ReplicaRole } from "../../../durable/wire/protocol.ts";
 import type { Settings } from "../../../settings/read.ts";
 import { advanceFrom, type Bookmark, decodeBookmark, encodeBookmark, withEpoch } from "../../http/bookmark.ts";
 import type { RequestMemory } from "../../memory/request-memory.ts";
+import { orThrow } from "../../router/replies.ts";
 import type { ShardClient } from "../../shards/operations.ts";
 import type { Timers } from "../../shards/ports.ts";
 import type { TopologyHolder } from "../../shards/topology-holder.ts";
@@ -38,16 +38,16 @@ export interface RequestNote {
    * say.
    */
   replicaMs?: number | undefined;
-  /** Whether a copy at the edge has answered. */
-  isCopy?: boolean | undefined;
+  /** Whether the near cache has answered. */
+  isNearCacheHit?: boolean | undefined;
 }
 
 /** Keeps the isolate working on a promise after the client has gone. */
 export type WaitUntil = (promise: Promise<unknown>) => void;
 
-export function readBookmark({ bookmarkTag }: KvDeps, headers: Headers): Parsed<Bookmark | undefined> {
+export function readBookmark({ bookmarkTag }: KvDeps, headers: Headers): Bookmark | undefined {
   const text = headers.get("Halo-Bookmark");
-  return text === null ? parsed(undefined) : decodeBookmark(bookmarkTag, text);
+  return text === null ? undefined : orThrow(decodeBookmark(bookmarkTag, text));
 }
 
 export function bookmarkAfter(deps: KvDeps, bookmark: Bookmark | undefined, from: Provenance): string {

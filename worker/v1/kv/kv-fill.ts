@@ -46,14 +46,14 @@ export async function handleFill(
   waitUntil: WaitUntil,
 ): Promise<Response> {
   const target = orThrow(readTarget(request));
-  const bookmark = orThrow(readBookmark(deps, request.headers));
-  const conditions = orThrow(readReadConditions(request.headers));
-  const wishes = orThrow(parseFillHeaders(fill, request.headers));
-  const { beta, ...asked } = wishes;
-  const wish = { ...target, ...asked, isEarly: false };
-  let answer = await deps.client.fill(wish);
+  const bookmark = readBookmark(deps, request.headers);
+  const conditions = readReadConditions(request.headers);
+  const options = orThrow(parseFillHeaders(fill, request.headers));
+  const { beta, ...asked } = options;
+  const fillRequest = { ...target, ...asked, isEarly: false };
+  let answer = await deps.client.fill(fillRequest);
   if (answer.status === "ok" && beta !== undefined && isEarlyRefreshDue(answer, beta, deps.random())) {
-    const early = await deps.client.fill({ ...wish, waitMs: 0, isEarly: true });
+    const early = await deps.client.fill({ ...fillRequest, waitMs: 0, isEarly: true });
     // If the early refresh fails, the client gets the first answer, whose value is still fresh.
     if (early.status === "ok") answer = early;
   }

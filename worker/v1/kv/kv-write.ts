@@ -19,7 +19,7 @@ import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { writeWithRetries } from "../../shards/retrying-write.ts";
 import { trimmed } from "../schemas/mutations.ts";
 import { withIdempotency } from "./idempotency.ts";
-import { readConditions, readLifetime, readTarget } from "./key-request.ts";
+import { readConditions, readHeader, readLifetime, readTarget } from "./key-request.ts";
 import { type KvDeps, readBookmark } from "./kv-context.ts";
 import { parseFillToken } from "./kv-fill.ts";
 import { receiveValue } from "./large-value.ts";
@@ -31,7 +31,7 @@ type ValueMutation = PutMutation | DeleteMutation;
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /** The longest content type. It is stored with every entry. Usual content types have fewer than 100 characters. */
 export const CONTENT_TYPE_CHARS_MAX = 255;
-/** The smallest value that waits for room in a busy shard. Sending such a value again would be expensive. */
+/** The smallest value that waits for capacity in a busy shard. Sending such a value again would be expensive. */
 export const LARGE_BYTES_MIN = 256 * 1024;
 const CONTENT_TYPE = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+\/[!#$%&'*+.^_`|~0-9A-Za-z-]+[ \t]*(?:;.*)?$/;
 
@@ -88,10 +88,9 @@ export async function handleWrite(c: EdgeContext): Promise<Response> {
   const target = orThrow(readTarget(request));
   // A write always reaches a majority, so the level has no effect. An invalid level is still refused, because the
   // client meant to say something else.
-  const level = request.headers.get("Halo-Consistency");
-  if (level !== null) orThrow(parseConsistency(level));
+  readHeader(request.headers, "Halo-Consistency", parseConsistency);
   const balance = orThrow(parseBalance(request.headers.get("Halo-Balance")));
-  const bookmark = orThrow(readBookmark(deps, request.headers));
+  const bookmark = readBookmark(deps, request.headers);
   const mutation = orThrow(await mutationOf(deps, target, request));
   const options = { balance, urgency: parseUrgency(request.headers.get("Priority")) };
   const written = isLarge(mutation) ? writeWithRetries(deps, mutation, options) : deps.client.write(mutation, options);
@@ -106,13 +105,13 @@ function isLarge(mutation: ValueMutation): boolean {
 
 async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Promise<Parsed<ValueMutation>> {
   const { headers, method } = request;
-  const conditions = orThrow(readConditions(headers));
+  const conditions = readConditions(headers);
   const returnsPrevious = orThrow(parseReturn(headers.get("Halo-Return")));
   const shared = { ...target, ...conditions, ...(returnsPrevious ? { returnPrevious: true } : {}) };
   if (method === "DELETE") return withIdempotency({ kind: "delete", ...shared }, headers);
   const options = trimmed({
     contentType: orThrow(parseContentType(headers)),
-    ...orThrow(readLifetime(headers)),
+    ...readLifetime(headers),
     tags: orThrow(parseTags(headers.get("Cache-Tag"))),
     metadata: orThrow(parseMetadata(headers.get("Halo-Metadata"))),
     fillToken: orThrow(parseFillToken(headers.get("Halo-Fill-Token"))),

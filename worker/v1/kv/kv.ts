@@ -21,7 +21,7 @@ import { type EdgeContext, route } from "../../router/route.ts";
 import { FILL, FILL_STATE, PROVENANCE, READ, VALUE } from "../../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import type { ClientRead } from "../../shards/operations.ts";
-import { readReadConditions, readTarget } from "./key-request.ts";
+import { readHeader, readReadConditions, readTarget } from "./key-request.ts";
 import { bookmarkAfter, type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
 import { handleFill } from "./kv-fill.ts";
 import { streamParts } from "./large-value.ts";
@@ -83,21 +83,19 @@ export async function handleRead(c: EdgeContext): Promise<Response> {
   const result = await deps.client.read(clientRead(read, isHead));
   if (result.status !== "ok") return refusalReply(result);
   note.role = result.from.role;
-  note.isCopy = result.nearCacheAgeMs !== undefined;
+  note.isNearCacheHit = result.nearCacheAgeMs !== undefined;
   note.replicaMs = result.tookMs;
   return readReply(deps, read, result, isHead, waitUntil);
 }
 
 function readRequest(deps: KvDeps, request: Request): KvRead {
   const { headers } = request;
-  const level = headers.get("Halo-Consistency");
-  const cacheControl = headers.get("Cache-Control");
   return {
     ...orThrow(readTarget(request)),
-    consistency: level === null ? deps.settings.HALO_DEFAULT_CONSISTENCY : orThrow(parseConsistency(level)),
-    bookmark: orThrow(readBookmark(deps, headers)),
-    conditions: orThrow(readReadConditions(headers)),
-    maxStaleMs: cacheControl === null ? undefined : orThrow(parseMaxStaleMs(cacheControl)),
+    consistency: readHeader(headers, "Halo-Consistency", parseConsistency) ?? deps.settings.HALO_DEFAULT_CONSISTENCY,
+    bookmark: readBookmark(deps, headers),
+    conditions: readReadConditions(headers),
+    maxStaleMs: readHeader(headers, "Cache-Control", parseMaxStaleMs),
     balance: orThrow(parseBalance(headers.get("Halo-Balance"))),
     urgency: parseUrgency(headers.get("Priority")),
     range: headers.get("Range"),
@@ -152,7 +150,7 @@ function readReply(
 
 async function valueReply(
   { client }: KvDeps,
-  { slot, key, range: wanted }: KvRead,
+  { slot, key, range: requested }: KvRead,
   { size, value, extras }: ReadEntry,
   headers: ReplyHeaders,
   isHead: boolean,
@@ -160,7 +158,7 @@ async function valueReply(
   headers["Accept-Ranges"] = "bytes";
   headers["Content-Length"] = String(size);
   if (isHead) return new Response(null, { headers });
-  const range = wanted === null ? undefined : parseRange(wanted, size);
+  const range = requested === null ? undefined : parseRange(requested, size);
   if (range === "unsatisfiable") {
     for (const name of [...HEADERS_OF_THE_VALUE, ...HEADERS_OF_ITS_AGE]) delete headers[name];
     headers["Content-Range"] = `bytes */${size}`;

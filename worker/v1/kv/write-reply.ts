@@ -39,7 +39,7 @@ export async function change<M extends KeyMutation>(
   onFailure = failureReply,
 ): Promise<Response> {
   const { deps, waitUntil } = c.var;
-  const bookmark = orThrow(readBookmark(deps, c.req.raw.headers));
+  const bookmark = readBookmark(deps, c.req.raw.headers);
   const recognisable = orThrow(await withIdempotency(mutation, c.req.raw.headers));
   const write = deps.client.write(recognisable);
   // The write must finish even if the client disconnects.

@@ -3,6 +3,7 @@
 //
 // A cursor stays valid when the topology changes, because it names a key and not a shard.
 
+import { decodeBase64Url, encodeBase64Url } from "hono/utils/encode";
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { userKey } from "../../../common/keys/keyspace.ts";
 import { KEY_BYTES_MAX } from "../../../common/keys/limits.ts";
@@ -19,7 +20,7 @@ export interface CursorScope {
 }
 
 const VERSION = "1";
-/** The longest cursor. It has room for the longest key in base64, with the version and the checksum. */
+/** The longest cursor. It fits the longest key in base64, with the version and the checksum. */
 export const CURSOR_CHARS_MAX = Math.ceil(((KEY_BYTES_MAX + 16) * 4) / 3);
 
 const encoder = new TextEncoder();
@@ -28,8 +29,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 export function encodeCursor(scope: CursorScope, position: RowPosition): string {
   const { key } = userKey(position.key);
   const bytes = encoder.encode(`${VERSION}.${checkOf(scope, key)}.${key}`);
-  const base64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
-  return base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  return encodeBase64Url(bytes.buffer).replaceAll("=", "");
 }
 
 export function decodeCursor(scope: CursorScope, cursor: string): Parsed<RowPosition> {
@@ -52,8 +52,7 @@ function checkOf({ cluster, namespace, prefix }: CursorScope, key: string): stri
 function textOf(cursor: string): string | undefined {
   if (!/^[A-Za-z0-9_-]+$/.test(cursor)) return undefined;
   try {
-    const binary = atob(cursor.replaceAll("-", "+").replaceAll("_", "/"));
-    return decoder.decode(Uint8Array.from(binary, (char) => char.charCodeAt(0)));
+    return decoder.decode(decodeBase64Url(cursor));
   } catch {
     return undefined;
   }

@@ -1,4 +1,7 @@
 // Parts that several schemas of the API share: field types, conditions and lifetimes of a write, values of a query.
+//
+// The same schema validates a request and describes it in /openapi.json, so no schema transforms its input. Unknown
+// fields are refused: a misspelt condition must not become an unconditional write.
 
 import * as z from "zod/mini";
 import { TAG_MEMBER } from "../../../common/http/tags.ts";
@@ -24,6 +27,8 @@ export function named<T extends z.ZodMiniType>(id: string, schema: T): T {
 export const count = (least: number, most: number) => z.int().check(z.minimum(least), z.maximum(most));
 export const version = z.int().check(z.minimum(0));
 export const flag = z.literal(true);
+export const shardNumber = z.int().check(z.minimum(0));
+export const time = z.int().check(z.describe("A time in milliseconds since the Unix epoch, on the shard's clock."));
 
 export const keySchema = named(
   "Key",
@@ -32,7 +37,7 @@ export const keySchema = named(
       const checked = checkKey(text);
       if (!checked.ok) context.addIssue({ code: "custom", message: checked.problem.detail });
     }),
-    z.meta({ description: "1 to 1,024 bytes of UTF-8; a hash tag, {…}, chooses the slot" }),
+    z.describe("A key of 1 to 1,024 bytes of UTF-8. Keys with the same hash tag, {…}, share a slot."),
   ),
 );
 

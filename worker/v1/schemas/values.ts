@@ -1,6 +1,7 @@
 // Values inside JSON: `{"text": …}`, `{"base64": …}` or `{"json": …}`. Replies have only the first two, because the
 // store keeps bytes and not how they were written.
 
+import { decodeBase64 } from "hono/utils/encode";
 import * as z from "zod/mini";
 
 export const valueSchema = z
@@ -14,14 +15,14 @@ export const valueSchema = z
   .check(
     z.refine((value) => Object.keys(value).length === 1, "expected one of text, base64 and json"),
     z.meta({
-      description: "Bytes: UTF-8 text, base64 with padding, or any JSON, stored as its text",
+      description: "A value to store: UTF-8 text, padded base64, or JSON that is stored as text.",
       minProperties: 1,
     }),
   );
 
 export const readValueSchema = z
   .strictObject({ text: z.optional(z.string()), base64: z.optional(z.base64()) })
-  .check(z.meta({ description: "`text` if the bytes are UTF-8, unless escaping makes it much longer than `base64`" }));
+  .check(z.describe("A stored value: `text` if it is UTF-8 that needs little escaping, otherwise `base64`."));
 
 export type WireValue = z.infer<typeof valueSchema>;
 export type ReadValue = z.infer<typeof readValueSchema>;
@@ -32,7 +33,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export function bytesOfValue({ text, base64, json }: WireValue): Uint8Array {
   if (text !== undefined) return encoder.encode(text);
-  if (base64 !== undefined) return fromBase64(base64);
+  if (base64 !== undefined) return decodeBase64(base64);
   return encoder.encode(JSON.stringify(json));
 }
 
@@ -60,14 +61,6 @@ export function valueOfBytes(bytes: Uint8Array): ReadValue {
   } catch {
     return { base64: toBase64(bytes) };
   }
-}
-
-/** Decodes byte by byte. `Uint8Array.from` would create a string for each character, which is slow for large values. */
-function fromBase64(base64: string): Uint8Array {
-  const binary = atob(base64);
-  const bytes = new Uint8Array(binary.length);
-  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
-  return bytes;
 }
 
 /**

@@ -162,7 +162,7 @@ describe("a token with a prefix", () => {
   test("cannot purge by skipping the check of the route", async () => {
     const { asked, client } = recorder();
     const purge = guardedClient(client, principal, "purge").purge([{ kind: "tag", namespace: "", tag: "t" }], false);
-    await expect(purge).rejects.toThrow("a purge is judged");
+    await expect(purge).rejects.toThrow("a purge is authorized");
     expect(asked).toEqual([]);
   });
 });

@@ -5,9 +5,9 @@ import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../common
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from "../../../../worker/http/json-shape.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
+import { LOCK_TTL_MS_MAX } from "../../../../worker/v1/locks.ts";
 import { decodeCursor, encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/v1/schemas/request-body.ts";
-import { LOCK_TTL_MS_MAX } from "../../../../worker/v1/schemas/schemas.ts";
 import { bytesOfValue, valueOfBytes } from "../../../../worker/v1/schemas/values.ts";
 import { type Body, endlessBody, problemOf, setUp } from "../fake-edge.ts";
 

@@ -16,7 +16,7 @@ import type { BatchItem, PurgeReply, WriteReply } from "../../../../durable/wire
 import { SHED_RETRIES_MAX } from "../../../../worker/shards/retrying-write.ts";
 import { IDEMPOTENCY_KEY_CHARS_MAX } from "../../../../worker/v1/kv/idempotency.ts";
 import { CONTENT_TYPE_CHARS_MAX } from "../../../../worker/v1/kv/kv-write.ts";
-import { PURGE_KEYS_MAX } from "../../../../worker/v1/schemas/schemas.ts";
+import { PURGE_KEYS_MAX } from "../../../../worker/v1/purge.ts";
 import { type Body, problemOf, setUp } from "../fake-edge.ts";
 import { from, stored } from "../fake-world.ts";
 

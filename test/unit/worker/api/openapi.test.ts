@@ -1,11 +1,14 @@
 // The contract: what it says is well-formed, complete, and what the app serves.
 
 import { Validator } from "@seriousme/openapi-schema-validator";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { PROBLEMS } from "../../../../common/http/problem.ts";
 import { openApiDocument } from "../../../../worker/admin/openapi.ts";
-import { SCAN_LIMIT_MAX } from "../../../../worker/v1/schemas/schemas.ts";
-import { setUp } from "../fake-edge.ts";
+import { createApp } from "../../../../worker/app.ts";
+import { byCredentials } from "../../../../worker/middleware/credentials.ts";
+import { route } from "../../../../worker/router/route.ts";
+import { SCAN_LIMIT_MAX } from "../../../../worker/v1/scan.ts";
+import { setUp, TOKEN } from "../fake-edge.ts";
 import { ROUTES } from "../routes.ts";
 
 interface Operation {
@@ -108,4 +111,41 @@ describe("every route", () => {
       expect([response.status, response.headers.get("Allow")]).toEqual([405, allow]);
     },
   );
+});
+
+describe("the texts of the document", () => {
+  const textsIn = (value: unknown): string[] =>
+    Object.entries(typeof value === "object" && value !== null ? value : {}).flatMap(([name, inner]) =>
+      (name === "summary" || name === "description") && typeof inner === "string" ? [inner] : textsIn(inner),
+    );
+
+  test("begin with a capital letter and end with a full stop", () => {
+    const texts = textsIn(openApiDocument());
+    expect(texts.length).toBeGreaterThan(300);
+    expect(texts.filter((text) => !/^[A-Z].* .*\.$/.test(text))).toEqual([]);
+  });
+});
+
+describe("the application", () => {
+  test("refuses HEAD where a route does not declare it, and does not run the handler of GET", async () => {
+    const { call, port } = setUp();
+    const response = await call("HEAD", "/admin/v1/export");
+    expect([response.status, response.headers.get("Allow"), port.calls]).toEqual([405, "GET", []]);
+  });
+
+  test.each(["/v1/%6bv/a", "/v1/kvx/a", "/%61dmin/v1/cluster", "/v1/batch/", "//v1/kv/a"])(
+    "has no route for the spelling %s",
+    async (path) => {
+      expect((await setUp().call("GET", `http://halo.example${path}`)).status).toBe(404);
+    },
+  );
+
+  test("does not compile a route without a scope, and does not serve one", async () => {
+    const handler = vi.fn(() => new Response());
+    // @ts-expect-error: `scope` is required.
+    const open = route({ method: "GET", path: "/v1/open", id: "open", summary: "", responses: {}, handler });
+    const init = { headers: { Authorization: `Bearer ${TOKEN}` } };
+    const response = await createApp([open], byCredentials).request("/v1/open", init, setUp().services);
+    expect([response.status, handler.mock.calls]).toEqual([500, []]);
+  });
 });

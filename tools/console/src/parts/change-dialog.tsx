@@ -4,7 +4,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type * as z from "zod/mini";
-import type { changeReplySchema } from "../../../../worker/v1/schemas/schemas.ts";
+import type { changeReplySchema } from "../../../../worker/admin/topology-schemas.ts";
 import { ApiError, callJson } from "../api.ts";
 import { count, plural } from "../format.ts";
 import { view } from "../live.ts";
