@@ -2,6 +2,7 @@
 // home is gone, a new home begins with the copy, and the old one returns. What may be missing is what the copy says, and
 // nothing else.
 
+import { DEFAULT_LIMITS } from "../../durable/raft/config.ts";
 import { completeStandby, standbyPart, takeOver } from "../../durable/shard/read-replicas/takeover.ts";
 import { Store } from "../../durable/store/store.ts";
 import type { Region } from "../../routing/regions/region.ts";
@@ -20,7 +21,7 @@ import { SimStorage } from "./sim-storage.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { World } from "./world.ts";
 
-/** How far the standby may be behind, so that a storm of seconds has several visits. */
+/** How far the standby may be behind, so that a storm of seconds has several syncs. */
 const STANDBY_SECONDS = 5;
 /** How long the old home is asked after its return. */
 const RETURN_MS = 6_000;
@@ -42,6 +43,8 @@ export function losingHome(world: SwarmConfig, random: SeededRandom): SwarmConfi
     ...(isCalm ? { faults: {}, leaderCutProbability: undefined } : {}),
     ...(isCalm ? { disk: { ...config.disk, crashProbability: 0, crashAtVoteProbability: 0 } } : {}),
     ...(isCalm ? { network: { ...config.network, lossProbability: 0 } } : {}),
+    // A sync sends one append for each round trip. With one entry in each, it could not keep up with the writes.
+    ...(isCalm ? { limits: { ...config.limits, appendBytesMax: DEFAULT_LIMITS.appendBytesMax } } : {}),
   };
 }
 

@@ -31,8 +31,11 @@ export class AcknowledgedWritesChecker {
       holders.filter(({ member }) => voters.includes(member)).length >= quorumSize(voters.length);
     // Committed by a majority of the membership that was in force then, or of a later one: an entry is committed with those
     // behind it, and changes of the members may be among them.
-    for (let at = index; at <= by.core.status.lastIndex; at++) {
-      const meta = by.core.metaAt(Math.max(at, by.core.status.firstIndex - 1));
+    // A superseded instance can no longer read its log. Its successor has the same one.
+    if (by.isZombie && isMajority(by.core.status.membership)) return;
+    const core = by.isZombie ? by.host.current?.core : by.core;
+    for (let at = index; core !== undefined && at <= core.status.lastIndex; at++) {
+      const meta = core.metaAt(Math.max(at, core.status.firstIndex - 1));
       if (meta !== undefined && isMajority(meta.membership)) return;
     }
     this.#report(`${by.label} acknowledged ${index} of term ${term}, durable only on ${names(holders)}`);
