@@ -16,7 +16,7 @@ import type { Store } from "../../durable/store/store.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import type { SlotMove } from "../../routing/topology/topology.ts";
-import { HeldClock } from "../support/held-clock.ts";
+import { HeldClock } from "../../tools/platform/held-clock.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
 import type { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { Resting } from "./checkers/at-rest.ts";

@@ -6,7 +6,7 @@ import { withTimeout } from "../../../common/time/in-time.ts";
 import { ObjectTimers } from "../../../common/time/object-timers.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { SETTLED_AFTER_MS } from "../../../settings/read-lease.ts";
-import { HeldClock } from "../../support/held-clock.ts";
+import { HeldClock } from "../../../tools/platform/held-clock.ts";
 import { ManualClock, settle } from "../../support/manual-clock.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
