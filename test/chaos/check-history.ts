@@ -1,17 +1,14 @@
-// `npx node test/chaos/check-history.ts FILE`: checks a history file of any program. The exit status is 0 only if the history is
-// correct. tools/checkers/client-operation.ts describes the format. Option: --json FILE.
+// `npm run chaos -- --check FILE`: checks a history that any program has written.
 
-import { readFile, writeFile } from "node:fs/promises";
-import { parseArgs } from "node:util";
+import { readFile } from "node:fs/promises";
 import { HistoryError, parseHistory } from "../../tools/checkers/client-operation.ts";
 import { judge } from "../../tools/checkers/judge.ts";
-import { runCommand, UsageError } from "../../tools/local/command.ts";
+import { UsageError } from "../../tools/local/command.ts";
 import { judgementProblems, outcomesOf, outcomeTable, tellViolations } from "./report.ts";
+import type { Result } from "./schedules.ts";
 
-async function main(): Promise<number> {
-  const { values, positionals } = parseArgs({ allowPositionals: true, options: { json: { type: "string" } } });
-  const [file] = positionals;
-  if (file === undefined || positionals.length > 1) throw new UsageError("expected one history file");
+/** Throws `UsageError` if the file is missing or malformed. */
+export async function checkHistoryFile(file: string): Promise<Result> {
   try {
     const operations = parseHistory(await readFile(file, "utf8"));
     const judgement = judge(operations);
@@ -23,21 +20,10 @@ async function main(): Promise<number> {
       console.log(`note: no strong read followed the last write to ${judgement.notReadBack.join(", ")}`);
     }
     console.log(`${judgement.operations} operations on ${judgement.keys} keys`);
-    console.log(judgement.isGood ? "GOOD" : `BAD: ${problems.join("; ")}`);
-    if (values.json !== undefined) {
-      const figures = { operations: judgement.operations, keys: judgement.keys, verdict, problems };
-      await writeFile(values.json, `${JSON.stringify(figures, null, 2)}\n`);
-    }
-    return judgement.isGood ? 0 : 1;
+    return { figures: { operations: judgement.operations, keys: judgement.keys, verdict, problems }, problems };
   } catch (error) {
     if (error instanceof HistoryError) throw new UsageError(`${file}: ${error.message}`);
     if ((error as NodeJS.ErrnoException).code === "ENOENT") throw new UsageError(`there is no file ${file}`);
     throw error;
   }
 }
-
-const USAGE = `npx node test/chaos/check-history.ts FILE [options]    the verdict on a history (format: tools/checkers/client-operation.ts)
-
-  --json FILE                              writes the figures`;
-
-await runCommand(USAGE, main);

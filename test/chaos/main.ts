@@ -1,136 +1,77 @@
-// `npm run chaos`: clients at every consistency level use a cluster while its machines are killed, frozen, cut
-// off, slowed down and restarted. The seed decides the schedule. Then checkers judge everything that the clients
-// observed. The exit status is 0 only if the history is correct.
+// `npm run chaos`: runs clients against a cluster of real processes under a schedule of faults, and checks everything that
+// they observed. The exit status is 0 only if every guarantee held.
 
 import { randomInt } from "node:crypto";
-import { mkdir, writeFile } from "node:fs/promises";
-import path from "node:path";
+import { writeFile } from "node:fs/promises";
 import { parseArgs } from "node:util";
-import { parseCount, runCommand, UsageError, untilAskedToEnd } from "../../tools/local/command.ts";
-import { stateDir } from "../../tools/local/project.ts";
+import { parseCount, runCommand, UsageError } from "../../tools/local/command.ts";
 import { describeCluster } from "../../tools/local/status.ts";
-import type { RegionCluster } from "../../tools/local/supervisor.ts";
-import { runBank } from "./bank/run.ts";
-import { describeMachines, parsePlacement, startDistantCluster } from "./distant-cluster.ts";
-import type { FaultNetwork } from "./fault-network.ts";
-import { Recorder } from "./recorder.ts";
-import { figuresOf, outcomeTable, tellViolations } from "./report.ts";
-import { CHAOS_VARS, type ChaosOptions, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "./run.ts";
-import { describeFault } from "./schedule.ts";
+import { checkHistoryFile } from "./check-history.ts";
+import { parsePlacement } from "./distant-cluster.ts";
+import { CLIENTS_DEFAULT } from "./run.ts";
+import { type Options, type Result, SCHEDULES, type Schedule } from "./schedules.ts";
 
-const MINUTES_DEFAULT = "1";
 const MINUTES_MAX = 24 * 60;
 const SEED_MAX = 999_999_999;
-const SHARDS_DEFAULT = "3";
 const SHARDS_MAX = 16;
 const CLIENTS_MAX = 200;
+const KILLS_MAX = 1_000;
+/** More than the data set has. */
+const SAMPLE_MAX = 1_000_000;
 
-/** Runs the clients and the faults, and prints what they did. Returns the figures for `--json`. */
-type Workload = (
-  cluster: RegionCluster,
-  network: FaultNetwork,
-  options: Omit<ChaosOptions, "keys">,
-) => Promise<{ readonly problems: readonly string[] }>;
+const USAGE = `npm run chaos -- [options]    runs clients against a cluster with faults, and checks what they saw
 
-const registers: Workload = async (cluster, network, options) => {
-  const run = await runChaos(cluster, network, { ...options, keys: KEYS_DEFAULT });
-  const figures = figuresOf(options.seed, run, options.recorder.operations);
-  console.log(`\n${outcomeTable(figures.outcomes)}`);
-  console.log(
-    `${figures.operations} operations on ${figures.keys} keys, ${figures.faults} faults, ${figures.seconds} s, ` +
-      `judged in ${figures.judge_seconds} s; writes resumed ${figures.resumed_ms ?? "too many"} ms after the last fault`,
-  );
-  if (figures.verdict === "bad") console.log(tellViolations(run.judgement));
-  return figures;
-};
+  --schedule NAME             random: kills, freezes, delays and partitions, chosen by a seed (default)
+                              failover: kills the leading machine repeatedly, and measures the gaps
+                              reshard: grows from four shards to six, then shrinks to five
+  --check FILE                only checks a history file (format: tools/checkers/client-operation.ts)
+  --json FILE                 writes the figures
 
-const bank: Workload = async (cluster, network, options) => {
-  const figures = await runBank(cluster, network, options);
-  console.log(`\n${outcomeTable(figures.outcomes)}`);
-  console.log(
-    `${figures.faults} kills; the sum is ${figures.sum} of ${figures.opening_sum}; ${figures.intents} intents left`,
-  );
-  return figures;
-};
+random and failover:
+  --shards N                  default: 3 for random, 4 for failover
+  --placement home|spread     all replicas in one region, or each on another continent; default: home
+  --namespaces                a network namespace for each region; needs root and "unshare --net"
 
-const WORKLOADS = new Map(Object.entries({ registers, bank }));
+random:
+  --minutes M                 duration, may be a fraction; default: 1
+  --seed S                    default: random
+  --clients N                 default: ${CLIENTS_DEFAULT}
+  --workload registers|bank   single keys under all faults, or transactions under kill -9; default: registers
+  --history FILE              writes every operation as a line of JSON; default: .halo/chaos-history.jsonl
 
-function parseOptions() {
-  const { values } = parseArgs({
-    options: {
-      minutes: { type: "string", default: MINUTES_DEFAULT },
-      seed: { type: "string", default: String(randomInt(SEED_MAX)) },
-      shards: { type: "string", default: SHARDS_DEFAULT },
-      clients: { type: "string", default: String(CLIENTS_DEFAULT) },
-      placement: { type: "string", default: "home" },
-      workload: { type: "string", default: "registers" },
-      json: { type: "string" },
-      history: { type: "string" },
-      namespaces: { type: "boolean", default: false },
-    },
-  });
-  const minutes = parseMinutes(values.minutes);
-  const seed = parseCount("--seed", values.seed, { min: 0, max: SEED_MAX });
-  const shards = parseCount("--shards", values.shards, { min: 1, max: SHARDS_MAX });
-  const clients = parseCount("--clients", values.clients, { min: 1, max: CLIENTS_MAX });
-  const placement = parsePlacement(values.placement);
-  const workload = WORKLOADS.get(values.workload);
-  if (workload === undefined) throw new UsageError(`--workload is "${values.workload}": expected registers or bank`);
-  return { values, minutes, seed, shards, clients, placement, workload };
+failover:
+  --kills N                   default: 10
+
+failover and reshard:
+  --sample N                  records of the data set to load; default: all`;
+
+function parseCommandLine() {
+  const text = { type: "string" } as const;
+  const namespaces = { type: "boolean" } as const;
+  const ofRandom = { minutes: text, seed: text, clients: text, workload: text, history: text };
+  const others = { shards: text, placement: text, namespaces, kills: text, sample: text };
+  return parseArgs({ options: { schedule: text, check: text, json: text, ...ofRandom, ...others } }).values;
 }
 
-async function main(): Promise<number> {
-  const { values, minutes, seed, shards, clients, placement, workload } = parseOptions();
-  const historyFile = values.history ?? (await defaultHistoryFile());
-  const asked = new AbortController();
-  untilAskedToEnd().then((name) => asked.abort(new Error(`ended by ${name} before the verdict; seed ${seed}`)));
-
-  const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement} --workload ${values.workload}`;
-  console.log(`seed ${seed}; again with the same faults: ${again}`);
-  const recorder = await Recorder.open(historyFile);
-  const vars = workload === registers ? CHAOS_VARS : {};
-  const { cluster, network } = await startDistantCluster(placement, shards, { namespaces: values.namespaces, vars });
-  try {
-    console.log(
-      `${describeMachines(cluster)}, ${shards} shards, ${clients} clients, edge at ${cluster.url}, logs in ${cluster.runDir}`,
-    );
-    const figures = await workload(cluster, network, {
-      seed,
-      durationMs: minutes * 60_000,
-      clients,
-      recorder,
-      signal: asked.signal,
-      onFault: (fault, what, atNs) => {
-        const text = what === "begins" ? describeFault(fault) : `${fault.kind} ${fault.machine} is over`;
-        console.log(`${(atNs / 1e9).toFixed(2).padStart(8)} s  ${text}`);
-      },
-    });
-    const isGood = figures.problems.length === 0;
-    if (!isGood) {
-      console.log(`${await describeCluster(cluster)}\n${cluster.logTails()}`);
-      console.log(`history: ${historyFile}`);
-    }
-    console.log(
-      isGood
-        ? "GOOD: every operation is explained by the promises."
-        : `BAD (seed ${seed}): ${figures.problems.join("; ")}`,
-    );
-    if (values.json !== undefined) await writeFile(values.json, `${JSON.stringify(figures, null, 2)}\n`);
-    return isGood ? 0 : 1;
-  } catch (error) {
-    if (asked.signal.aborted) throw new UsageError(String(asked.signal.reason.message));
-    console.error(`seed ${seed}, history: ${historyFile}\n${await describeCluster(cluster)}\n${cluster.logTails()}`);
-    throw error;
-  } finally {
-    await cluster.stop();
-    await recorder.close();
+function optionsOf(given: ReturnType<typeof parseCommandLine>): Options {
+  const count = (name: "seed" | "shards" | "clients" | "kills" | "sample", min: number, max: number) =>
+    given[name] === undefined ? undefined : parseCount(`--${name}`, given[name], { min, max });
+  const { workload = "registers", namespaces = false, history } = given;
+  if (workload !== "registers" && workload !== "bank") {
+    throw new UsageError(`--workload is "${workload}": expected registers or bank`);
   }
-}
-
-/** Returns the file for the history if --history is missing. The next run overwrites this file. */
-async function defaultHistoryFile(): Promise<string> {
-  await mkdir(stateDir, { recursive: true });
-  return path.join(stateDir, "chaos-history.jsonl");
+  return {
+    minutes: parseMinutes(given.minutes ?? "1"),
+    seed: count("seed", 0, SEED_MAX) ?? randomInt(SEED_MAX),
+    shards: count("shards", 1, SHARDS_MAX),
+    clients: count("clients", 1, CLIENTS_MAX) ?? CLIENTS_DEFAULT,
+    kills: count("kills", 1, KILLS_MAX) ?? 10,
+    sample: count("sample", 0, SAMPLE_MAX) ?? SAMPLE_MAX,
+    placement: parsePlacement(given.placement ?? "home"),
+    workload,
+    namespaces,
+    history,
+  };
 }
 
 function parseMinutes(text: string): number {
@@ -141,16 +82,45 @@ function parseMinutes(text: string): number {
   return minutes;
 }
 
-const USAGE = `npm run chaos -- [options]    clients on a cluster with faults, then the verdict on all that they saw
+function refuseOthers(given: object, allowed: readonly string[], mode: string): void {
+  const other = Object.keys(given).find((name) => !allowed.includes(name));
+  if (other !== undefined) throw new UsageError(`--${other} does not apply to ${mode}`);
+}
 
-  --minutes M                 of faults, may be a fraction; default: 1
-  --seed S                    chooses the faults; default: another one each time
-  --shards N                  default: 3
-  --clients N                 default: ${CLIENTS_DEFAULT}
-  --placement home|spread     all replicas in one region, or each on another continent; default: home
-  --workload registers|bank   single keys under all faults, or transactions under kill -9; default: registers
-  --namespaces                a network namespace for each region; needs root and "unshare --net"
-  --json FILE                 writes the figures
-  --history FILE              writes every operation as a line of JSON`;
+/** Prints the cluster's status and logs if the run fails. */
+async function runSchedule(schedule: Schedule, options: Options): Promise<Result> {
+  const { cluster, run } = await schedule.start(options);
+  const diagnose = async () => console.error(`${await describeCluster(cluster)}\n${cluster.logTails()}`);
+  try {
+    const result = await run();
+    if (result.problems.length > 0) await diagnose();
+    return result;
+  } catch (error) {
+    if (!(error instanceof UsageError)) await diagnose();
+    throw error;
+  } finally {
+    await cluster.stop();
+  }
+}
 
-await runCommand(USAGE, main);
+async function resultOf({ check, ...given }: ReturnType<typeof parseCommandLine>): Promise<Result> {
+  if (check !== undefined) {
+    refuseOthers(given, ["json"], "--check");
+    return await checkHistoryFile(check);
+  }
+  const { schedule: name = "random" } = given;
+  const schedule = SCHEDULES.get(name);
+  if (schedule === undefined) {
+    throw new UsageError(`--schedule is "${name}": expected one of ${[...SCHEDULES.keys()].join(", ")}`);
+  }
+  refuseOthers(given, ["schedule", "json", ...schedule.options], `the schedule "${name}"`);
+  return await runSchedule(schedule, optionsOf(given));
+}
+
+await runCommand(USAGE, async () => {
+  const given = parseCommandLine();
+  const { figures, problems } = await resultOf(given);
+  console.log(problems.length === 0 ? "GOOD: every guarantee held." : `BAD: ${problems.join("; ")}`);
+  if (given.json !== undefined) await writeFile(given.json, `${JSON.stringify(figures, null, 2)}\n`);
+  return problems.length === 0 ? 0 : 1;
+});

@@ -3,8 +3,8 @@
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import type { Judgement } from "../../tools/checkers/judge.ts";
+import { FAULT_KINDS, type Fault } from "./episodes.ts";
 import { type ChaosRun, RESUME_LIMIT_MS } from "./run.ts";
-import { FAULT_KINDS, type Fault } from "./schedule.ts";
 
 /** The most violations of each checker that are printed with evidence. Further ones are only counted. */
 const TOLD_MAX = 3;

@@ -9,10 +9,10 @@ import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { until } from "../../tools/local/until.ts";
 import { ChaosClient, EVERYWHERE, ROLES } from "./client.ts";
 import { Dice } from "./dice.ts";
+import { type Episode, type Fault, planEpisodes } from "./episodes.ts";
 import { commitIndexes, untilCaughtUp } from "./failover/rounds.ts";
 import type { FaultNetwork } from "./fault-network.ts";
 import type { Recorder } from "./recorder.ts";
-import { type Episode, type Fault, planEpisodes } from "./schedule.ts";
 import { Striker } from "./strike.ts";
 
 /**

@@ -3,8 +3,8 @@
 
 import type { Machine, Place } from "../../tools/local/machines.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
+import { type Fault, isCut, routesOf } from "./episodes.ts";
 import type { FaultNetwork } from "./fault-network.ts";
-import { type Fault, isCut, routesOf } from "./schedule.ts";
 
 export class Striker {
   readonly #cluster: RegionCluster;

@@ -11,10 +11,10 @@ import { judge } from "../../tools/checkers/judge.ts";
 import { describeCluster } from "../../tools/local/status.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { startDistantCluster } from "../chaos/distant-cluster.ts";
+import type { FaultKind } from "../chaos/episodes.ts";
 import { Recorder } from "../chaos/recorder.ts";
 import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../chaos/report.ts";
 import { CHAOS_VARS, type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../chaos/run.ts";
-import type { FaultKind } from "../chaos/schedule.ts";
 import { Command } from "./support/command.ts";
 
 /** Its first seconds have eight kinds of fault, among them a machine that is cut from its peers and goes on answering. */
@@ -115,7 +115,7 @@ describe("a chaos run", () => {
   test("leaves a file that says the same, for whoever wants to judge it again", async () => {
     expect(parseHistory(await readFile(historyFile(), "utf8"))).toEqual(operations);
     const checked = await checkHistory(historyFile());
-    expect(checked).toEqual({ status: 0, output: expect.stringMatching(/^GOOD$/m) });
+    expect(checked).toEqual({ status: 0, output: expect.stringMatching(/^GOOD: /m) });
   });
 
   describe("whose history is corrupted", () => {
@@ -224,6 +224,14 @@ describe("the command", () => {
     expect(started.output).toBe('halo: --minutes is "0": expected a number above 0, up to 1440\n');
   });
 
+  test.each([
+    [["--schedule", "other"], '--schedule is "other": expected one of random, failover, reshard'],
+    [["--schedule", "reshard", "--kills", "3"], '--kills does not apply to the schedule "reshard"'],
+  ])("refuses %j", async (options, message) => {
+    started = new Command(process.execPath, ["test/chaos/main.ts", ...options]);
+    expect([await started.untilEnd(), started.output]).toEqual([1, `halo: ${message}\n`]);
+  });
+
   test("that checks a history says which line is none", async () => {
     const file = path.join(directory, "broken.jsonl");
     await writeFile(file, '{"client": 1}\n');
@@ -233,7 +241,7 @@ describe("the command", () => {
 });
 
 async function checkHistory(file: string): Promise<{ status: number | NodeJS.Signals | null; output: string }> {
-  const command = new Command(process.execPath, ["test/chaos/check-history.ts", file]);
+  const command = new Command(process.execPath, ["test/chaos/main.ts", "--check", file]);
   const status = await command.untilEnd();
   return { status, output: command.output };
 }

@@ -109,7 +109,6 @@ export class Client {
       outcome: "fail",
     };
     this.#history.push(operation);
-    this.#world.checks.began(operation);
     const after = this.#bookmark;
     const reply = await orGone<ReadResult>(
       this.#world,
@@ -158,10 +157,8 @@ export class Client {
 
   async #perform(operation: WriteOperation, isUrgent = false): Promise<WriteOperation> {
     this.#history.push(operation);
-    this.#world.checks.began(operation);
     const isIdempotent = operation.idempotencyId !== undefined;
     const mutation = mutationOf(operation);
-    const floorIndex = this.#bookmark.get(operation.shard)?.index ?? 0;
     const { loop, coverage } = this.#world;
     const options = isUrgent ? { urgency: 0 } : this.#world.drawPreferences(this.#random);
     let reply = await orGone<WriteResult>(this.#world, this.#edge, this.#edge.client.write(mutation, options));
@@ -188,7 +185,7 @@ export class Client {
     operation.outcome = "ok";
     operation.result = outcome;
     operation.from = reply.from;
-    this.#world.checks.writeDone(operation, floorIndex);
+    this.#world.checks.writeDone(operation);
     this.#advance(reply.from);
     if (reply.outcome.kind === "stored" && operation.value !== undefined) {
       this.#lastSeen.set(operation.key, { value: operation.value, version: reply.outcome.version });

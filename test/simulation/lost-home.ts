@@ -51,6 +51,7 @@ export function losingHome(world: SwarmConfig, random: SeededRandom): SwarmConfi
 /** Called after the storm, in place of the calm: this home never recovers. */
 export async function loseHome(world: World, history: readonly Operation[], random: SeededRandom): Promise<void> {
   const { checks, config, directory } = world;
+  checks.finished(history);
   const truth = checks.truthOf(SHARD);
   const [shard] = directory.shards;
   const { cluster } = config.cluster;
@@ -73,7 +74,7 @@ export async function loseHome(world: World, history: readonly Operation[], rand
   world.coverage.count("home lost");
   if (index > 0 && truth.hashOf(new Store(copy, checkpointState)) !== truth.at(index)?.stateHash)
     checks.report("the announced copy", `the standby says ${index} and has another state`);
-  if (isCalm(config)) checkLag(world, truth, index);
+  if (isCalm(config)) checkLag(world, history, truth, index);
   await begin(world, truth, { copy, index, region: standby.region }, random);
   if (checks.violations.length === 0) await returnHome(world, standby.region, history);
 }
@@ -82,9 +83,12 @@ function isCalm({ faults }: SwarmConfig): boolean {
   return Object.keys(faults).length === 0;
 }
 
-function checkLag({ checks, loop }: World, truth: GroundTruth, index: number): void {
+function checkLag({ checks, loop }: World, history: readonly Operation[], truth: GroundTruth, index: number): void {
   const sinceMs = loop.nowMs - STANDBY_SECONDS * 1_000 - SLACK_MS;
-  for (const [at, acknowledgedMs] of truth.acknowledgedMs) {
+  for (const operation of history) {
+    if (operation.kind === "read" || operation.outcome !== "ok") continue;
+    const { value, from, returnedMs: acknowledgedMs } = operation;
+    const at = (value === undefined ? undefined : truth.indexOf(value)) ?? from?.index ?? 0;
     if (at <= index || acknowledgedMs >= sinceMs) continue;
     const lateMs = Math.round(loop.nowMs - acknowledgedMs);
     checks.report("standby", `the write at ${at} was acknowledged ${lateMs} ms ago, and the standby is at ${index}`);

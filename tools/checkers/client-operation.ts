@@ -1,5 +1,5 @@
-// Pure. One operation of a client: one line of a history file. Programs in any language can write such files for `npm
-// run check-history`. Each line is validated first, because a malformed history would look like a violation.
+// Pure. One operation of a client: one line of a history file. Programs in any language can write such files for
+// `npm run chaos -- --check`. Each line is validated first, because a malformed history would look like a violation.
 
 import { z } from "zod";
 
@@ -9,7 +9,7 @@ const consistency = z.enum(["strong", "session", "bounded", "eventual"]);
 
 const operationSchema = z
   .object({
-    /** Id of the client. A client runs one operation at a time; together they form its session. */
+    /** Id of the client. Its operations form a session. */
     client: z.union([z.string(), z.number()]),
     op: z.enum(["read", "write", "cas", "delete"]),
     key: z.string(),
@@ -19,7 +19,7 @@ const operationSchema = z
     expected: z.string().nullable().optional(),
     /** The requested consistency level. Always `strong` for writes. */
     level: consistency,
-    /** For `bounded`: the requested bound. */
+    /** The staleness bound of a read. Required for `bounded`. */
     bound_ms: z.number().nonnegative().optional(),
     /** Time of the call. All times of a history come from one monotonic clock. */
     call_ns: nanoseconds,

@@ -1,13 +1,13 @@
 // Pure. Judges a history of clients with every checker, key by key. A history is good if it has no violations and no
 // undecided keys. An empty one is not good, because it proves nothing.
 
-import { checkAcknowledgedWrites, isReadBack } from "./client-acknowledged-writes.ts";
-import { checkBookmarks } from "./client-bookmarks.ts";
-import { checkKeyLinearizability } from "./client-linearizability.ts";
+import { checkAcknowledgedWrites, isReadBack } from "./acknowledged-writes.ts";
+import { checkBookmarks } from "./bookmarks.ts";
 import type { ClientOperation } from "./client-operation.ts";
-import { checkSessions } from "./client-sessions.ts";
-import { checkStaleness } from "./client-staleness.ts";
 import { KeyTimeline } from "./key-timeline.ts";
+import { checkKeyLinearizability, type OrderHint } from "./linearizability.ts";
+import { checkSessions } from "./sessions.ts";
+import { checkStaleness } from "./staleness.ts";
 import type { Violation } from "./violation.ts";
 import { checkWrittenValues } from "./written-values.ts";
 
@@ -29,8 +29,11 @@ export interface Judgement {
   readonly notReadBack: readonly string[];
 }
 
-/** Judges the history. Throws `HistoryError` if it is invalid, for example if it writes a value twice. */
-export function judge(operations: readonly ClientOperation[], stepsMax = STEPS_MAX): Judgement {
+/**
+ * Judges the history. Throws `HistoryError` if it is invalid, for example if it writes a value twice. `likelyAt` only
+ * speeds up the linearizability search.
+ */
+export function judge(operations: readonly ClientOperation[], stepsMax = STEPS_MAX, likelyAt?: OrderHint): Judgement {
   const timelines = [...Map.groupBy(operations, ({ key }) => key)].map(([key, ofKey]) => new KeyTimeline(key, ofKey));
   const violations: Violation[] = [...checkBookmarks(operations)];
   const undecided: string[] = [];
@@ -41,7 +44,7 @@ export function judge(operations: readonly ClientOperation[], stepsMax = STEPS_M
       ...checkSessions(timeline),
       ...checkStaleness(timeline),
     );
-    const order = checkKeyLinearizability(timeline, stepsMax);
+    const order = checkKeyLinearizability(timeline, stepsMax, likelyAt);
     if (order === "undecided") undecided.push(timeline.key);
     else if (order !== undefined) violations.push(order);
   }

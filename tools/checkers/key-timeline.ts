@@ -15,6 +15,13 @@ interface Change {
   latestNs: number;
 }
 
+/** An acknowledged change, with the maxima over it and all changes that were acknowledged before it. */
+interface Acknowledged {
+  readonly returnNs: number;
+  latestCallNs: number;
+  version: number;
+}
+
 const NEVER = Number.NEGATIVE_INFINITY;
 
 export class KeyTimeline {
@@ -25,11 +32,8 @@ export class KeyTimeline {
   readonly #refused = new Set<string>();
   /** Latest time by which some deletion may have taken effect. */
   #lastDeletionNs = NEVER;
-  /**
-   * Acknowledged changes by return time, ascending. `latestCallNs`: the latest call time of this change and of all
-   * changes before it in the list.
-   */
-  readonly #acknowledged: { readonly returnNs: number; latestCallNs: number }[] = [];
+  /** Acknowledged changes by return time, ascending. */
+  readonly #acknowledged: Acknowledged[] = [];
 
   /** `operations`: all operations on this key. Throws `HistoryError` if a value is written twice. */
   constructor(key: string, operations: readonly ClientOperation[]) {
@@ -38,14 +42,15 @@ export class KeyTimeline {
     for (const operation of operations) if (operation.op !== "read") this.#addChange(operation);
     for (const operation of operations) this.#narrow(operation);
     this.#acknowledged.sort((one, other) => one.returnNs - other.returnNs);
-    let latestCallNs = NEVER;
+    let [latestCallNs, version] = [NEVER, 0];
     for (const change of this.#acknowledged) {
       latestCallNs = Math.max(latestCallNs, change.latestCallNs);
-      change.latestCallNs = latestCallNs;
+      version = Math.max(version, change.version);
+      Object.assign(change, { latestCallNs, version });
     }
   }
 
-  #addChange({ op, key, value, call_ns, return_ns, outcome }: ClientOperation): void {
+  #addChange({ op, key, value, call_ns, return_ns, outcome, version = 0 }: ClientOperation): void {
     if (value !== undefined && (this.#writes.has(value) || this.#refused.has(value))) {
       throw new HistoryError(`"${value}" is written to ${key} twice; values must be unique`);
     }
@@ -56,7 +61,7 @@ export class KeyTimeline {
     const latestNs = return_ns ?? Number.POSITIVE_INFINITY;
     if (op === "delete") this.#lastDeletionNs = Math.max(this.#lastDeletionNs, latestNs);
     else if (value !== undefined) this.#writes.set(value, { callNs: call_ns, latestNs });
-    if (return_ns !== undefined) this.#acknowledged.push({ returnNs: return_ns, latestCallNs: call_ns });
+    if (return_ns !== undefined) this.#acknowledged.push({ returnNs: return_ns, latestCallNs: call_ns, version });
   }
 
   /** Notes that the write of a value had taken effect when this operation returned the value. */
@@ -87,13 +92,22 @@ export class KeyTimeline {
    * replaced every state from before that call.
    */
   floorBefore(timeNs: number): number {
+    return this.#lastAcknowledgedBefore(timeNs)?.latestCallNs ?? NEVER;
+  }
+
+  /** The highest version that was acknowledged before `timeNs`, or 0. Versions also order writes that overlapped. */
+  versionBefore(timeNs: number): number {
+    return this.#lastAcknowledgedBefore(timeNs)?.version ?? 0;
+  }
+
+  #lastAcknowledgedBefore(timeNs: number): Acknowledged | undefined {
     let [low, high] = [0, this.#acknowledged.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#acknowledged[middle]?.returnNs ?? 0) < timeNs) low = middle + 1;
       else high = middle;
     }
-    return this.#acknowledged[low - 1]?.latestCallNs ?? NEVER;
+    return this.#acknowledged[low - 1];
   }
 
   /**

@@ -8,10 +8,10 @@ import { answeringReplicas, untilAllAnswer } from "../../../tools/local/status.t
 import type { RegionCluster } from "../../../tools/local/supervisor.ts";
 import { until } from "../../../tools/local/until.ts";
 import { Dice } from "../dice.ts";
+import { planEpisodes } from "../episodes.ts";
 import type { FaultNetwork } from "../fault-network.ts";
 import { tellViolations } from "../report.ts";
 import { type ChaosOptions, carryOut, untilAllCaughtUp } from "../run.ts";
-import { planEpisodes } from "../schedule.ts";
 import { Striker } from "../strike.ts";
 import { type Ledger, Teller } from "./teller.ts";
 

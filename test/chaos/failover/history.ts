@@ -1,6 +1,8 @@
-// Pure. What the clients of a run observed: acknowledged writes, the results of reads, and the time of each success.
-// Two kinds of figures follow from this: broken promises, and gaps (the longest time without a success). Each key has
-// one writer, and its value is a counter. So a lost write or a stale read shows as a number that is too small.
+// What the clients of a failover or resharding run observed. It yields gaps (the longest time without a success),
+// and a history for the checkers in tools/checkers/.
+
+import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
+import { judge } from "../../../tools/checkers/judge.ts";
 
 export type Level = "strong" | "session" | "bounded" | "eventual";
 export type Series = "write" | Level;
@@ -11,42 +13,18 @@ const SERIES = ["write", "strong", ...LOWER_LEVELS] as const satisfies readonly 
 /** The most broken promises that are described. Further ones are only counted. */
 const TOLD_MAX = 20;
 
-/** A key with one writer, which writes 1, 2, 3, …, and waits for each acknowledgement before it writes the next. */
-export class TrackedKey {
-  readonly name: string;
-  readonly shard: number;
-  /** The highest value that was sent. It is the acknowledged value, or the next one. */
-  sent = 0;
-  /** Halo-Bookmark of the last acknowledgement. */
-  bookmark: string | undefined;
-  /** The time at which each value was acknowledged: `#ackedAt[value - 1]`. The times ascend. */
-  readonly #ackedAt: number[] = [];
+/** The counter for the violations of each checker. Any other checker counts as `unexpected`. */
+const COUNTER_OF: Readonly<Record<string, keyof BrokenPromises>> = {
+  linearizability: "staleStrongReads",
+  "session guarantees": "staleLowerReads",
+  "staleness bound": "staleLowerReads",
+  "values come from writes": "inventedReads",
+  "no acknowledged write lost": "acknowledgedLost",
+};
 
-  constructor(name: string, shard: number) {
-    this.name = name;
-    this.shard = shard;
-  }
-
-  /** The highest acknowledged value, or 0 before the first acknowledgement. */
-  get acked(): number {
-    return this.#ackedAt.length;
-  }
-
-  acknowledge(atMs: number, bookmark: string | undefined): void {
-    this.#ackedAt.push(atMs);
-    this.bookmark = bookmark;
-  }
-
-  /** Returns the highest value that was acknowledged at or before `timeMs`. */
-  ackedBefore(timeMs: number): number {
-    let [low, high] = [0, this.#ackedAt.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#ackedAt[middle] ?? 0) <= timeMs) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
+/** The current time, as the history records it. */
+export function nowNs(): number {
+  return Math.round(performance.now() * 1e6);
 }
 
 export interface WriteWait {
@@ -55,7 +33,7 @@ export interface WriteWait {
 }
 
 export interface BrokenPromises {
-  /** Strong reads that returned a lower value than the one that was acknowledged before they began. */
+  /** Keys whose writes and strong reads are not linearizable. */
   staleStrongReads: number;
   /** Session and bounded reads that returned an older value than their level allows. */
   staleLowerReads: number;
@@ -87,6 +65,7 @@ export class History {
   readonly refusals = new Map<string, number>();
   /** For each acknowledged write: the times of its first attempt and of its acknowledgement. */
   readonly writeWaits: WriteWait[] = [];
+  readonly #operations: ClientOperation[] = [];
   /** For each shard, the times of success of each series, ascending. */
   readonly #successes: ReadonlyMap<Series, number[]>[];
 
@@ -117,14 +96,17 @@ export class History {
     if (this.told.length < TOLD_MAX) this.told.push(`${promise}: ${description}`);
   }
 
-  /** Checks the result of a read, which must be at least `floor`. */
-  checkRead(level: Level, key: TrackedKey, value: number, floor: number): void {
-    if (!(value <= key.sent)) {
-      this.report("inventedReads", `${level} read of ${key.name} returned ${value}, last sent ${key.sent}`);
-    } else if (value < floor) {
-      const promise = level === "strong" ? "staleStrongReads" : "staleLowerReads";
-      this.report(promise, `${level} read of ${key.name} returned ${value}, expected at least ${floor}`);
+  record(operation: ClientOperation): void {
+    this.#operations.push(operation);
+  }
+
+  /** Runs the checkers on the recorded operations, and counts their violations. Call it once, after the final reads. */
+  judge(): void {
+    const { violations, undecided } = judge(this.#operations);
+    for (const { checker, message, evidence } of violations) {
+      this.report(COUNTER_OF[checker] ?? "unexpected", [message, ...evidence].join("\n    "));
     }
+    for (const key of undecided) this.report("unexpected", `the history of ${key} is too long to be judged`);
   }
 
   /** Returns how many operations of the series have succeeded in the shard. */

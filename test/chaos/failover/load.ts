@@ -8,7 +8,7 @@ import type { LoadTarget } from "../../../tools/load/workload.ts";
 import type { Endpoint } from "../../../tools/local/status.ts";
 import { pause } from "../../../tools/local/until.ts";
 import { parseServedBy } from "../../../worker/http/served-by.ts";
-import { type History, type Level, TrackedKey } from "./history.ts";
+import { type History, type Level, LOWER_LEVELS, nowNs } from "./history.ts";
 
 /**
  * The number of writers for each shard. If one of them waits for a dying leader, the others show whether writes
@@ -62,6 +62,22 @@ export function pathOf(key: string): string {
  */
 export type Majority = "present" | "absent" | "returning";
 
+/** A client of the history, with the bookmark that it sends. */
+interface Session {
+  readonly client: string;
+  bookmark?: string | undefined;
+}
+
+/** A key with one writer, which writes 1, 2, 3, …, and waits for each acknowledgement before it writes the next. */
+export interface TrackedKey {
+  readonly name: string;
+  readonly shard: number;
+  /** The highest acknowledged value, or 0. */
+  acked: number;
+  /** The session that began with the last acknowledged write. */
+  session: Session;
+}
+
 export class Load {
   majority: Majority = "present";
   readonly keys: readonly TrackedKey[];
@@ -99,8 +115,7 @@ export class Load {
         const own = keys.filter((_, position) => position % WRITERS_PER_SHARD === writer);
         this.#clients.push(this.#write(own));
       }
-      this.#clients.push(this.#readStrong(keys), this.#readSession(keys));
-      this.#clients.push(this.#readLower("bounded", keys), this.#readLower("eventual", keys));
+      for (const level of ["strong", ...LOWER_LEVELS] as const) this.#clients.push(this.#readAll(level, keys));
     }
   }
 
@@ -134,7 +149,8 @@ export class Load {
   async #writeNext(connection: HttpConnection, key: TrackedKey): Promise<void> {
     const value = key.acked + 1;
     const sentMs = performance.now();
-    key.sent = value;
+    const client = `${key.name}=${value}`;
+    const write = { client, op: "write", level: "strong", key: key.name, value: `${value}`, call_ns: nowNs() } as const;
     const request = {
       method: "PUT",
       path: pathOf(key.name),
@@ -146,7 +162,9 @@ export class Load {
       const outcome = await connection.request(request);
       if (outcome.kind === "reply" && outcome.status >= 200 && outcome.status < 300) {
         const now = performance.now();
-        key.acknowledge(now, outcome.header("halo-bookmark"));
+        this.#history.record({ ...write, outcome: "ok", return_ns: nowNs() });
+        key.acked = value;
+        key.session = { client, bookmark: outcome.header("halo-bookmark") };
         this.#history.succeed(key.shard, "write", now);
         this.#history.noteWait(sentMs, now);
         if (majorityBefore === "absent" && this.majority === "absent") {
@@ -160,76 +178,40 @@ export class Load {
       }
       await pause(RETRY_PAUSE_MS);
     }
+    this.#history.record({ ...write, outcome: "unknown" });
   }
 
-  async #readStrong(keys: readonly TrackedKey[]): Promise<void> {
-    const connection = this.#connect(STRONG_TIMEOUT_MS);
-    for (let turn = 0; !this.#stopping; turn += 1) {
-      const key = keys[turn % keys.length];
-      if (key !== undefined) {
-        const floor = key.acked;
-        await this.#read(connection, "strong", key, "strong", () => floor);
-      }
-      await pause(READ_PAUSE_MS);
-    }
-  }
-
-  async #readLower(level: "bounded" | "eventual", keys: readonly TrackedKey[]): Promise<void> {
-    const connection = this.#connect(LOWER_TIMEOUT_MS);
-    const header = level === "bounded" ? `bounded=${BOUND_MS}` : level;
-    for (let turn = 0; !this.#stopping; turn += 1) {
-      const key = keys[turn % keys.length];
-      if (key !== undefined) {
-        const oldestMs = performance.now() - BOUND_MS;
-        await this.#read(connection, level, key, header, () => (level === "bounded" ? key.ackedBefore(oldestMs) : 0));
-      }
-      await pause(READ_PAUSE_MS);
-    }
-  }
-
-  /**
-   * Alternates between two kinds of session. One has just written: it sends the bookmark of the key's last acknowledged
-   * write, and must read that write. The other only reads, and must never see a key's value decrease.
-   */
-  async #readSession(keys: readonly TrackedKey[]): Promise<void> {
-    const connection = this.#connect(LOWER_TIMEOUT_MS);
-    const seen = new Map<TrackedKey, number>();
-    let bookmark: string | undefined;
+  /** `session` reads alternate between a session that has just written the key, and one that only reads. */
+  async #readAll(level: Level, keys: readonly TrackedKey[]): Promise<void> {
+    const connection = this.#connect(level === "strong" ? STRONG_TIMEOUT_MS : LOWER_TIMEOUT_MS);
+    const reader: Session = { client: `${level} reader` };
     for (let turn = 0; !this.#stopping; turn += 1) {
       const key = keys[turn % keys.length];
       if (key === undefined) return;
-      const hasWritten = turn % 2 === 0;
-      const floor = hasWritten ? key.acked : (seen.get(key) ?? 0);
-      const sent = hasWritten ? key.bookmark : bookmark;
-      const reply = await this.#read(connection, "session", key, "session", () => floor, sent);
-      if (reply !== undefined && !hasWritten) {
-        bookmark = reply.bookmark ?? bookmark;
-        seen.set(key, Math.max(floor, reply.value));
-      }
+      await this.#read(connection, level, key, level === "session" && turn % 2 === 0 ? key.session : reader);
       await pause(READ_PAUSE_MS);
     }
   }
 
-  async #read(
-    connection: HttpConnection,
-    level: Level,
-    key: TrackedKey,
-    header: string,
-    floor: () => number,
-    bookmark?: string | undefined,
-  ): Promise<{ value: number; bookmark: string | undefined } | undefined> {
+  async #read(connection: HttpConnection, level: Level, key: TrackedKey, session: Session): Promise<void> {
     const majorityBefore = this.majority;
-    const promised = floor();
+    const { client, bookmark } = session;
+    const bound_ms = level === "bounded" ? BOUND_MS : undefined;
+    const read = { client, op: "read", level, bound_ms, key: key.name, call_ns: nowNs() } as const;
     const outcome = await connection.request({
       method: "GET",
       path: pathOf(key.name),
-      headers: { "Halo-Consistency": header, ...(bookmark === undefined ? {} : { "Halo-Bookmark": bookmark }) },
+      headers: {
+        "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}`,
+        ...(bookmark === undefined ? {} : { "Halo-Bookmark": bookmark }),
+      },
     });
     if (outcome.kind === "reply" && (outcome.status === 200 || problemType(outcome) === "/problems/not-found")) {
-      const value = outcome.status === 200 ? Number(outcome.text()) : 0;
+      const result = outcome.status === 200 ? outcome.text() : null;
+      this.#history.record({ ...read, outcome: "ok", result, return_ns: nowNs() });
       this.#history.succeed(key.shard, level, performance.now());
-      this.#history.checkRead(level, key, value, promised);
-      return { value, bookmark: outcome.header("halo-bookmark") };
+      if (level === "session") session.bookmark = outcome.header("halo-bookmark") ?? bookmark;
+      return;
     }
     this.#history.refuse(level, refusalOf(outcome));
     const isPromised = level === "eventual" || (majorityBefore === "present" && this.majority === "present");
@@ -237,7 +219,6 @@ export class Load {
       this.#history.report("lowerReadErrors", `${level} read of ${key.name}: ${refusalOf(outcome)}`);
     }
     await pause(RETRY_PAUSE_MS);
-    return undefined;
   }
 }
 
@@ -261,7 +242,9 @@ async function chooseKeys(endpoint: Endpoint, shards: number, runId: string): Pr
   }
   connection.close();
   return {
-    tracked: found.flatMap((names, shard) => names.slice(0, perShard).map((name) => new TrackedKey(name, shard))),
+    tracked: found.flatMap((names, shard) =>
+      names.slice(0, perShard).map((name) => ({ name, shard, acked: 0, session: { client: name } })),
+    ),
     spare: found.map((names) => names[perShard] ?? ""),
   };
 }

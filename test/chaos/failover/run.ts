@@ -1,5 +1,5 @@
 // A complete failover run: stores the data set, starts the load, causes one failure after another, stops the load, and
-// checks every acknowledged write. The demo and the tests share this code, with different numbers of failures and
+// checks every acknowledged write. `npm run chaos` and the tests share this code, with different numbers of failures and
 // records.
 
 import { randomBytes } from "node:crypto";
@@ -8,8 +8,8 @@ import { readStatus } from "../../../tools/local/status.ts";
 import type { RegionCluster } from "../../../tools/local/supervisor.ts";
 import { type DataRecord, findLostRecords, readStrongly, storeRecords } from "./data-set.ts";
 import { type EdgeTimes, timeAtEdge } from "./edge-times.ts";
-import { History, type TrackedKey } from "./history.ts";
-import { Load, target } from "./load.ts";
+import { History, nowNs } from "./history.ts";
+import { Load, type TrackedKey, target } from "./load.ts";
 import { type MinorityResult, runMinority } from "./minority.ts";
 import type { FailoverRun } from "./report.ts";
 import { type Failure, type RoundResult, runRound } from "./rounds.ts";
@@ -66,13 +66,14 @@ export async function runFailover(cluster: RegionCluster, options: FailoverOptio
   };
 }
 
+/** Reads every key once more, and judges the history. */
 export async function checkKeys(cluster: RegionCluster, history: History, keys: readonly TrackedKey[]): Promise<void> {
   const connection = new HttpConnection(target(cluster), { timeoutMs: VERIFY_TIMEOUT_MS });
   for (const key of keys) {
-    const value = Number((await readStrongly(connection, key.name)) ?? 0);
-    if (!(value >= key.acked && value <= key.sent)) {
-      history.report("acknowledgedLost", `${key.name} is ${value}, acknowledged ${key.acked}, sent ${key.sent}`);
-    }
+    const read = { client: "final reader", op: "read", level: "strong", key: key.name, call_ns: nowNs() } as const;
+    const result = (await readStrongly(connection, key.name)) ?? null;
+    history.record({ ...read, outcome: "ok", result, return_ns: nowNs() });
   }
   connection.close();
+  history.judge();
 }

@@ -1,10 +1,9 @@
-// No acknowledged write is lost. At the moment an acknowledgement leaves, the entry is durable on a majority; a follower
-// that says "durable here" has it on its disk and is not superseded; and at the end every acknowledged write is in the log.
+// Checks that an acknowledgement implies durability. When a reply leaves, its entry is on the disks of a majority. A follower
+// that acknowledges an append has the entries on its disk, and has not been replaced by another instance.
 
 import type { Membership } from "../../../durable/raft/membership/membership.ts";
 import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
-import type { WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import type { GroundTruth } from "./ground-truth.ts";
@@ -47,18 +46,6 @@ export class AcknowledgedWritesChecker {
     const { lastIndex } = by.host.disk;
     if (lastIndex < message.index) {
       this.#report(`${by.label} acknowledged entries up to ${message.index}, its disk ends at ${lastIndex}`);
-    }
-  }
-
-  /** At the end of a run, with all replicas together again. */
-  finished(writes: readonly WriteOperation[], truth: GroundTruth): void {
-    for (const { value, outcome, result, from } of writes) {
-      if (outcome !== "ok" || value === undefined || result?.kind !== "stored") continue;
-      const index = truth.indexOf(value);
-      if (index === undefined) this.#report(`${value} was acknowledged at ${from?.index} and is not in the log`);
-      else if (from !== undefined && index > from.index) {
-        this.#report(`${value} was acknowledged at ${from.index} and is at ${index}`);
-      }
     }
   }
 }

@@ -11,12 +11,12 @@ import { slotOf } from "../../../routing/slots.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 import { SimClock } from "../clock.ts";
 import { DiskContent } from "../disk.ts";
-import type { ReadOperation, WriteOperation } from "../history.ts";
+import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import { bytesOf } from "../values.ts";
 import { AcknowledgedWritesChecker } from "./acknowledged-writes.ts";
-import { BookmarkChecker } from "./bookmarks.ts";
+import { checkClientHistory } from "./client-history.ts";
 import { ElectionSafetyChecker } from "./election-safety.ts";
 import { ExpiryChecker } from "./expiry.ts";
 import { GroundTruth } from "./ground-truth.ts";
@@ -24,11 +24,10 @@ import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
 import { LeaseExclusivityChecker } from "./lease-exclusivity.ts";
 import { LogMatchingChecker } from "./log-matching.ts";
+import { checkLogPositions } from "./log-positions.ts";
 import { PurgeChecker } from "./purges.ts";
 import { ReplacementChecker } from "./replacements.ts";
 import type { Report } from "./report.ts";
-import { SessionChecker } from "./sessions.ts";
-import { StalenessChecker } from "./staleness.ts";
 import { StateMachineChecker } from "./state-machine.ts";
 
 /** What the checker that `run` makes and uses has reported. */
@@ -241,8 +240,6 @@ describe("no acknowledged write lost", () => {
       const checker = new AcknowledgedWritesChecker(report);
       checker.acknowledged(instance({ disk: disk(entry(1, 1)) }), 1, disks.map(hostOf), truthOf(put("v1")));
     });
-  const ends = (...writes: readonly WriteOperation[]) =>
-    reportsOf((report) => new AcknowledgedWritesChecker(report).finished(writes, truthOf(put("v1"))));
   const says = (by: Sketch) =>
     reportsOf((report) => {
       const reply = { kind: "append_reply", success: true, index: 1 } as Message;
@@ -251,13 +248,11 @@ describe("no acknowledged write lost", () => {
 
   it("accepts what a majority has stored", () => {
     expect(acknowledges(disk(entry(1, 1)), disk(entry(1, 1)), disk())).toEqual([]);
-    expect(ends(write("v1", 1))).toEqual([]);
     expect(says({ disk: disk(entry(1, 1)) })).toEqual([]);
   });
 
-  it("refuses what only a minority has stored, what is not in the log, and empty or superseded promises", () => {
+  it("refuses what only a minority has stored, and empty or superseded promises", () => {
     expect(acknowledges(disk(entry(1, 1)), disk(), disk(entry(1, 2)))).toHaveLength(1);
-    expect(ends(write("v2", 1))).toHaveLength(1);
     expect(says({ disk: disk() })).toHaveLength(1);
     expect(says({ disk: disk(entry(1, 1)), isZombie: true })).toHaveLength(1);
   });
@@ -294,84 +289,75 @@ describe("key ownership", () => {
   });
 });
 
-describe("monotonic bookmarks", () => {
-  const truth = truthOf(put("v1"), put("v2"));
-  const ofRead = (operation: ReadOperation) =>
-    reportsOf((report) => new BookmarkChecker(report).read(operation, truth));
-  const ofWrite = (operation: WriteOperation) =>
-    reportsOf((report) => new BookmarkChecker(report).written(operation, truth));
+/** Runs the operations one after the other, 20 ms apart. */
+function inTurn(operations: readonly Operation[]): readonly Operation[] {
+  return operations.map((operation, at) => ({ ...operation, invokedMs: 20 * at, returnedMs: 20 * at + 1 }));
+}
 
-  it("accepts what the log says at that index", () => {
-    expect(ofRead(read(1, "v1"))).toEqual([]);
-    expect(ofRead(read(2, "v2"))).toEqual([]);
-    expect(ofWrite(write("v2", 2))).toEqual([]);
-  });
-
-  it("refuses an index that is not committed, another index's value, and a write before itself", () => {
-    expect(ofRead(read(3, "v2"))).toHaveLength(1);
-    expect(ofRead(read(2, "v1"))).toHaveLength(1);
-    expect(ofRead(read(1, undefined))).toHaveLength(1);
-    expect(ofWrite(write("v2", 1))).toHaveLength(1);
-  });
-});
-
-describe("session guarantees", () => {
+describe("log positions", () => {
   const truth = truthOf(put("v1"), put("v2"), put("v3", undefined, "other"));
-  type Step = { readonly operation: ReadOperation | WriteOperation; readonly bookmark?: number };
-  const session = (...steps: readonly Step[]) =>
+  const broken = (...operations: readonly Operation[]) =>
     reportsOf((report) => {
-      const checker = new SessionChecker(report);
-      for (const { operation, bookmark = 0 } of steps) {
-        checker.began(operation);
-        if (operation.kind === "read") checker.read(operation, bookmark, truth);
-        else checker.written(operation, bookmark, truth);
-      }
+      checkLogPositions(inTurn(operations), [truth], {
+        bookmarks: () => report("bookmarks"),
+        sessions: () => report("sessions"),
+        acknowledged: () => report("acknowledged"),
+      });
     });
 
-  it("accepts reads that go forward and writes that come after them", () => {
-    expect(session({ operation: read(1, "v1") }, { operation: write("v2", 2) }, { operation: read(2, "v2") })).toEqual(
-      [],
-    );
-    expect(session({ operation: read(2, "v2") }, { operation: read(1, "v1", { level: "eventual" }) })).toEqual([]);
-    expect(session({ operation: read(2, "v2") }, { operation: read(1, "v1", { client: 1 }) })).toEqual([]);
+  it("accepts what the log holds at each index, and older states for other sessions and weaker levels", () => {
+    expect(broken(read(1, "v1"), write("v2", 2), read(2, "v2"))).toEqual([]);
+    expect(broken(read(2, "v2"), read(1, "v1", { level: "eventual" }), read(1, "v1", { client: 1 }))).toEqual([]);
   });
 
-  it("refuses a session that does not read its own write", () => {
-    expect(session({ operation: write("v2", 2) }, { operation: read(2, "v1") })).toHaveLength(1);
+  it("refuses another index's value, a bookmark before its write, and a write that is not in the log", () => {
+    expect(broken(read(2, "v1"))).toEqual(["bookmarks"]);
+    expect(broken(read(1, undefined))).toEqual(["bookmarks"]);
+    expect(broken(write("v2", 1))).toEqual(["bookmarks"]);
+    expect(broken(write("v9", 1))).toEqual(["acknowledged"]);
   });
 
-  it("refuses reads that go backwards, whatever the bookmark says", () => {
-    expect(session({ operation: read(2, "v2") }, { operation: read(2, "v1") })).toHaveLength(1);
-  });
-
-  it("refuses an answer from before the bookmark, even where the value is the same", () => {
-    expect(session({ operation: read(2, "v2"), bookmark: 3 })).toHaveLength(1);
-  });
-
-  it("refuses a write that is ordered before what its session had seen", () => {
+  it("refuses a read or write that is ordered before what its session saw of another key", () => {
     const other = read(3, "v3", { key: "other" });
-    expect(session({ operation: other }, { operation: write("v2", 2) })).toHaveLength(1);
+    expect(broken(other, read(1, "v1"))).toEqual(["sessions"]);
+    expect(broken(other, write("v2", 2))).toEqual(["sessions"]);
   });
 });
 
-describe("staleness bound", () => {
-  const bounded = (value: string | undefined, boundMs: number) =>
+describe("the shared history checkers", () => {
+  const truth = truthOf(put("v1"), put("v2"));
+  const first = write("v1", 1, { result: { kind: "stored", version: 1, created: true } });
+  const unknown = { outcome: "unknown", result: undefined, from: undefined } as const;
+  const broken = (...operations: readonly Operation[]) =>
     reportsOf((report) => {
-      const truth = truthOf(put("v1"), put("v2"));
-      truth.acknowledgedMs.set(1, 10);
-      truth.acknowledgedMs.set(2, 50);
-      // Asked at 100: the second value has been there for 50 ms.
-      new StalenessChecker(report).read(read(2, value, { level: "bounded", boundMs }), truth);
+      const logs = { indexOf: (value: string) => truth.indexOf(value), hasMoves: false };
+      checkClientHistory(inTurn([first, ...operations]), logs, (checker) => () => report(checker));
     });
+  const stale = (rest: Partial<ReadOperation>) => broken(write("v2", 2), read(1, "v1", { client: 1, ...rest }));
 
-  it("accepts what was replaced within the bound", () => {
-    expect(bounded("v2", 10)).toEqual([]);
-    expect(bounded("v1", 60)).toEqual([]);
+  it("judge a stale read by its level", () => {
+    expect(stale({ level: "eventual", met: "eventual" })).toEqual([]);
+    expect(stale({ level: "bounded", met: "bounded", boundMs: 30 })).toEqual([]);
+    expect(stale({ level: "bounded", met: "bounded", boundMs: 10 })).toEqual(["staleness bound"]);
+    expect(stale({ client: 0 })).toEqual(["session guarantees"]);
+    expect(stale({ level: "strong", met: "strong" })).toContain("linearizability");
+    expect(stale({ level: "strong", met: "eventual" })).toContain("the level that was asked for");
   });
 
-  it("refuses what was replaced before", () => {
-    expect(bounded("v1", 10)).toHaveLength(1);
-    expect(bounded(undefined, 60)).toHaveLength(1);
+  it("refuse an answer from before the bookmark, even where the value is the same", () => {
+    expect(broken(read(1, "v1", { afterIndex: 2 }))).toEqual(["monotonic bookmarks"]);
+  });
+
+  it("accept the value of a write with an unknown outcome only if it was committed", () => {
+    expect(broken(write("v2", 2, unknown), read(2, "v2"))).toEqual([]);
+    expect(broken(write("v3", 2, unknown), read(2, "v3"))).toContain("values come from writes");
+  });
+
+  it("refuse a condition that failed although it held", () => {
+    const result = { kind: "precondition_failed", version: 1 } as const;
+    expect(broken(write("v3", 2, { kind: "create", result }))).toEqual([]);
+    const expected = { value: "v1", version: 1 };
+    expect(broken(write("v3", 2, { kind: "cas", expected, result }))).toEqual(["linearizability"]);
   });
 });
 

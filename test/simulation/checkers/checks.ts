@@ -12,10 +12,9 @@ import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";
-import { textOf } from "../values.ts";
 import type { World } from "../world.ts";
 import { AcknowledgedWritesChecker } from "./acknowledged-writes.ts";
-import { BookmarkChecker } from "./bookmarks.ts";
+import { checkClientHistory } from "./client-history.ts";
 import { DistanceChecker } from "./distance.ts";
 import { ElectionSafetyChecker } from "./election-safety.ts";
 import { ExpiryChecker } from "./expiry.ts";
@@ -24,18 +23,15 @@ import { IdleChecker } from "./idle.ts";
 import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
 import { LeaseExclusivityChecker } from "./lease-exclusivity.ts";
-import { LinearizabilityChecker } from "./linearizability.ts";
 import { LogMatchingChecker } from "./log-matching.ts";
 import { LogModel } from "./log-model.ts";
-import { checkMovedHistory } from "./moved-history.ts";
+import { checkLogPositions } from "./log-positions.ts";
 import { PlacementChecker } from "./placement.ts";
 import { PurgeChecker } from "./purges.ts";
 import { ReplacementChecker } from "./replacements.ts";
-import { GAVE_UP, type Report, type Violation } from "./report.ts";
-import { SessionChecker } from "./sessions.ts";
+import type { Report, Violation } from "./report.ts";
 import { checkEntrySize, checkMessageSize } from "./sizes.ts";
 import { SlotOwnershipChecker } from "./slot-ownership.ts";
-import { StalenessChecker } from "./staleness.ts";
 import { StateMachineChecker } from "./state-machine.ts";
 
 export class Checks {
@@ -59,12 +55,8 @@ export class Checks {
   readonly #slots = new SlotOwnershipChecker(this.reportOf("one owner of a slot"));
   readonly replacements = new ReplacementChecker(this.reportOf("replacement"));
   readonly #placement = new PlacementChecker(this.reportOf("placement"));
-  readonly #bookmarks = new BookmarkChecker(this.reportOf("monotonic bookmarks"));
-  readonly #sessions = new SessionChecker(this.reportOf("session guarantees"));
-  readonly #staleness = new StalenessChecker(this.reportOf("staleness bound"));
   readonly #expiry = new ExpiryChecker(this.reportOf("nothing expired early"));
   readonly #purges = new PurgeChecker(this.reportOf("purge never undone"));
-  readonly #linearizability = new LinearizabilityChecker(this.reportOf("linearizability"), this.reportOf(GAVE_UP));
 
   constructor(world: World) {
     this.#world = world;
@@ -335,12 +327,6 @@ export class Checks {
     // A right to load a value is in no log, so a leader may release it before it has applied any entry.
     if (index === 0 && request.mutation.kind === "release_fill") return;
     this.#acknowledged.acknowledged(by, index, this.#world.hostsOf(shard), truth);
-    const value = request.mutation.kind === "put" ? textOf(request.mutation.value) : undefined;
-    // An outcome may be told again by another shard, to which the slot has moved.
-    const holder = value === undefined ? undefined : this.#holderOf(value);
-    const firstIndex = (value === undefined ? undefined : holder?.indexOf(value)) ?? index;
-    const { acknowledgedMs } = holder ?? truth;
-    if (!acknowledgedMs.has(firstIndex)) acknowledgedMs.set(firstIndex, loop.nowMs);
   }
 
   /** In whose log the value is. */
@@ -349,32 +335,21 @@ export class Checks {
     return undefined;
   }
 
-  /** A client has begun an operation. */
-  began(operation: Operation): void {
-    this.#sessions.began(operation);
-  }
-
   /** A client has got its answer. `floorIndex`: what its session had written or seen before. */
   readDone(operation: ReadOperation, floorIndex: number): void {
     if (operation.outcome !== "ok") return;
-    this.#checkLevel(operation);
-    if (this.#world.config.reshards) {
-      if (operation.from !== undefined) this.#expiry.read(operation, this.#committed(operation.from));
-      return;
-    }
+    if (operation.from !== undefined) this.#expiry.read(operation, this.#committed(operation.from));
+    if (this.#world.config.reshards) return;
     const truth = this.truthOf(operation.shard);
-    this.#bookmarks.read(operation, truth);
-    this.#sessions.read(operation, floorIndex, truth);
     this.#purges.read(operation, floorIndex, truth);
-    this.#staleness.read(operation, truth);
-    this.#expiry.read(operation, truth);
     const { key, from, seen } = operation;
     const isExpired = seen === undefined && from !== undefined && truth.stateAt(key, from.index)?.value !== undefined;
     if (isExpired) this.#world.coverage.count("expired entry hidden from a read");
   }
 
-  /** A client knows that its write is done. `floorIndex`: as for reads, when the write began. */
-  writeDone(operation: WriteOperation, floorIndex: number): void {
+  /** A client knows that its write is done. */
+  writeDone(operation: WriteOperation): void {
+    if (operation.from !== undefined) this.#committed(operation.from);
     if (this.#world.config.reshards) {
       this.#movingWriteDone(operation);
       return;
@@ -382,8 +357,6 @@ export class Checks {
     const { shard, key, result, value, idempotencyId, from, returnedMs } = operation;
     const truth = this.truthOf(shard);
     const { coverage } = this.#world;
-    this.#bookmarks.written(operation, truth);
-    this.#sessions.written(operation, floorIndex, truth);
     this.#expiry.stored(
       operation,
       this.#world.hostsOf(shard).map(({ clock }) => clock),
@@ -403,8 +376,7 @@ export class Checks {
   }
 
   #movingWriteDone(operation: WriteOperation): void {
-    const { value, from } = operation;
-    if (from !== undefined) this.#committed(from);
+    const { value } = operation;
     const holder = value === undefined ? undefined : this.#holderOf(value);
     if (holder === undefined) return;
     const clocks = this.#world.hostsOf(holder.shard).map(({ clock }) => clock);
@@ -437,15 +409,13 @@ export class Checks {
       const isEffective = ({ outcome, value }: WriteOperation) =>
         outcome === "unknown" && value !== undefined && truth.indexOf(value) !== undefined;
       this.#world.coverage.count("unknown write that took effect", writes.filter(isEffective).length);
-      this.#acknowledged.finished(writes, truth);
-      this.#linearizability.finished(ofShard, truth);
+      this.#checkHistory(ofShard, [truth]);
     }
   }
 
   /** R2 and R5: what clients saw, whichever logs it is in; and nothing is in two of them. */
   #finishedMoves(operations: readonly Operation[]): void {
     const truths = [...this.#truths.values()];
-    const holders = (value: string) => truths.filter((truth) => truth.indexOf(value) !== undefined);
     for (const { key, value } of operations.filter((operation) => operation.kind !== "read")) {
       if (value === undefined) continue;
       // A retry at the new owner is told the outcome of the old one, with its version.
@@ -454,13 +424,19 @@ export class Checks {
       if (versions.size > 1)
         this.report("applied once", `${value} was applied as versions ${[...versions].join(", ")}`);
     }
-    checkMovedHistory(operations, truths, {
+    this.#checkHistory(operations, truths);
+  }
+
+  /** `truths`: the logs that hold the keys of `operations`. */
+  #checkHistory(operations: readonly Operation[], truths: readonly GroundTruth[]): void {
+    checkLogPositions(operations, truths, {
       bookmarks: this.reportOf("monotonic bookmarks"),
       sessions: this.reportOf("session guarantees"),
-      staleness: this.reportOf("staleness bound"),
       acknowledged: this.reportOf("no acknowledged write lost"),
     });
-    this.#linearizability.finished(operations, { indexOf: (value) => holders(value)[0]?.indexOf(value) });
+    const indexOf = (value: string) => this.#holderOf(value)?.indexOf(value);
+    const hasMoves = this.#shared !== undefined;
+    checkClientHistory(operations, { indexOf, hasMoves }, (checker) => this.reportOf(checker));
   }
 
   /** All running instances of a shard against each other, at the end. */
@@ -468,11 +444,6 @@ export class Checks {
     for (const { current } of this.#world.hostsOf(shard)) {
       if (current !== undefined) this.#states.compare(current, this.truthOf(shard));
     }
-  }
-
-  #checkLevel({ level, met, key }: ReadOperation): void {
-    if (level === "eventual" || met === "strong" || met === level) return;
-    this.report("session guarantees", `a ${level} read of ${key} was answered as ${met}`);
   }
 
   /** What nobody should ever see. */

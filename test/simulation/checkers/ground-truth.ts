@@ -61,8 +61,6 @@ export class GroundTruth {
   readonly shard: number;
   /** `entries[i]` is the entry at index i + 1. */
   readonly entries: CommittedEntry[] = [];
-  /** When a write at this index was first acknowledged: the moment the answer left its replica. */
-  readonly acknowledgedMs = new Map<number, number>();
   readonly #keys: readonly string[];
   readonly #store: Store;
   readonly #states = new Map<string, KeyState[]>();
@@ -152,8 +150,9 @@ export class GroundTruth {
     return this.#stamps[index - 1] ?? 0;
   }
 
-  /** When the shard has owned the slot, in order. */
+  /** When the shard has owned the slot, in order. Without moves, `slot` must be one of its own. */
   spansOf(slot: number): readonly SlotSpan[] {
+    if (this.#shared === undefined) return [{ fromIndex: 0, toIndex: Number.POSITIVE_INFINITY, move: 0 }];
     return this.#spans.get(slot) ?? [];
   }
 

@@ -12,7 +12,7 @@ import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import { bytesOf } from "../values.ts";
 import { GroundTruth, type SharedTruth } from "./ground-truth.ts";
 import { LogModel } from "./log-model.ts";
-import { checkMovedHistory } from "./moved-history.ts";
+import { checkLogPositions } from "./log-positions.ts";
 import { PlacementChecker } from "./placement.ts";
 
 const KEY = "k";
@@ -51,8 +51,6 @@ function logs({ ttlMs, outMs = 0 }: { readonly ttlMs?: number; readonly outMs?: 
   append(target, 0, { kind: "move", step: "seal", ...id, chunks: 1, rows: 0, digest: 0 });
   append(target, 0, { kind: "move", step: "own", ...id, revision: 100, past: [] });
   append(target, 0, put("v3"));
-  source.acknowledgedMs.set(2, 50);
-  target.acknowledgedMs.set(5, 80);
   return [source, target];
 }
 
@@ -91,10 +89,9 @@ function broken(operations: readonly Operation[], truths = logs()): readonly str
   const reports: string[] = [];
   const note = (what: string) => () => void reports.push(what);
   const inTurn = operations.map((operation, at) => ({ ...operation, invokedMs: 100 + at, returnedMs: 100.5 + at }));
-  checkMovedHistory(inTurn, truths, {
+  checkLogPositions(inTurn, truths, {
     bookmarks: note("bookmarks"),
     sessions: note("sessions"),
-    staleness: note("staleness"),
     acknowledged: note("acknowledged"),
   });
   return reports;
@@ -124,12 +121,6 @@ describe("histories across moves", () => {
     expect(broken([read(1, 5, "v3"), write("v2", 0, 2)])).toEqual(["sessions"]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { client: 1 })])).toEqual([]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { level: "eventual" })])).toEqual([]);
-  });
-
-  it("are refused where a bounded read shows what was replaced at another shard before the bound", () => {
-    // Asked at 100: v3 has been acknowledged for 20 ms.
-    expect(broken([read(0, 2, "v2", { level: "bounded", boundMs: 30 })])).toEqual([]);
-    expect(broken([read(0, 2, "v2", { level: "bounded", boundMs: 10 })])).toEqual(["staleness"]);
   });
 
   it("are refused where a write was acknowledged that no owner's log has, or from before itself", () => {

@@ -194,6 +194,22 @@ describe("a bad history", () => {
   });
 });
 
+test("a session owes nothing to its own write that has not returned yet", () => {
+  const during = [
+    write(0, 1, "a"),
+    write(2, 9, "b", { version: 2 }),
+    read(3, 4, "a", { ...lower("session"), version: 1 }),
+  ];
+  expect(checkersThatObject(during)).toEqual([]);
+});
+
+test("versions show that a bounded read is stale where the writes overlapped", () => {
+  const writes = [write(0, 3, "a", { version: 1 }), write(1, 2, "b", { ...other, version: 2 })];
+  const bounded = (boundMs: number) => read(100, 101, "a", { client: 3, ...lower("bounded", boundMs), version: 1 });
+  expect(checkersThatObject([...writes, bounded(10)])).toEqual(["staleness bound"]);
+  expect(checkersThatObject([...writes, bounded(200)])).toEqual([]);
+});
+
 test("keys are judged apart", () => {
   const history = [write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a"), read(4, 5, null, { key: "other" })];
   expect(

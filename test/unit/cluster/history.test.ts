@@ -1,50 +1,36 @@
 // The history judges failover runs. So these tests show that it detects lost writes, stale reads and gaps.
 
 import { expect, test } from "vitest";
-import { History, TrackedKey } from "../../chaos/failover/history.ts";
+import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
+import { History } from "../../chaos/failover/history.ts";
 
-function keyWith(ackedAt: readonly number[]): TrackedKey {
-  const key = new TrackedKey("key", 0);
-  for (const atMs of ackedAt) {
-    key.sent += 1;
-    key.acknowledge(atMs, `bookmark-${key.sent}`);
-  }
-  return key;
+/** The counters that are not 0 after the writes of 1 and 2, and this read a second later. */
+function brokenBy(read: Partial<ClientOperation>): Record<string, number> {
+  const history = new History(1);
+  const done = { client: "writer", key: "key", level: "strong", outcome: "ok" } as const;
+  for (const at of [1, 2])
+    history.record({ ...done, op: "write", value: `${at}`, call_ns: 2 * at, return_ns: 2 * at + 1 });
+  history.record({ ...done, client: "reader", op: "read", call_ns: 1e9, return_ns: 2e9, ...read });
+  history.judge();
+  return Object.fromEntries(Object.entries(history.broken).filter(([, count]) => count > 0));
 }
 
-test("the highest value acknowledged at or before a time is found", () => {
-  const key = keyWith([10, 20, 20, 30]);
-  expect([5, 10, 19, 20, 29, 30, 99].map((timeMs) => key.ackedBefore(timeMs))).toEqual([0, 1, 1, 3, 3, 4, 4]);
+test("correct reads count as nothing", () => {
+  expect(brokenBy({ result: "2" })).toEqual({});
+  expect(brokenBy({ result: "1", level: "eventual" })).toEqual({});
 });
 
-test("a key remembers the last acknowledged value and its bookmark", () => {
-  const key = keyWith([10, 20]);
-  expect([key.acked, key.bookmark]).toEqual([2, "bookmark-2"]);
+test("a strong read below what was acknowledged counts as stale, and the last one as a lost write", () => {
+  expect(brokenBy({ result: "1" })).toEqual({ staleStrongReads: 1, acknowledgedLost: 1 });
 });
 
-test("a strong read below what was acknowledged counts as stale", () => {
-  const history = new History(1);
-  history.checkRead("strong", keyWith([1, 2, 3]), 2, 3);
-  expect(history.broken.staleStrongReads).toBe(1);
-  expect(history.told).toEqual(["staleStrongReads: strong read of key returned 2, expected at least 3"]);
+test("a stale session or bounded read counts apart from the strong ones", () => {
+  expect(brokenBy({ result: "1", level: "session", client: "writer" })).toEqual({ staleLowerReads: 1 });
+  expect(brokenBy({ result: "1", level: "bounded", bound_ms: 100 })).toEqual({ staleLowerReads: 1 });
 });
 
-test("a session or bounded read below its floor counts apart from the strong ones", () => {
-  const history = new History(1);
-  history.checkRead("session", keyWith([1, 2]), 1, 2);
-  history.checkRead("bounded", keyWith([1, 2]), 0, 1);
-  expect([history.broken.staleLowerReads, history.broken.staleStrongReads]).toEqual([2, 0]);
-});
-
-test("a read may return the value that is being written, but no higher one, and only a number", () => {
-  const history = new History(1);
-  const key = keyWith([1]);
-  key.sent = 2;
-  history.checkRead("eventual", key, 2, 0);
-  expect(history.broken.inventedReads).toBe(0);
-  history.checkRead("eventual", key, 3, 0);
-  history.checkRead("eventual", key, Number.NaN, 0);
-  expect(history.broken.inventedReads).toBe(2);
+test("a value that was never written counts as invented", () => {
+  expect(brokenBy({ result: "3", level: "eventual" })).toEqual({ inventedReads: 1 });
 });
 
 test("the longest gap reaches from the last success before the window to the first one in it", () => {

@@ -1,7 +1,7 @@
 // The verdict on a resharding run: every single problem must make it fail.
 
 import { describe, expect, test } from "vitest";
-import { type BrokenPromises, History, TrackedKey } from "../../chaos/failover/history.ts";
+import { type BrokenPromises, History } from "../../chaos/failover/history.ts";
 import {
   LIMITS,
   type ReshardRun,
@@ -99,7 +99,7 @@ describe("the figures", () => {
     const history = new History(1);
     history.refuse("bounded", "503");
     history.report("lowerReadErrors", "it was refused");
-    history.checkRead("strong", new TrackedKey("k", 0), 0, 1);
+    history.report("staleStrongReads", "it was stale");
     expect(reshardFigures(run({ history })).errors).toBe(2);
   });
 });

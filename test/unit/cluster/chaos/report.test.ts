@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 import { judge } from "../../../../tools/checkers/judge.ts";
+import { planEpisodes } from "../../../chaos/episodes.ts";
 import { figuresOf } from "../../../chaos/report.ts";
 import type { ChaosRun } from "../../../chaos/run.ts";
-import { planEpisodes } from "../../../chaos/schedule.ts";
 import { read, write } from "../../checkers/histories.ts";
 
 const SEED = 1;

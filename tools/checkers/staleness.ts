@@ -15,11 +15,13 @@ const ROUNDING_MS = 2;
 
 export function checkStaleness(timeline: KeyTimeline): readonly Violation[] {
   return timeline.operations.flatMap((operation) => {
-    const { op, level, outcome, bound_ms, call_ns, result } = operation;
-    if (op !== "read" || level !== "bounded" || outcome !== "ok" || bound_ms === undefined) return [];
+    const { op, outcome, bound_ms, call_ns, result, version } = operation;
+    if (op !== "read" || outcome !== "ok" || bound_ms === undefined) return [];
     // The replica measures the bound by its own clock, which may run at a different rate.
-    const boundNs = (bound_ms * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS) * 1e6;
-    if (timeline.isPossibleAfter(result ?? null, timeline.floorBefore(call_ns - boundNs))) return [];
-    return [violation(NAME, `${timeline.key}: a read is staler than ${bound_ms} ms`, [operation])];
+    const limitNs = call_ns - (bound_ms * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS) * 1e6;
+    const isFresh =
+      timeline.isPossibleAfter(result ?? null, timeline.floorBefore(limitNs)) &&
+      (version === undefined || version >= timeline.versionBefore(limitNs));
+    return isFresh ? [] : [violation(NAME, `${timeline.key}: a read is staler than ${bound_ms} ms`, [operation])];
   });
 }

@@ -1,38 +1,33 @@
-// What clients of registers saw while the slots moved, judged by the logs of all shards together: every answer is from a shard
-// that owned the slot at the index that it names, and shows what the logs say there (R2, bookmarks); a session never sees less
-// than it has seen, whichever shards it has met (session guarantees); a bounded read is never staler than asked. The same
-// promises as in bookmarks.ts, sessions.ts and staleness.ts, which know of one log. That no deletion is undone follows: an
-// answer shows what is at its index, and a session's is never before what it has seen.
+// Checks the log positions in replies against the committed logs, which only the simulator can see. A reply comes from a
+// shard that owned the slot at that index, and shows the key's state there (R2). An acknowledged write is in the log at or
+// before that index. A session never returns to an earlier position, whichever keys and shards it has used.
 
-import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
 import { describe, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
 import type { GroundTruth } from "./ground-truth.ts";
-import { isBefore, KeyTimeline, type Place, type TimelineState } from "./key-timeline.ts";
+import { isBefore, KeyStates, type Place, type TimelineState } from "./key-states.ts";
 import type { Report } from "./report.ts";
-import { ROUNDING_MS } from "./staleness.ts";
 
 /** By shard: how far a session has seen. */
 type Floors = ReadonlyMap<number, number>;
 
-export interface MovedReports {
+export interface PositionReports {
   readonly bookmarks: Report;
   readonly sessions: Report;
-  readonly staleness: Report;
   readonly acknowledged: Report;
 }
 
 /** At the end of a run. `operations`: in the order in which they began. */
-export function checkMovedHistory(
+export function checkLogPositions(
   operations: readonly Operation[],
   truths: readonly GroundTruth[],
-  reports: MovedReports,
+  reports: PositionReports,
 ): void {
-  const timelines = new Map<string, KeyTimeline>();
+  const timelines = new Map<string, KeyStates>();
   for (const ofClient of Map.groupBy(operations, ({ client }) => client).values()) {
     for (const [operation, floors] of withFloors(ofClient)) {
       const { key, outcome } = operation;
       if (outcome !== "ok") continue;
-      const timeline = timelines.get(key) ?? new KeyTimeline(key, truths);
+      const timeline = timelines.get(key) ?? new KeyStates(key, truths);
       timelines.set(key, timeline);
       if (operation.kind === "read") checkRead(operation, floors, timeline, reports);
       else checkWrite(operation, floors, timeline, reports);
@@ -55,8 +50,8 @@ function* withFloors(operations: readonly Operation[]): Generator<[Operation, Fl
   }
 }
 
-function checkRead(operation: ReadOperation, floors: Floors, timeline: KeyTimeline, reports: MovedReports): void {
-  const { from, level, boundMs, invokedMs } = operation;
+function checkRead(operation: ReadOperation, floors: Floors, timeline: KeyStates, reports: PositionReports): void {
+  const { from, level } = operation;
   if (from === undefined) return;
   const place = timeline.placeOf(from.shard, from.index);
   if (place === undefined) {
@@ -77,14 +72,9 @@ function checkRead(operation: ReadOperation, floors: Floors, timeline: KeyTimeli
       reports.sessions(`the session had seen shard ${shard} up to ${seen.index}: ${describe(operation)}`);
     }
   }
-  if (level !== "bounded" || boundMs === undefined) return;
-  // The replica measures the bound by its own clock.
-  const limitMs = invokedMs - boundMs * (1 + CLOCK_DRIFT_MAX) - ROUNDING_MS;
-  if (possible.some(({ replacedMs }) => replacedMs === undefined || replacedMs >= limitMs)) return;
-  reports.staleness(`staler than ${boundMs} ms: ${describe(operation)}`);
 }
 
-function checkWrite(operation: WriteOperation, floors: Floors, timeline: KeyTimeline, reports: MovedReports): void {
+function checkWrite(operation: WriteOperation, floors: Floors, timeline: KeyStates, reports: PositionReports): void {
   const { value, result, from } = operation;
   if (result?.kind !== "stored" || value === undefined || from === undefined) return;
   const state = timeline.states.find((one) => one.value === value);
@@ -102,7 +92,7 @@ function checkWrite(operation: WriteOperation, floors: Floors, timeline: KeyTime
   }
 }
 
-function* seenPlaces(floors: Floors, timeline: KeyTimeline): Generator<[number, Place]> {
+function* seenPlaces(floors: Floors, timeline: KeyStates): Generator<[number, Place]> {
   for (const [shard, index] of floors) {
     const seen = timeline.seenBy(shard, index);
     if (seen !== undefined) yield [shard, seen];

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { isEdge, type Machine } from "../../../../tools/local/machines.ts";
-import { FAULT_KINDS, type FaultKind, planEpisodes, routesOf } from "../../../chaos/schedule.ts";
+import { FAULT_KINDS, type FaultKind, planEpisodes, routesOf } from "../../../chaos/episodes.ts";
 
 const MACHINES = ["weur-0", "weur-1", "weur-2"] as const;
 const EDGES = ["edge", "edge-enam"] as const;

@@ -1,5 +1,5 @@
-// Everything that a key ever was, across the shards that owned its slot one after the other. While a shard owns a slot its log
-// says what the key is; the next owner goes on from there (R2). A place in the timeline is a place in one of these logs.
+// The states of a key according to the committed logs. While a shard owns the key's slot, its log defines the state, and the
+// next owner continues from there (R2).
 
 import { slotOf } from "../../../routing/slots.ts";
 import type { GroundTruth, KeyState, SlotSpan } from "./ground-truth.ts";
@@ -19,11 +19,9 @@ export interface TimelineState extends Pick<KeyState, "value" | "version" | "exp
   readonly from: Place;
   /** Where something else takes its place; undefined: nothing does. */
   to?: Place | undefined;
-  /** When the write that takes its place was acknowledged, if it was. */
-  replacedMs?: number | undefined;
 }
 
-export class KeyTimeline {
+export class KeyStates {
   readonly #spans: readonly OwnedSpan[];
   readonly states: readonly TimelineState[];
 
@@ -42,7 +40,7 @@ export class KeyTimeline {
     return isOwner ? { span, index } : undefined;
   }
 
-  /** How much of the slot's past whoever has applied the shard's log up to `index` has seen for certain. */
+  /** The latest place that a session has certainly seen if it has seen the shard's log up to `index`. */
   seenBy(shard: number, index: number): Place | undefined {
     const span = this.#spans.findLastIndex((one) => one.truth.shard === shard && one.fromIndex <= index);
     return span === -1 ? undefined : { span, index };
@@ -76,7 +74,7 @@ function statesIn(key: string, spans: readonly OwnedSpan[]): readonly TimelineSt
       if (index === 0 || index < fromIndex || index >= toIndex) continue;
       const from = { span, index };
       const last = states.at(-1);
-      if (last !== undefined) Object.assign(last, { to: from, replacedMs: truth.acknowledgedMs.get(index) });
+      if (last !== undefined) last.to = from;
       states.push({ from, value, version, expiresMs });
     }
   }

@@ -18,14 +18,24 @@ const UNKNOWN_VERSION = -1;
 
 type Judged = RegisterOperation & { readonly line: ClientOperation };
 
+/** Guesses where an operation took effect, such as its log index. A wrong guess never changes the verdict. */
+export type OrderHint = (operation: ClientOperation) => number | undefined;
+
 /**
  * Checks the history of one key. Returns undefined if it is linearizable, "undecided" if the search took too many
  * steps.
  */
-export function checkKeyLinearizability(timeline: KeyTimeline, stepsMax: number): Violation | "undecided" | undefined {
-  const items = timeline.operations.flatMap((line) => judgedOf(line, timeline));
+export function checkKeyLinearizability(
+  timeline: KeyTimeline,
+  stepsMax: number,
+  likelyAt?: OrderHint,
+): Violation | "undecided" | undefined {
+  const items = timeline.operations
+    .flatMap((line) => judgedOf(line, timeline))
+    .map((item) => ({ ...item, likelyAt: likelyAt?.(item.op.line) }));
   const model = registerModel<Judged>(valuesOfVersions(timeline.operations));
-  const certain = items.filter(({ returnedMs }) => Number.isFinite(returnedMs));
+  // With hints, the search places unknown outcomes at once, which is faster than trying without them.
+  const certain = likelyAt === undefined ? items.filter(({ returnedMs }) => Number.isFinite(returnedMs)) : items;
   let result: LinearizabilityResult<Judged> = checkLinearizability(certain, model, stepsMax);
   if (result.kind !== "linearizable" && certain.length < items.length) {
     result = checkLinearizability(items, model, stepsMax);

@@ -19,22 +19,29 @@ interface Floor {
 }
 
 export function checkSessions(timeline: KeyTimeline): readonly Violation[] {
-  const floors = new Map<string, Floor>();
-  const inOrder = [...timeline.operations].sort((one, other) => one.call_ns - other.call_ns);
+  const succeeded = timeline.operations.filter(({ outcome }) => outcome === "ok");
+  const sessions = Map.groupBy(succeeded, ({ client }) => String(client));
+  return [...sessions.values()].flatMap((operations) => checkSession(operations, timeline));
+}
+
+/** An operation must reflect those that had returned when it was called. Concurrent ones promise nothing. */
+function checkSession(operations: readonly ClientOperation[], timeline: KeyTimeline): readonly Violation[] {
+  let floor: Floor | undefined;
+  let running: readonly ClientOperation[] = [];
+  const inOrder = operations.toSorted((one, other) => one.call_ns - other.call_ns);
   return inOrder.flatMap((operation) => {
-    const client = String(operation.client);
-    const floor = floors.get(client);
-    const found = floor === undefined ? undefined : problemOf(operation, floor, timeline);
-    floors.set(client, raised(floor, operation, timeline));
-    return found === undefined || floor === undefined
-      ? []
-      : [violation(NAME, `${timeline.key}: client ${client} ${found}`, [floor.by, operation])];
+    const hasReturned = ({ return_ns = 0 }: ClientOperation) => return_ns <= operation.call_ns;
+    for (const earlier of running.filter(hasReturned)) floor = raised(floor, earlier, timeline);
+    running = [...running.filter((earlier) => !hasReturned(earlier)), operation];
+    const problem = floor && problemOf(operation, floor, timeline);
+    if (floor === undefined || problem === undefined) return [];
+    return [violation(NAME, `${timeline.key}: client ${operation.client} ${problem}`, [floor.by, operation])];
   });
 }
 
 function problemOf(operation: ClientOperation, floor: Floor, timeline: KeyTimeline): string | undefined {
-  const { op, level, outcome, result, version } = operation;
-  if (op !== "read" || outcome !== "ok" || (level !== "session" && level !== "strong")) return undefined;
+  const { op, level, result, version } = operation;
+  if (op !== "read" || (level !== "session" && level !== "strong")) return undefined;
   const seen = result ?? null;
   if (!timeline.isPossibleAfter(seen, floor.callNs)) {
     return `read ${seen ?? "nothing"}, which is older than what it had seen before`;
@@ -47,7 +54,6 @@ function problemOf(operation: ClientOperation, floor: Floor, timeline: KeyTimeli
 
 function raised(floor: Floor | undefined, operation: ClientOperation, timeline: KeyTimeline): Floor {
   const before = floor ?? { callNs: Number.NEGATIVE_INFINITY, version: 0, by: operation };
-  if (operation.outcome !== "ok") return before;
   const seen = operation.op === "read" ? seenValue(operation) : undefined;
   const callNs =
     operation.op !== "read"
