@@ -21,9 +21,9 @@ export function keyName(number: number): string {
  * Returns the value of a key after a write, in ASCII. It is the key and the write's sequence number, repeated to fill
  * the length.
  */
-export function valueText(number: number, sequence: number, bytes = VALUE_BYTES): string {
+export function valueText(number: number, sequence: number): string {
   const stamp = `#${String(sequence).padStart(SEQUENCE_DIGITS, "0")}`;
-  return (keyName(number) + stamp.repeat(bytes / stamp.length + 1)).slice(0, bytes);
+  return (keyName(number) + stamp.repeat(VALUE_BYTES / stamp.length + 1)).slice(0, VALUE_BYTES);
 }
 
 /**
@@ -35,12 +35,11 @@ export function startValue(number: number): string {
 }
 
 /**
- * Returns the sequence number in a value of this key. Undefined: the text is not a complete value of this key with
- * `bytes` bytes.
+ * Returns the sequence number in a value of this key. Undefined: the text is not a complete value of this key.
  */
-export function sequenceOf(number: number, text: string, bytes = VALUE_BYTES): number | undefined {
+export function sequenceOf(number: number, text: string): number | undefined {
   const match = VALUE_PATTERN.exec(text);
   if (match === null || Number(match[1]) !== number) return undefined;
   const sequence = Number(match[2]);
-  return text === valueText(number, sequence, bytes) ? sequence : undefined;
+  return text === valueText(number, sequence) ? sequence : undefined;
 }

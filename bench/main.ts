@@ -1,48 +1,29 @@
-// `npm run bench`: the benchmark commands. Exit status 0: the command's claims hold. 1: they do not. 2: the command
-// line is invalid.
+// `npm run bench`: the benchmark commands. Exit status 0: every target is met. 1: a target is missed or a reply was wrong.
+// 2: the command line is invalid.
 
 import { CommanderError } from "commander";
-import { against } from "./against/main.ts";
-import { all } from "./all/main.ts";
-import { compare } from "./compare.ts";
-import { eviction } from "./eviction/main.ts";
-import { guard } from "./guard/main.ts";
 import type { Command } from "./harness/command.ts";
-import { million } from "./million/main.ts";
-import { profile } from "./profile/main.ts";
-import { responses } from "./responses/main.ts";
-import { rows } from "./rows/main.ts";
-import { start } from "./start/main.ts";
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 
-/** Commands by the first word of the command line. Without one of them, `compare` runs. */
-const COMMANDS: Readonly<Record<string, Command>> = {
-  "--all": all,
-  guard,
-  against,
-  eviction,
-  rows,
-  million,
-  profile,
-  responses,
-  start,
-  // Loaded only if needed: the simulator that it runs in patches the replicas' classes to look into them.
-  trickle: async (argv) => await (await import("./trickle/main.ts")).trickle(argv),
-  storage: async (argv) => await (await import("./storage/main.ts")).storage(argv),
-  transactions: async (argv) => await (await import("./transactions/main.ts")).transactions(argv),
-  world: async (argv) => await (await import("./world/main.ts")).world(argv),
-};
+/** Each command is loaded on demand, because some of them bundle the Worker or load the simulator. */
+const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<Command>]>([
+  ["world", ["latency from every region (simulated)", async () => (await import("./world/main.ts")).world]],
+  ["transactions", ["cost and contention of transactions (simulated)", async () => (await import("./transactions/main.ts")).transactions]],
+  ["trickle", ["daily price of a small project (simulated)", async () => (await import("./trickle/main.ts")).trickle]],
+  ["rows", ["rows and calls of every command", async () => (await import("./rows/main.ts")).rows]],
+  ["storage", ["a million keys, eviction and hibernation", async () => (await import("./storage/main.ts")).storage]],
+  ["peers", ["Halo beside a plain Durable Object, etcd and others", async () => (await import("./peers/main.ts")).peers]],
+  ["guard", ["work per request, against recorded counts", async () => (await import("./guard/main.ts")).guard]],
+]);
 
-async function main(argv: readonly string[]): Promise<number> {
-  const name = argv.includes("--all") ? "--all" : (argv[0] ?? "");
-  const command = COMMANDS[name];
-  if (command !== undefined) return await command(argv.filter((word) => word !== name));
-  if (argv.includes("--help")) {
-    for (const each of Object.keys(COMMANDS)) console.log(`npm run bench -- ${each} [--help]`);
-  }
-  return await compare(argv);
+async function main([name = "", ...options]: readonly string[]): Promise<number> {
+  const [, load] = COMMANDS.get(name) ?? [];
+  if (load !== undefined) return await (await load())(options);
+  console.log("npm run bench -- COMMAND [--help]\n");
+  for (const [each, [summary]] of COMMANDS) console.log(`  ${each.padEnd(14)}${summary}`);
+  return name === "" || name === "--help" ? 0 : EXIT_USAGE;
 }
 
 try {

@@ -1,91 +1,109 @@
-// `npm run bench -- guard`: fails if a path has become much more expensive, relative to the bare runtime, than when its
-// ratio was recorded (recorded.json). It is short enough to run for every change, and finds gross mistakes rather than
-// small changes. It compares CPU time, not duration (see verdict.ts). On a slow or busy machine it reports "undecided"
-// with exit status 0.
+// `npm run bench -- guard`: fails if a request takes much more work than recorded.json says. The unchanged Worker runs on
+// the simulated platform of the deployment tests. The guard counts and never times, so the machine's load cannot affect it.
 
 import { readFileSync } from "node:fs";
-import { cpus, loadavg } from "node:os";
+import { Session } from "node:inspector/promises";
 import { fileURLToPath } from "node:url";
-import { pause } from "../../tools/local/until.ts";
-import { amount, command, DIR, flag, writeJson } from "../harness/command.ts";
-import { type Contender, cpuUs, interleave } from "../harness/contender.ts";
-import { factsOf } from "../harness/environment.ts";
-import { onStage, type Stage } from "../harness/stage.ts";
-import { align, round } from "../harness/statistics.ts";
-import { BUSY_PER_CORE, GUARDED, judgeGuard, type Ratios, ROUNDS_LEAST } from "./verdict.ts";
+import { serialize } from "node:v8";
+import type { Halo } from "../../client/index.ts";
+import { Deployment } from "../../test/support/platform/deployment.ts";
+import { VirtualTime } from "../../test/support/platform/virtual-time.ts";
+import { command, flag, writeJson } from "../harness/command.ts";
+import { align, round, sum } from "../harness/statistics.ts";
+import { regressionsOf, type Work, type WorkByScenario } from "./verdict.ts";
 
 const RECORDED = fileURLToPath(new URL("recorded.json", import.meta.url));
-const PATHS = ["bare_read", "strong_get", "eventual_get", "naive_put", "put"];
-/** The number of rounds if nothing looks like a regression. Otherwise, the run continues up to ROUNDS_MAX. */
-const ROUNDS = 5;
-const ROUNDS_MAX = 11;
-const SIZE = { rounds: 1, seconds: 0.8, warmupSeconds: 0.3 };
+/** The script name under which the simulated platform evaluates the Worker. */
+const WORKER_SCRIPT = "worker.js";
+const SEED = 1;
+const KEYS = Array.from({ length: 192 }, (_, at) => `key-${at}`);
+const VALUE = "v".repeat(100);
+const CONCURRENT = 32;
+const BATCH_KEYS = 20;
+/** Simulated time for the work that follows the last reply. */
+const AFTERMATH_MS = 1_000;
 
-const OPTIONS = {
-  record: flag("write the ratios to bench/guard/recorded.json, for you to commit"),
-  seconds: amount(70, "start no round after this time"),
-  dir: DIR,
-};
-
-export const guard = command("guard", OPTIONS, async ({ record, seconds, dir }) => {
-  const loadBefore = loadPerCore();
-  const deadlineMs = performance.now() + seconds * 1_000;
-  return await onStage(dir, async (stage) => {
-    const contenders = await contendersBefore(deadlineMs, stage);
-    if (contenders === undefined) {
-      console.log("undecided: this machine is too busy to begin");
-      return 0;
-    }
-    const { ratios: recorded } = JSON.parse(readFileSync(RECORDED, "utf8")) as { ratios: Ratios };
-    const rounds: Ratios[] = [];
-    const judged = () => judgeGuard({ rounds, loadPerCore: Math.max(loadBefore, loadPerCore()) }, recorded);
-    const isDecided = () => !record && rounds.length >= ROUNDS && judged().every(({ state }) => state === "kept");
-    while (rounds.length < ROUNDS_MAX && performance.now() < deadlineMs && !isDecided()) {
-      const laps = await interleave(contenders, SIZE, stage);
-      const ratio = (path: string, baseline: string) => laps.ratio(baseline, path, cpuUs)?.median ?? Number.NaN;
-      rounds.push(Object.fromEntries(GUARDED.map(({ id, path, baseline }) => [id, ratio(path, baseline)])));
-    }
-    const verdicts = judged();
-    const lines = verdicts.map(({ id, state, found, recorded }) => [
-      state,
-      id,
-      found.toFixed(2),
-      `recorded ${recorded}`,
-    ]);
-    console.log(`${align(lines)}\n${rounds.length} rounds`);
-    for (const sample of stage.errorSamples) console.log(`  wrong: ${sample}`);
-    const isBusy = loadPerCore() > BUSY_PER_CORE;
-    if (record && (rounds.length < ROUNDS_LEAST || isBusy)) {
-      console.error("not recorded: this machine is too busy for reliable figures");
-      return 1;
-    }
-    if (record) {
-      const ratios = verdicts.map(({ id, found }) => [id, round(found)]);
-      const { commit, versions } = factsOf(stage.directory);
-      writeJson(RECORDED, { ratios: Object.fromEntries(ratios), commit, versions });
-    }
-    // On a busy machine, shed requests count as wrong replies, but are no regression.
-    return (stage.errors > 0 && !isBusy) || verdicts.some(({ state }) => state === "regressed") ? 1 : 0;
-  });
-});
-
-function loadPerCore(): number {
-  return (loadavg()[0] ?? 0) / cpus().length;
+interface Scenario {
+  readonly run: (halo: Halo, key: string) => Promise<unknown>;
+  /** Operations in flight. Default: 1. */
+  readonly concurrency?: number;
 }
 
-/** Starts and loads the systems. Resolves with undefined if the machine is too busy to do so in time. */
-async function contendersBefore(deadlineMs: number, stage: Stage): Promise<readonly Contender[] | undefined> {
-  const start = async () => {
-    const contenders = [];
-    for (const id of PATHS) contenders.push(await stage.path(id));
-    return contenders;
+const put: Scenario["run"] = (halo, key) => halo.set(key, `${VALUE}2`);
+const get =
+  (consistency: "strong" | "eventual"): Scenario["run"] =>
+  async (halo, key) => {
+    if ((await halo.get(key, { consistency })) !== VALUE) throw new Error(`${key} has the wrong value`);
   };
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  strong_get: { run: get("strong") },
+  eventual_get: { run: get("eventual") },
+  concurrent_get: { run: get("strong"), concurrency: CONCURRENT },
+  batch_get: { run: (halo) => halo.getMany(KEYS.slice(0, BATCH_KEYS)) },
+  put: { run: put },
+  concurrent_put: { run: put, concurrency: CONCURRENT },
+};
+
+const OPTIONS = { record: flag("write the counts to bench/guard/recorded.json") };
+
+export const guard = command("guard", OPTIONS, async ({ record }) => {
+  const profiler = new Session();
+  profiler.connect();
+  await profiler.post("Profiler.enable");
+  await profiler.post("Profiler.startPreciseCoverage", { callCount: true, detailed: true });
+  const found: Record<string, Work> = {};
+  for (const [name, scenario] of Object.entries(SCENARIOS)) found[name] = await measure(scenario, profiler);
+  profiler.disconnect();
+  const rows = Object.entries(found).map(([name, work]) => [name, ...Object.values(work).map(String)]);
+  console.log(align([["per operation", "calls", "rows", "bytes", "steps"], ...rows], "right"));
+  if (record) writeJson(RECORDED, found);
+  const regressions = regressionsOf(found, JSON.parse(readFileSync(RECORDED, "utf8")) as WorkByScenario);
+  for (const regression of regressions) console.error(`regression in ${regression}`);
+  if (regressions.length > 0) console.error("If this is intended, run: npm run bench -- guard --record");
+  return regressions.length === 0 ? 0 : 1;
+});
+
+/** Runs the scenario once for each key, on a new cluster that already has the keys. */
+async function measure({ run, concurrency = 1 }: Scenario, profiler: Session): Promise<Work> {
+  const time = new VirtualTime();
+  const uninstall = time.install(SEED);
+  const deployment = new Deployment(time, { HALO_SHARDS: "1" });
   try {
-    return (await Promise.race([start(), pause(deadlineMs - performance.now())])) ?? undefined;
-  } catch (error) {
-    // On a busy machine, failures such as a shard without a majority are expected.
-    if (loadPerCore() <= BUSY_PER_CORE) throw error;
-    console.error(error);
-    return undefined;
+    const halo = deployment.client();
+    await Promise.all(KEYS.map((key) => halo.set(key, VALUE)));
+    await time.pass(AFTERMATH_MS);
+    const sizes: number[] = [];
+    deployment.onCall = ({ args }) => sizes.push(serialize(args).length);
+    const rowsBefore = rowsWritten(deployment);
+    await takeSteps(profiler);
+    for (let at = 0; at < KEYS.length; at += concurrency) {
+      await Promise.all(KEYS.slice(at, at + concurrency).map((key) => run(halo, key)));
+    }
+    await time.pass(AFTERMATH_MS);
+    return {
+      calls: round(sizes.length / KEYS.length),
+      rows: round((rowsWritten(deployment) - rowsBefore) / KEYS.length),
+      bytes: Math.round(sum(sizes) / KEYS.length),
+      steps: Math.round((await takeSteps(profiler)) / KEYS.length),
+    };
+  } finally {
+    deployment.close();
+    uninstall();
   }
+}
+
+function rowsWritten({ objects }: Deployment): number {
+  const totals = [...objects.values()].flatMap(({ disk }) => [
+    ...disk.observe().sql.exec<{ total: number }>("SELECT total_changes() AS total"),
+  ]);
+  return sum(totals.map(({ total }) => total));
+}
+
+/** Returns how often V8 has entered a function or block of the Worker since the last call. */
+async function takeSteps(profiler: Session): Promise<number> {
+  const { result } = await profiler.post("Profiler.takePreciseCoverage");
+  const functions = result.filter(({ url }) => url === WORKER_SCRIPT).flatMap((script) => script.functions);
+  if (functions.length === 0) throw new Error(`V8 has no coverage of ${WORKER_SCRIPT}`);
+  return sum(functions.flatMap(({ ranges }) => ranges.map(({ count }) => count)));
 }

@@ -49,21 +49,7 @@ export const DIR = text(
   "DIR",
   "where the systems store their data; must be on a real disk (default: .halo/ in the project)",
 );
-export const JSON_FILE = text("FILE", "write the figures there (keys: docs/understand/benchmarks.md)");
-
-/**
- * Returns the items whose ids are in `names`, or all items if `names` is undefined. Throws `UsageError` for an unknown
- * id.
- */
-export function selected<T extends { readonly id: string }>(
-  all: readonly T[],
-  names: readonly string[] | undefined,
-  option: string,
-): readonly T[] {
-  const unknown = names?.find((name) => !all.some(({ id }) => id === name));
-  if (unknown === undefined) return all.filter(({ id }) => names?.includes(id) ?? true);
-  throw new UsageError(`${option}: there is no "${unknown}"; there are ${all.map(({ id }) => id).join(", ")}`);
-}
+export const JSON_FILE = text("FILE", "write the figures as JSON");
 
 type Options = Readonly<Record<string, Option<unknown>>>;
 export type Values<O extends Options> = { readonly [Name in keyof O]: O[Name]["fallback"] };

@@ -1,12 +1,10 @@
 // Runs paths in alternation, A B C A B C, each after its own warm-up. So the machine is in the same state for all of
 // them, and ratios are computed within a round.
 
-import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { runClosedLoop, runOpenLoop } from "../../tools/load/loops.ts";
 import type { LoadResult, LoadTarget, Workload } from "../../tools/load/workload.ts";
 import { cpuSecondsOf } from "./processes.ts";
 import { ratioSpread, rounded, type Spread, spread } from "./statistics.ts";
-import { type Work, workOf, workSince } from "./system.ts";
 import type { Finding } from "./targets.ts";
 
 export interface Contender {
@@ -20,17 +18,12 @@ export interface Contender {
   readonly connections: number;
   /** Requests per second in an open loop. Absent: the path runs in a closed loop. */
   readonly ratePerSecond?: number | undefined;
-  /** Keys in one request. Default: 1. */
-  readonly keysPerRequest?: number | undefined;
-  /** Returns the statuses of the replicas, for counting their work. Absent: their work is not counted. */
-  readonly replicas?: (() => Promise<readonly ReplicaStatus[]>) | undefined;
 }
 
 /** One run of one contender. */
 interface Lap {
   readonly load: LoadResult;
   readonly cpuSeconds: number;
-  readonly work?: Work | undefined;
 }
 
 export interface Rounds {
@@ -49,10 +42,10 @@ export interface Listener {
 
 export type Figure = (lap: Lap) => number;
 export const rps: Figure = ({ load }) => load.rps;
-export const p50: Figure = ({ load }) => load.p50Ms;
+const p50: Figure = ({ load }) => load.p50Ms;
 export const p99: Figure = ({ load }) => load.p99Ms;
 export const cpuUs: Figure = ({ load, cpuSeconds }) => (cpuSeconds / load.count) * 1e6;
-export const generatorCpuUs: Figure = ({ load }) => (load.cpuSeconds / load.count) * 1e6;
+const generatorCpuUs: Figure = ({ load }) => (load.cpuSeconds / load.count) * 1e6;
 
 export class Laps {
   readonly #laps = new Map<string, { readonly contender: Contender; readonly laps: Lap[] }>();
@@ -71,12 +64,12 @@ export class Laps {
   }
 
   /** Returns the ratio of two paths within each round. Undefined: one of them did not run. */
-  ratio(id: string, baseline: string | undefined, figure: Figure): Spread | undefined {
-    const [own, others] = [this.figures(id, figure), this.figures(baseline ?? "", figure)];
+  ratio(id: string, baseline: string, figure: Figure): Spread | undefined {
+    const [own, others] = [this.figures(id, figure), this.figures(baseline, figure)];
     return own.length === 0 || others.length === 0 ? undefined : ratioSpread(own, others);
   }
 
-  /** Returns the ratio of two paths as the finding for a bar. */
+  /** Returns the ratio of two paths as the finding for a target. */
   finding(id: string, baseline: string, figure: Figure, note?: string): Finding {
     const value = this.ratio(id, baseline, figure);
     return value === undefined ? { reason: `${id} or ${baseline} did not run` } : { value, note };
@@ -85,11 +78,11 @@ export class Laps {
   /** Returns all figures for the JSON. */
   summary(): Record<string, object> {
     const summaries = [...this.#laps.values()].map(({ contender, laps }) => {
-      const { id, title, connections, ratePerSecond, keysPerRequest } = contender;
+      const { id, title, connections, ratePerSecond } = contender;
       const figures = { rps, cpu_us_per_op: cpuUs, generator_cpu_us_per_op: generatorCpuUs, p50_ms: p50, p99_ms: p99 };
       const spreads = Object.entries(figures).map(([name, figure]) => [name, rounded(this.spread(id, figure))]);
       const errors = laps.reduce((sum, { load }) => sum + load.errors, 0);
-      const settings = { connections, rate_per_s: ratePerSecond, keys_per_request: keysPerRequest };
+      const settings = { connections, rate_per_s: ratePerSecond };
       return [id, { title, ...settings, ...Object.fromEntries(spreads), errors }] as const;
     });
     return Object.fromEntries(summaries);
@@ -113,17 +106,14 @@ export async function interleave(contenders: readonly Contender[], size: Rounds,
   return laps;
 }
 
-export async function measure(contender: Contender, seconds: number): Promise<Lap> {
-  const workNow = async () => contender.replicas && workOf(await contender.replicas());
-  const workBefore = await workNow();
+async function measure(contender: Contender, seconds: number): Promise<Lap> {
   const cpuBefore = cpuSecondsOf(contender.pids);
   const load = await run(contender, seconds);
   const cpuSeconds = cpuSecondsOf(contender.pids) - cpuBefore;
-  const workAfter = await workNow();
-  return { load, cpuSeconds, work: workBefore && workAfter && workSince(workBefore, workAfter) };
+  return { load, cpuSeconds };
 }
 
-export async function run(contender: Contender, seconds: number): Promise<LoadResult> {
+async function run(contender: Contender, seconds: number): Promise<LoadResult> {
   const { target, connections, ratePerSecond } = contender;
   return ratePerSecond === undefined
     ? await runClosedLoop(target, contender.workload(), { connections, seconds })

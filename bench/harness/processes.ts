@@ -1,7 +1,7 @@
 // Reads the CPU time of other processes from Linux's /proc. On a shared machine, it varies less than requests per
 // second. All functions throw if a process has ended.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { sum } from "./statistics.ts";
 
 /** Unit of the times in /proc/<pid>/stat (USER_HZ). It is 100 on every common machine. */
@@ -10,7 +10,6 @@ const TICKS_PER_SECOND = 100;
 const USER_TIME_FIELD = 11;
 /** Position of stime, field 15. */
 const SYSTEM_TIME_FIELD = 12;
-const NANOSECONDS_PER_SECOND = 1e9;
 
 /** User and system time that the processes have used so far. */
 export function cpuSecondsOf(pids: readonly number[]): number {
@@ -21,21 +20,6 @@ export function cpuSecondsFrom(stat: string): number {
   // The name is in parentheses, and may itself contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return found(Number(fields[USER_TIME_FIELD]) + Number(fields[SYSTEM_TIME_FIELD]), stat) / TICKS_PER_SECOND;
-}
-
-/**
- * Like `cpuSecondsOf`, but exact to the microsecond, for short measurements. It adds up the current threads, so use it
- * only for processes that have not ended any thread, such as new ones.
- */
-export function cpuSecondsOfThreads(pids: readonly number[]): number {
-  const threads = pids.flatMap((pid) =>
-    readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}`),
-  );
-  const nanoseconds = threads.map((thread) => {
-    const schedstat = readFileSync(`${thread}/schedstat`, "latin1");
-    return found(Number(schedstat.split(" ")[0]), schedstat);
-  });
-  return sum(nanoseconds) / NANOSECONDS_PER_SECOND;
 }
 
 function found(number: number, text: string): number {

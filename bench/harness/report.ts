@@ -1,21 +1,41 @@
-// Shows the bars of one command, and writes them into that command's section of a page.
+// Prints the verdicts of a command, and records them in the table of results.
 
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { text } from "./command.ts";
+import { readFileSync, writeFileSync } from "node:fs";
+import { flag } from "./command.ts";
 import { align } from "./statistics.ts";
-import { barsTable, type Verdict, verdictLine } from "./targets.ts";
+import { formatNumber, type Verdict, verdictLine } from "./targets.ts";
 
-export const TABLE_FILE = text("FILE", "write the bars into this page (docs/understand/benchmarks/cost.md)");
+const PAGE = "docs/understand/benchmarks.md";
 
-/** Returns the exit status: 0 if every bar is met. `name`: the text after `npm run bench --`. */
-export function report(name: string, verdicts: readonly Verdict[], page: string | undefined): number {
+export const RECORD = flag(`replace this command's rows in the table of ${PAGE}`);
+
+/** Returns the exit status: 0 if every target is met. `name`: the command. */
+export function report(name: string, verdicts: readonly Verdict[], record: boolean): number {
   console.log(`\n${align(verdicts.map(verdictLine))}`);
-  if (page !== undefined) {
-    const heading = `## \`npm run bench -- ${name}\`\n`;
-    const sections = existsSync(page) ? readFileSync(page, "utf8").split(/\n(?=## )/) : [];
-    const at = sections.findIndex((section) => section.startsWith(heading));
-    sections[at === -1 ? sections.length : at] = `${heading}\n${barsTable(verdicts)}\n`;
-    writeFileSync(page, sections.join("\n"));
+  if (record) {
+    const file = new URL(`../../${PAGE}`, import.meta.url);
+    writeFileSync(file, withResults(readFileSync(file, "utf8"), name, verdicts));
   }
   return verdicts.every(({ state }) => state === "met") ? 0 : 1;
+}
+
+/** Replaces the table rows whose first cell is the command's name. Throws if the page has none. */
+export function withResults(page: string, name: string, verdicts: readonly Verdict[]): string {
+  const lines = page.split("\n");
+  const isOwn = (line: string) => line.split("|")[1]?.trim() === name;
+  const first = lines.findIndex(isOwn);
+  if (first === -1) throw new Error(`${PAGE} has no row of the command "${name}"`);
+  const rows = verdicts.map((verdict) => `| ${name} | ${verdict.title} | ${cellsOf(verdict).join(" | ")} |`);
+  return lines
+    .filter((line) => !isOwn(line))
+    .toSpliced(first, 0, ...rows)
+    .join("\n");
+}
+
+function cellsOf({ bound, unit, finding, state, tried }: Verdict): readonly [target: string, result: string] {
+  const suffix = unit === "ms" || unit === "rows" ? ` ${unit}` : "";
+  const target = bound.least === undefined ? `≤${bound.most}` : `≥${bound.least}`;
+  if (state === "not measured" || "reason" in finding) return [target, "not measured"];
+  const figure = `${formatNumber(finding.value.median)}${suffix}`;
+  return [target, state === "met" ? figure : `${figure}, **missed**. ${tried ?? ""}`.trim()];
 }

@@ -7,15 +7,15 @@ import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import type { LoadResult } from "../../tools/load/workload.ts";
 import { stateDir } from "../../tools/local/project.ts";
 import { until } from "../../tools/local/until.ts";
-import { BATCH_KEYS, type MixSpec } from "../mixes/catalogue.ts";
+import type { MixSpec } from "../mixes/catalogue.ts";
 import { Mix } from "../mixes/mix.ts";
 import { UsageError } from "./command.ts";
 import type { Contender, Listener } from "./contender.ts";
-import { selectPaths } from "./paths.ts";
+import { PATHS, type PathName } from "./paths.ts";
 import {
   type Halo,
   type HaloOptions,
-  type Inmate,
+  type Service,
   type System,
   type SystemName,
   startHalo,
@@ -34,9 +34,7 @@ export class Stage implements Listener {
   errors = 0;
   /** Descriptions of some wrong replies. */
   readonly errorSamples: string[] = [];
-  /** Whether the run is over. Then no more systems may be started. */
-  isClosed = false;
-  readonly #inmates = new Set<Inmate>();
+  readonly #services = new Set<Service>();
   readonly #shared = new Map<SystemName, System>();
 
   constructor(directory: string) {
@@ -53,16 +51,16 @@ export class Stage implements Listener {
     console.error(line);
   }
 
-  adopt<T extends Inmate>(inmate: T): T {
-    this.#inmates.add(inmate);
-    return inmate;
+  adopt<T extends Service>(service: T): T {
+    this.#services.add(service);
+    return service;
   }
 
   /** Returns a running system with its data set. Starts it at the first call, and all callers share it. */
-  async system(name: SystemName, isInspectable = false): Promise<System> {
+  async system(name: SystemName): Promise<System> {
     const running = this.#shared.get(name);
     if (running !== undefined) return running;
-    const system = this.adopt(await startSystem(name, this.directory, isInspectable));
+    const system = this.adopt(await startSystem(name, this.directory));
     this.#shared.set(name, system);
     if (system.startsEmpty) await loadEverywhere(system.data, system);
     return system;
@@ -73,26 +71,19 @@ export class Stage implements Listener {
     return this.adopt(await startHalo({ name, directory: this.directory, ...options }));
   }
 
-  async end(inmate: Inmate): Promise<void> {
-    await inmate.stop();
-    this.#inmates.delete(inmate);
-  }
-
-  /** Ends the systems that a part started for itself. Call it after each part, also after a failure. */
-  async endAllButShared(): Promise<void> {
-    const shared = new Set<Inmate>(this.#shared.values());
-    for (const inmate of this.#inmates) if (!shared.has(inmate)) await this.end(inmate);
+  async end(service: Service): Promise<void> {
+    await service.stop();
+    this.#services.delete(service);
   }
 
   /** Returns a contender for one of the paths in `paths.ts`. */
-  async path(id: string, options: Partial<Contender> = {}): Promise<Contender> {
-    const [path] = selectPaths([id]);
-    if (path === undefined) throw new Error(`no path ${id}`);
-    const system = await this.system(path.system);
-    const { target, pids, replicas } = system;
+  async path(id: PathName, options: Partial<Contender> = {}): Promise<Contender> {
+    const [title, name, workloadOf] = PATHS[id];
+    const system = await this.system(name);
+    const { target, pids } = system;
     const { connections = this.connections } = options;
-    const workload = () => path.workload(system);
-    return { id, title: path.title, target, pids, replicas, connections, workload, ...options };
+    const workload = () => workloadOf(system);
+    return { id, title, target, pids, connections, workload, ...options };
   }
 
   /** Returns a contender for a workload of the catalogue, after loading its keys. */
@@ -100,14 +91,13 @@ export class Stage implements Listener {
     const mix = new Mix(spec);
     await loadEverywhere(mix, system);
     const { id, title } = spec;
-    const { target, pids, replicas } = system;
-    const keysPerRequest = spec.operations.batchGet === 1 ? BATCH_KEYS : undefined;
+    const { target, pids } = system;
     const workload = () => mix.workload();
-    return { id, title, target, pids, replicas, connections: this.connections, workload, keysPerRequest };
+    return { id, title, target, pids, connections: this.connections, workload };
   }
 
   describe(): string {
-    const lines = [...this.#inmates].map(({ name, url, pids, logFile }) => {
+    const lines = [...this.#services].map(({ name, url, pids, logFile }) => {
       const tail = readFileSync(logFile, "utf8").trimEnd().split("\n").slice(-LOG_TAIL_LINES);
       return [`${name}: ${url}, processes ${pids.join(", ")}, log:`, ...tail].join("\n    ");
     });
@@ -115,8 +105,7 @@ export class Stage implements Listener {
   }
 
   async close(): Promise<void> {
-    this.isClosed = true;
-    await Promise.allSettled([...this.#inmates].map((inmate) => inmate.stop()));
+    await Promise.allSettled([...this.#services].map((service) => service.stop()));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }

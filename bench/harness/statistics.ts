@@ -56,24 +56,15 @@ export function align(rows: readonly (readonly string[])[], side?: "right"): str
     .join("\n");
 }
 
-export function padded(rows: readonly (readonly string[])[], side?: "right"): string[][] {
+function padded(rows: readonly (readonly string[])[], side?: "right"): string[][] {
   const widths: number[] = [];
   for (const row of rows) {
     for (const [column, cell] of row.entries()) widths[column] = Math.max(widths[column] ?? 0, [...cell].length);
   }
   return rows.map((row) =>
     row.map((cell, column) => {
-      const capacity = " ".repeat((widths[column] ?? 0) - [...cell].length);
-      return side === "right" && column > 0 ? capacity + cell : cell + capacity;
+      const padding = " ".repeat((widths[column] ?? 0) - [...cell].length);
+      return side === "right" && column > 0 ? padding + cell : cell + padding;
     }),
   );
-}
-
-/** Formats a table as Markdown. The first row has the titles. */
-export function table(rows: readonly (readonly string[])[]): string {
-  // Puts each cell on one line, and escapes `|`, which would end the cell.
-  const cells = rows.map((row) => row.map((text) => text.replaceAll("|", "\\|").replaceAll(/\s+/g, " ").trim()));
-  const [head = [], ...others] = padded(cells);
-  const line = head.map((cell) => "-".repeat(cell.length));
-  return [head, line, ...others].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }

@@ -2,12 +2,11 @@
 
 import { mkdir } from "node:fs/promises";
 import path from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import type { LoadTarget } from "../../tools/load/workload.ts";
-import type * as Local from "../../tools/local/local.ts";
-import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { startLocal } from "../../tools/local/local.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import { answeringReplicas, readStatus } from "../../tools/local/status.ts";
@@ -19,7 +18,7 @@ import { Mix } from "../mixes/mix.ts";
 import { sum } from "./statistics.ts";
 
 /** Something that a run has started and must stop. */
-export interface Inmate {
+export interface Service {
   readonly name: string;
   readonly url: string;
   /** Processes whose CPU time counts as the system's. */
@@ -28,10 +27,8 @@ export interface Inmate {
   stop(): Promise<void>;
 }
 
-export interface System extends Inmate {
+export interface System extends Service {
   readonly target: LoadTarget;
-  /** URL of V8's inspector, if it was requested. */
-  readonly inspectorUrl: string | undefined;
   /** The keys of the data set. If `startsEmpty`, load them before the first read. */
   readonly data: Mix;
   readonly startsEmpty: boolean;
@@ -44,78 +41,51 @@ export interface System extends Inmate {
 
 export interface Halo extends System {
   readonly replicas: () => Promise<readonly ReplicaStatus[]>;
-  /** Ends every process at once, like a power failure. The data stays. */
-  kill(): Promise<void>;
 }
 
 /** Names of files in `bench/baselines/`. */
-type BaselineName =
-  | "constant"
-  | "constant-headers"
-  | "object-constant"
-  | "map-read"
-  | "binding"
-  | "halo-binding"
-  | "halo-service"
-  | "row-write"
-  | "naive-replication";
-export type SystemName = BaselineName | "halo-1x3" | "halo-4x3";
+type BaselineName = "constant" | "map-read" | "row-write" | "naive-replication";
+export type SystemName = BaselineName | "halo";
 
 const BASELINES = fileURLToPath(new URL("../baselines/", import.meta.url));
 /** Replicas of each shard of Halo, as the required values assume. */
 export const REPLICAS = 3;
 
-export async function startSystem(name: SystemName, directory: string, isInspectable = false): Promise<System> {
-  if (name === "halo-1x3" || name === "halo-4x3") {
-    return await startHalo({ name, directory, isInspectable, shards: name === "halo-1x3" ? 1 : 4 });
-  }
-  return await startBaseline(name, directory, isInspectable);
+export async function startSystem(name: SystemName, directory: string): Promise<System> {
+  return name === "halo" ? await startHalo({ name, directory }) : await startBaseline(name, directory);
 }
 
-/**
- * Starts a baseline with the same compatibility settings as Halo. `halo-service` is the Worker of `halo-binding` twice:
- * one has the data, and the other reads it through a service binding.
- */
-async function startBaseline(name: BaselineName, directory: string, isInspectable: boolean): Promise<System> {
-  const isGuest = name === "halo-service";
+/** Starts a baseline with the same compatibility settings as Halo. */
+async function startBaseline(name: BaselineName, directory: string): Promise<System> {
   const workerPath = path.join(directory, `${name}.mjs`);
   await build({
-    entryPoints: [path.join(BASELINES, `${isGuest ? "halo-binding" : name}.ts`)],
+    entryPoints: [path.join(BASELINES, `${name}.ts`)],
     absWorkingDir: projectRoot,
     outfile: workerPath,
     bundle: true,
     format: "esm",
     target: "es2024",
-    external: ["cloudflare:*", "http", "url"],
-    loader: { ".txt": "text" },
+    external: ["cloudflare:*"],
     logLevel: "silent",
   });
   const { compatibilityDate, compatibilityFlags } = readWorkerConfig();
   const worker = `bench-${name}`;
-  const isHalo = name.startsWith("halo-");
-  const hasStore = !isHalo && !name.startsWith("constant");
-  const objects = hasStore ? [{ binding: "STORE", className: "Store", worker }] : [];
-  const classes = isHalo ? ["HaloReplica", "HaloDirectory"] : [];
-  const vars: Record<string, string> = isHalo ? { HALO_SHARDS: "1" } : {};
+  const objects = name === "constant" ? [] : [{ binding: "STORE", className: "Store", worker }];
   const logFile = path.join(directory, `${name}.log`);
-  const settings = { compatibilityDate, compatibilityFlags, vars, classes, objects, port: 0, isInspectable };
-  const services = [{ binding: "HALO", service: worker, entrypoint: "HaloEntrypoint" }];
-  const guest = { name: "guest", workerPath, compatibilityDate, services, port: await freePort() };
-  const guests = isGuest ? [guest] : [];
+  const settings = { compatibilityDate, compatibilityFlags, vars: {}, classes: [], objects, port: 0 };
   const runtime = await Runtime.start(
-    { name: worker, workerPath, dataDir: path.join(directory, name), guests, ...settings },
+    { name: worker, workerPath, dataDir: path.join(directory, name), ...settings },
     // If the parent process is killed, the runtime process removes `runDir`. That is fine, because a benchmark's data
     // is temporary.
     { runDir: directory, logFile },
   );
-  const url = isGuest ? `http://${LOOPBACK}:${guest.port}` : runtime.url;
+  const { url } = runtime;
   return {
     name,
     url,
     target: { url },
     pids: [runtime.workerdPid],
     logFile,
-    inspectorUrl: runtime.inspectorUrl,
     data: new Mix(DATA, { dialect: KEY_PATHS, isWritten: true }),
     startsEmpty: false,
     stop: () => runtime.stop(),
@@ -123,44 +93,33 @@ async function startBaseline(name: BaselineName, directory: string, isInspectabl
 }
 
 export interface HaloOptions {
-  /**
-   * Name of the system and of its data directory. A second start with the same name and token finds the data of the
-   * first.
-   */
+  /** Name of the system and of its data directory. */
   readonly name: string;
   readonly directory: string;
-  readonly shards?: number;
-  readonly token?: string;
   /** Settings by name. */
   readonly vars?: Readonly<Record<string, string>>;
-  readonly isInspectable?: boolean;
-  /** The directory of the Halo to start. Default: this project. */
-  readonly checkout?: string;
 }
 
-/** Starts the edge and `shards` × 3 replicas in one workerd, without any keys. */
-export async function startHalo({ name, directory, shards = 1, ...options }: HaloOptions): Promise<Halo> {
+/** Starts the edge and one empty shard in one workerd. */
+export async function startHalo({ name, directory, vars }: HaloOptions): Promise<Halo> {
   const persistTo = path.join(directory, name);
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
-  const { token = newToken(), isInspectable, vars, checkout = projectRoot } = options;
-  const { startLocal }: typeof Local = await import(pathToFileURL(path.resolve(checkout, "tools/local/local.ts")).href);
-  const cluster = await startLocal({ shards, replicas: REPLICAS, persistTo, token, logFile, isInspectable, vars });
+  const token = newToken();
+  const cluster = await startLocal({ shards: 1, replicas: REPLICAS, persistTo, token, logFile, vars });
   return {
     name,
     url: cluster.url,
     target: { url: cluster.url, headers: { Authorization: `Bearer ${token}` } },
     pids: cluster.workerdPids,
     logFile,
-    inspectorUrl: cluster.inspectorUrl,
     data: new Mix(DATA),
     startsEmpty: true,
     replicas: async () => {
       const replicas = answeringReplicas(await readStatus(cluster));
-      if (replicas.length !== shards * REPLICAS) throw new Error(`${name}: only ${replicas.length} replicas answer`);
+      if (replicas.length !== REPLICAS) throw new Error(`${name}: only ${replicas.length} replicas answer`);
       return replicas;
     },
-    kill: () => cluster.kill(),
     stop: () => cluster.stop(),
   };
 }
@@ -171,14 +130,13 @@ export interface Work {
   readonly rows: number;
   /** Calls between replicas. */
   readonly calls: number;
-  readonly batches: number;
 }
 
 type Counted = Pick<ReplicaStatus, "counters" | "rowsOwed">;
 
 export function workOf(replicas: readonly Counted[]): Work {
   const counted = (name: string) => sum(replicas.map(({ counters }) => counters[name] ?? Number.NaN));
-  return { rows: sum(replicas.map(rowsOf)), calls: counted("rpcs_sent"), batches: counted("batches") };
+  return { rows: sum(replicas.map(rowsOf)), calls: counted("rpcs_sent") };
 }
 
 /**
@@ -195,6 +153,5 @@ export function workSince(before: Work, after: Work): Work {
   return {
     rows: after.rows - before.rows,
     calls: after.calls - before.calls,
-    batches: after.batches - before.batches,
   };
 }

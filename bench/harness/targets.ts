@@ -1,26 +1,27 @@
-// Pure. A bar is the value that a measured figure must reach. This module judges each bar: it is met, missed or, with a
-// reason, not measured.
+// Pure. Compares measured figures with their targets.
 
-import { type Spread, spread, table } from "./statistics.ts";
+import { type Spread, spread } from "./statistics.ts";
 
 /** The required value: the median must be at least `least`, or at most `most`. */
 type Bound = { readonly least: number; readonly most?: never } | { readonly most: number; readonly least?: never };
 
-export interface Bar {
+export interface Target {
   /** Name in the JSON. */
   readonly id: string;
   readonly title: string;
   readonly bound: Bound;
-  readonly unit: "×" | "ms" | "rows" | "kB" | "";
+  readonly unit: "×" | "ms" | "rows" | "";
+  /** What was tried to meet the target. The table of results shows it while the target is missed. */
+  readonly tried?: string | undefined;
 }
 
-export function bar(id: string, title: string, bound: Bound, unit: Bar["unit"] = "×"): Bar {
-  return { id, title, bound, unit };
+export function target(id: string, title: string, bound: Bound, unit: Target["unit"] = "×", tried?: string): Target {
+  return { id, title, bound, unit, tried };
 }
 
 /** The measured value with a note for readers, or the reason why there is none. */
 export type Finding = { readonly value: Spread; readonly note?: string | undefined } | { readonly reason: string };
-/** Findings by the id of their bar. */
+/** Findings by the id of their target. */
 export type Findings = Readonly<Record<string, Finding>>;
 
 /** The finding of a single measurement. */
@@ -28,16 +29,16 @@ export function found(value: number, note?: string): Finding {
   return { value: spread([value]), note };
 }
 
-export interface Verdict extends Bar {
+export interface Verdict extends Target {
   readonly finding: Finding;
   readonly state: "met" | "missed" | "not measured";
 }
 
-/** Judges each bar by its finding. `absence`: the reason to give for a bar without a finding. */
-export function judge(bars: readonly Bar[], findings: Findings, absence = "did not run"): Verdict[] {
-  return bars.map((bar) => {
-    const finding = findings[bar.id] ?? { reason: absence };
-    return { ...bar, finding, state: stateOf(bar.bound, finding) };
+/** Judges each target by its finding. */
+export function judge(targets: readonly Target[], findings: Findings): Verdict[] {
+  return targets.map((target) => {
+    const finding = findings[target.id] ?? { reason: "did not run" };
+    return { ...target, finding, state: stateOf(target.bound, finding) };
   });
 }
 
@@ -53,21 +54,11 @@ export function verdictLine({ state, title, finding, bound, unit }: Verdict): re
   const asked = bound.least === undefined ? `at most ${bound.most}` : `at least ${bound.least}`;
   if ("reason" in finding) return [state, title, "", asked, finding.reason];
   const { median, min, max } = finding.value;
-  const shown = min === max ? number(median) : `${number(median)} (${number(min)}–${number(max)})`;
+  const shown = min === max ? formatNumber(median) : `${formatNumber(median)} (${formatNumber(min)}–${formatNumber(max)})`;
   return [state, title, `${shown} ${unit}`.trim(), asked, finding.note ?? ""];
 }
 
-/** Formats verdicts as Markdown. `tried`: what was tried for missed bars, by their ids. Absent: no such column. */
-export function barsTable(verdicts: readonly Verdict[], tried?: Readonly<Record<string, string>>): string {
-  const rows = verdicts.map((verdict) => {
-    const [state = "", title = "", figure = "", asked = "", note = ""] = verdictLine(verdict);
-    if (state !== "missed") return [title, asked, figure, state, note, ""];
-    return [title, asked, figure, "**missed**", note, tried?.[verdict.id] ?? ""];
-  });
-  const all = [["bar", "asked for", "found", "", "note", "what was tried"], ...rows];
-  return table(tried === undefined ? all.map((row) => row.slice(0, -1)) : all);
-}
-
-function number(value: number): string {
+export function formatNumber(value: number): string {
+  if (value !== 0 && Math.abs(value) < 0.1) return value.toPrecision(2);
   return Math.abs(value) >= 100 || Number.isInteger(value) ? value.toFixed(0) : value.toFixed(2);
 }

@@ -38,8 +38,8 @@ export function unexpected(reply: HttpReply): string {
 }
 
 /** Returns a workload of reads, for systems that return a constant. */
-export function constantGets(headers?: Readonly<Record<string, string>>): Workload {
-  const request: LoadRequest = { method: "GET", path: pathOf("constant"), headers };
+export function constantGets(): Workload {
+  const request: LoadRequest = { method: "GET", path: pathOf("constant") };
   return {
     next: () => request,
     check: (_request, reply) => {

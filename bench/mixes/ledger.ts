@@ -18,8 +18,6 @@ export class Ledger {
   readonly #settled: number[] = [];
   /** For each key, the lowest sequence number that a read may return; 0: the key may be missing. */
   readonly #floor: number[] = [];
-  /** For each key, the last write that a purge has removed. No read may return this write or an earlier one. */
-  readonly #purged: number[] = [];
   #lastSequence = 0;
 
   /** Call before sending a write. Returns its sequence number. */
@@ -37,31 +35,19 @@ export class Ledger {
     this.#underWay[key] = (this.#underWay[key] ?? 0) - 1;
   }
 
-  /**
-   * Call before sending a purge. Returns the last sequence number that it is certain to remove. Pass that to `purged`.
-   */
-  sendPurge(key: number): number {
-    return (this.#isSettled(key) ? this.#sent[key] : this.#settled[key]) ?? 0;
-  }
-
-  purged(key: number, sequence: number): void {
-    this.#purged[key] = Math.max(this.#purged[key] ?? 0, sequence);
-  }
-
   /** Call before sending a read. Pass the result to `verdict` together with the reply. */
-  floorOf(key: number): ReadFloor {
-    return { least: this.#floor[key] ?? 0, purged: this.#purged[key] ?? 0 };
+  floorOf(key: number): number {
+    return this.#floor[key] ?? 0;
   }
 
   /**
    * Returns what is wrong with a read; undefined if nothing is. `found`: sequence number of the value; undefined: the
    * key was missing.
    */
-  verdict(key: number, found: number | undefined, floor: ReadFloor, mayMiss: boolean): string | undefined {
+  verdict(key: number, found: number | undefined, floor: number): string | undefined {
     if (found === undefined)
-      return floor.least > 0 && !mayMiss ? `no entry, but write ${floor.least} or later` : undefined;
-    if (found <= floor.purged) return `the value of write ${found}, which a purge had taken`;
-    if (found < floor.least) return `the value of write ${found}, but write ${floor.least} or later was acknowledged`;
+      return floor > 0 ? `no entry, but write ${floor} or later` : undefined;
+    if (found < floor) return `the value of write ${found}, but write ${floor} or later was acknowledged`;
     const sent = this.#sent[key] ?? 0;
     return found > sent ? `the value of write ${found}, but only ${sent} were sent` : undefined;
   }
@@ -69,9 +55,4 @@ export class Ledger {
   #isSettled(key: number): boolean {
     return (this.#underWay[key] ?? 0) === 0;
   }
-}
-
-interface ReadFloor {
-  readonly least: number;
-  readonly purged: number;
 }

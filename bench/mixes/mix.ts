@@ -6,7 +6,7 @@ import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
 import type { Workload } from "../../tools/load/workload.ts";
 import { keyName, sequenceOf, valueText } from "../data-set.ts";
 import { type Addressee, type JudgingRequest, sendAll } from "../harness/loading.ts";
-import { BATCH_KEYS, type MixSpec, type Operation, SCAN_KEYS, ZIPF_SKEW } from "./catalogue.ts";
+import { BATCH_KEYS, type MixSpec, type Operation, ZIPF_SKEW } from "./catalogue.ts";
 import { type Dialect, HALO, unexpected } from "./dialect.ts";
 import { Ledger } from "./ledger.ts";
 
@@ -14,8 +14,6 @@ import { Ledger } from "./ledger.ts";
 const SEED = 20_261_126;
 /** The most keys in one batch, for loading keys and reading them back. The API allows no more. */
 const LARGE_BATCH_KEYS = 1_000;
-/** The most bytes in such a batch. */
-const LARGE_BATCH_BYTES = 1_000_000;
 /** Concurrent batches while keys are loaded. */
 const BATCHES_AT_ONCE = 4;
 /** Concurrent PUTs while keys are loaded into a system without batches. */
@@ -31,13 +29,10 @@ export class Mix {
   readonly #dialect: Dialect;
   readonly #ledger = new Ledger();
   readonly #random = new SeededRandom(SEED);
-  /** Number of keys. `insert` increases it. */
-  #keys: number;
 
   /** Creates the keys. `isWritten`: whether the system starts with them, with the values of `startValue`. */
   constructor(spec: MixSpec, { dialect = HALO, isWritten = false }: { dialect?: Dialect; isWritten?: boolean } = {}) {
     this.spec = spec;
-    this.#keys = spec.keys;
     this.#dialect = dialect;
     for (let key = 0; isWritten && key < spec.keys; key += 1) this.#ledger.acknowledge(key, this.#ledger.send(key));
   }
@@ -98,19 +93,17 @@ export class Mix {
     floor = this.#ledger.floorOf(key),
     level = this.spec.level,
   ): string | undefined {
-    const found = text === undefined ? undefined : sequenceOf(key, text, this.#bytesOf(key));
+    const found = text === undefined ? undefined : sequenceOf(key, text);
     if (text !== undefined && found === undefined) return `not a value of this key: "${text.slice(0, 40)}"`;
     // Below `strong`, a read may return an older value.
-    const least = level === "strong" ? floor : { least: Math.min(1, floor.least), purged: 0 };
-    return this.#ledger.verdict(key, found, least, this.spec.tags !== undefined);
+    const least = level === "strong" ? floor : Math.min(1, floor);
+    return this.#ledger.verdict(key, found, least);
   }
 
   #drawing(draw: MixSpec["draw"]): () => number {
     const { keys } = this.spec;
-    if (draw === "one" || draw === "unique") return () => 0;
     if (draw === "uniform") return () => this.#random.below(keys);
     const ranks = zipf(keys, ZIPF_SKEW);
-    if (draw === "latest") return () => this.#keys - 1 - ranks(this.#random);
     // Spreads popular keys over the key space. The prime has no common factor with `keys`, so each rank keeps its own
     // key.
     return () => (ranks(this.#random) * 7_919) % keys;
@@ -119,17 +112,8 @@ export class Mix {
   /** Returns the initial keys in batches, each as large as possible. */
   #batches(): readonly (readonly number[])[] {
     const keysMax = this.#dialect.hasBatches ? LARGE_BATCH_KEYS : 1;
-    const batches: number[][] = [];
-    let bytes = LARGE_BATCH_BYTES;
-    for (let key = 0; key < this.spec.keys; key += 1) {
-      if (bytes >= LARGE_BATCH_BYTES || batches.at(-1)?.length === keysMax) {
-        batches.push([]);
-        bytes = 0;
-      }
-      batches.at(-1)?.push(key);
-      bytes += this.#bytesOf(key);
-    }
-    return batches;
+    const keys = Array.from({ length: this.spec.keys }, (_, key) => key);
+    return [...Map.groupBy(keys, (key) => Math.floor(key / keysMax)).values()];
   }
 
   #request(operation: Operation, draw: () => number, level: MixSpec["level"]): JudgingRequest {
@@ -138,15 +122,8 @@ export class Mix {
         return this.#get(draw(), level);
       case "put":
         return this.#put(draw());
-      case "insert":
-        this.#keys += 1;
-        return this.#put(this.#keys - 1);
       case "batchGet":
         return this.#batchGet(Array.from({ length: BATCH_KEYS }, draw));
-      case "scan":
-        return this.#scan();
-      case "purgeTag":
-        return this.#purgeTag(this.spec.tags ?? 1);
     }
   }
 
@@ -166,9 +143,7 @@ export class Mix {
       this.#ledger.acknowledge(key, sequence);
       return undefined;
     };
-    const request = this.#dialect.write(this.nameOf(key), valueText(key, sequence, this.#bytesOf(key)));
-    const [tag] = this.#tagsOf(key);
-    return { ...request, ...(tag !== undefined && { headers: { "Cache-Tag": tag } }), judge };
+    return { ...this.#dialect.write(this.nameOf(key), valueText(key, sequence)), judge };
   }
 
   #batchGet(keys: readonly number[]): JudgingRequest {
@@ -187,8 +162,8 @@ export class Mix {
   #batchSet(keys: readonly number[]): JudgingRequest {
     const sequences = keys.map((key) => this.#ledger.send(key));
     const operations = keys.map((key, at) => {
-      const value = { text: valueText(key, sequences[at] ?? 0, this.#bytesOf(key)) };
-      return { op: "set", key: this.nameOf(key), value, tags: this.#tagsOf(key) };
+      const value = { text: valueText(key, sequences[at] ?? 0) };
+      return { op: "set", key: this.nameOf(key), value };
     });
     return posted("/v1/batch", { operations }, ({ results }: Results) => {
       const refused = results.find(({ status = 0 }) => status >= 300);
@@ -198,38 +173,6 @@ export class Mix {
     });
   }
 
-  #scan(): JudgingRequest {
-    const judge = (reply: HttpReply) => {
-      if (reply.status !== 200) return unexpected(reply);
-      const { length } = (JSON.parse(reply.text()) as { items: readonly unknown[] }).items;
-      return length === SCAN_KEYS ? undefined : `a page of ${length}, expected ${SCAN_KEYS}`;
-    };
-    return { method: "GET", path: `/v1/scan?prefix=${this.spec.id}/&limit=${SCAN_KEYS}`, judge };
-  }
-
-  #purgeTag(tags: number): JudgingRequest {
-    const first = this.#random.below(tags);
-    const keys = Array.from({ length: Math.ceil((this.#keys - first) / tags) }, (_, at) => first + at * tags);
-    const taken = keys.map((key) => this.#ledger.sendPurge(key));
-    return posted("/v1/purge", { tags: this.#tagsOf(first) }, () => {
-      for (const [at, key] of keys.entries()) this.#ledger.purged(key, taken[at] ?? 0);
-      return undefined;
-    });
-  }
-
-  /** Returns the size of the key's value. The size depends only on the key, so a value of another size is wrong. */
-  #bytesOf(key: number): number {
-    let rest = (Math.imul(key, 0x9e3779b1) >>> 0) / 2 ** 32;
-    for (const { bytes, share } of this.spec.values) {
-      rest -= share;
-      if (rest < 0) return bytes;
-    }
-    return this.spec.values[0]?.bytes ?? 0;
-  }
-
-  #tagsOf(key: number): readonly string[] {
-    return this.spec.tags === undefined ? [] : [`${this.spec.id}-${key % this.spec.tags}`];
-  }
 }
 
 function posted<Reply>(path: string, body: object, judgeBody: (body: Reply) => string | undefined): JudgingRequest {

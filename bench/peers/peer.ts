@@ -10,12 +10,12 @@ import type { LoadTarget, Workload } from "../../tools/load/workload.ts";
 import { LOOPBACK } from "../../tools/local/ports.ts";
 import { isAlive, killNow, signal, untilGone } from "../../tools/local/runtime/processes.ts";
 import { until } from "../../tools/local/until.ts";
-import type { Inmate } from "../harness/system.ts";
+import type { Service } from "../harness/system.ts";
 import { DATA } from "../mixes/catalogue.ts";
 import { constantGets, type Dialect } from "../mixes/dialect.ts";
 import { Mix } from "../mixes/mix.ts";
 
-export interface Peer extends Inmate {
+export interface Peer extends Service {
   readonly target: LoadTarget;
   readonly version: string;
   readonly reads: () => Workload;

@@ -22,7 +22,7 @@ export interface Command {
   readonly run: (send: Send, key: string, at: number) => Promise<unknown>;
   /** Largest number of runs, for commands with large values or many operations. */
   readonly operationsMax?: number;
-  /** Multiplies the number of runs. The first and last of those that come at once have little company. Default: 1. */
+  /** Multiplies the number of runs. The first and last of those that come at once share few rows. Default: 1. */
   readonly operationsFactor?: number;
   /** Number of operations in one run. Default: 1. */
   readonly operationsPerRun?: number;
@@ -124,26 +124,26 @@ export const COMMANDS: readonly Command[] = [
   command("purge of a tag", "purge", (send, key) =>
     send("POST", "/v1/purge", 200, { json: { tags: [key.replaceAll("/", "-")] } }),
   ),
-  command("fill: the right, and the value under it", "getValue putValue", async (send, key) =>
+  command("fill: lease and value", "getValue putValue", async (send, key) =>
     send("PUT", kv(key), 201, { body: VALUE, headers: await granted(send, key) }),
   ),
-  command("fill: the right, given back", "getValue releaseFill", async (send, key) =>
+  command("fill: lease released", "getValue releaseFill", async (send, key) =>
     send("DELETE", `/v1/fills/${key}`, 204, { headers: await granted(send, key) }),
   ),
-  command("lock, taken", "acquireLock", locked),
+  command("lock, acquired", "acquireLock", locked),
   command(
-    "lock, held for longer",
+    "lock, renewed",
     "renewLock",
     (send, key) => send("PUT", lock(key), 200, { json: { token: tokens.get(key) ?? 0, ttlMs: AN_HOUR_MS } }),
     prepareLock,
   ),
   command(
-    "lock, given back",
+    "lock, released",
     "releaseLock",
     (send, key) => send("DELETE", lock(key), 204, { headers: { "Halo-Lock-Token": String(tokens.get(key)) } }),
     prepareLock,
   ),
-  command("lock, looked at", "readLock", (send, key) => send("GET", lock(key), 200), prepareLock),
+  command("lock, read", "readLock", (send, key) => send("GET", lock(key), 200), prepareLock),
   command("rate limit, allowed", "takeFromLimit", (send, key) =>
     send("POST", `/v1/limits/${key}`, 200, { json: { limit: 100, windowMs: AN_HOUR_MS } }),
   ),

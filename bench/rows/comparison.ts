@@ -1,9 +1,19 @@
 // Pure. What a million operations cost in dollars at list prices: on Halo as measured, and elsewhere as the price lists say.
 // docs/operate/cost.md shows this table. All clients come through a Worker, whose request is included. CPU time is not.
 
-import { PRICES } from "../all/money.ts";
+import prices from "../../worker/admin/cost/list-prices.json" with { type: "json" };
 import { align } from "../harness/statistics.ts";
 import { COMMANDS, type Cost } from "./commands.ts";
+
+/** Dollars for a million units. Those of Workers KV and Upstash (without a monthly plan) are from November 2026. */
+const PRICES = {
+  workerRequests: prices.workerMillionRequests,
+  objectRequests: prices.objectMillionRequests,
+  rowsWritten: prices.millionRowsWritten,
+  kvReads: 0.5,
+  kvWrites: 5,
+  upstashCommands: 2,
+} as const;
 
 interface Elsewhere {
   readonly title: string;
@@ -19,7 +29,7 @@ interface Elsewhere {
 
 const COMPARED: readonly Elsewhere[] = [
   { title: "GET", command: "GET, strong", objectRows: 0, kv: PRICES.kvReads, upstashCommands: 1 },
-  { title: "PUT, alone", command: "PUT, new key", objectRows: 1, kv: PRICES.kvWrites, upstashCommands: 1 },
+  { title: "PUT, single", command: "PUT, new key", objectRows: 1, kv: PRICES.kvWrites, upstashCommands: 1 },
   {
     title: "PUT, 16 at once",
     command: "PUT, new key",
@@ -28,7 +38,7 @@ const COMPARED: readonly Elsewhere[] = [
     kv: PRICES.kvWrites,
     upstashCommands: 1,
   },
-  { title: "cache fill: the right, and the value", command: "fill: the right, and the value under it" },
+  { title: "cache fill: lease and value", command: "fill: lease and value" },
   {
     title: "rate limit, 50 calls a second",
     command: "rate limit, 50 calls a second",
@@ -56,5 +66,5 @@ export function comparisonOf(costs: readonly Cost[]): string {
       shown(commands === undefined ? undefined : workerRequests + commands * upstashCommands),
     ];
   });
-  return align([["dollars per million", "Halo", "one bare object", "Workers KV", "Upstash"], ...lines], "right");
+  return align([["dollars per million", "Halo", "plain object", "Workers KV", "Upstash"], ...lines], "right");
 }

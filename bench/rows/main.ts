@@ -6,8 +6,8 @@ import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { pause, until } from "../../tools/local/until.ts";
 import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { factsOf } from "../harness/environment.ts";
-import { retryingFetch } from "../harness/patient-fetch.ts";
-import { report, TABLE_FILE } from "../harness/report.ts";
+import { retryingFetch } from "../harness/retrying-fetch.ts";
+import { report, RECORD } from "../harness/report.ts";
 import { onStage } from "../harness/stage.ts";
 import { align, sum } from "../harness/statistics.ts";
 import { type Halo, workOf, workSince } from "../harness/system.ts";
@@ -22,7 +22,7 @@ const FILLER_BYTES = 900_000;
 /** Every replica takes a checkpoint after far fewer of them. */
 const FILLERS_MAX = 20;
 const SETTLED_TIMEOUT_MS = 30_000;
-/** A group that falls asleep takes a checkpoint, which would count for one command. */
+/** A group that quiesces takes a checkpoint, which would count for one command. */
 const AWAKE = { HALO_QUIESCE_MS: "3600000" };
 /** How often a request is sent that a busy machine refuses. A refused one has written nothing. */
 const ATTEMPTS_MAX = 10;
@@ -32,15 +32,15 @@ const OPTIONS = {
   operations: whole(50, `operations of each command, one at a time and ${TOGETHER} at once`),
   dir: DIR,
   json: JSON_FILE,
-  table: TABLE_FILE,
+  record: RECORD,
 };
 
-export const rows = command("rows", OPTIONS, async ({ operations, dir, json, table }) =>
+export const rows = command("rows", OPTIONS, async ({ operations, dir, json, record }) =>
   onStage(dir, async (stage) => {
     const commands = await new Run(await stage.ownHalo("rows", { vars: AWAKE }), operations).measureAll();
     console.log(`${tableOf(commands)}\n\n${comparisonOf(commands)}`);
     writeJson(json, { commands, operations, together: TOGETHER, ...factsOf(stage.directory) });
-    report("rows", verdictsOn(commands), table);
+    report("rows", verdictsOn(commands), record);
     return 0;
   }),
 );
@@ -60,14 +60,14 @@ class Run {
         await inLanes(this.#keysOf(command, lanes), TOGETHER, async (key) => command.prepare?.(this.#send, key));
       }
     }
-    await this.#writeDown();
+    await this.#forceCheckpoint();
     const costs: Cost[] = [];
     for (const command of COMMANDS) {
-      if (command.makesCheckpoints === true) await this.#writeDown();
+      if (command.makesCheckpoints === true) await this.#forceCheckpoint();
       const before = await this.#checkpoints();
       const alone = await this.#measure(command, 1);
       const together = await this.#measure(command, TOGETHER);
-      // The figures include rows that the next checkpoint will write. That part is an upper bound: a mark that is set
+      // The figures include rows that the next checkpoint will write. That part is an upper bound: metadata that is set
       // and removed before the checkpoint is never written. A checkpoint during this run would correct the bound for
       // all earlier commands, and distort the figure of this one.
       if (command.makesCheckpoints !== true && sum(await this.#checkpoints()) !== sum(before))
@@ -125,7 +125,7 @@ class Run {
    * Writes filler keys until every replica has taken a checkpoint. Otherwise, a row from the preparation could still be
    * unwritten. It would then be written only once for preparation and command, and the command would look too cheap.
    */
-  async #writeDown(): Promise<void> {
+  async #forceCheckpoint(): Promise<void> {
     const before = await this.#checkpoints();
     for (let filler = 0; filler < FILLERS_MAX; filler++) {
       if ((await this.#checkpoints()).every((count, at) => count > (before[at] ?? 0))) return;
@@ -150,7 +150,7 @@ class Run {
         const all = await this.#halo.replicas();
         const last = Math.max(...all.map(({ lastIndex }) => lastIndex));
         const isSettled = ({ appliedIndex, quiesced, isCheckpointing }: ReplicaStatus) =>
-          // A sleeping follower gets the newest entry only with the next one.
+          // A quiescent follower gets the newest entry only with the next one.
           (appliedIndex === last || quiesced) && !isCheckpointing;
         return all.every(isSettled) ? all : undefined;
       },

@@ -1,12 +1,12 @@
-// Pure. The bars for the rows and calls of commands.
+// Pure. The targets for the rows and calls of commands.
 
-import { bar, found, judge, type Verdict } from "../harness/targets.ts";
+import { target, found, judge, type Verdict } from "../harness/targets.ts";
 import type { Cost } from "./commands.ts";
 
-const FILL = "fill: the right, and the value under it";
-const FIGURES = { rows_per_op: "rows", calls_per_op: "calls", rows_per_op_together: "rows, 16 at once" } as const;
+const FILL = "fill: lease and value";
+const FIGURES = { rows_per_op: "rows", calls_per_op: "calls", rows_per_op_together: "rows, concurrent" } as const;
 
-const BARS: readonly (readonly [command: string, figure: keyof typeof FIGURES, most: number])[] = [
+const TARGETS: readonly (readonly [command: string, figure: keyof typeof FIGURES, most: number])[] = [
   ["PUT, new key", "rows_per_op", 2.2],
   ["PUT, new key", "calls_per_op", 1.3],
   ["PUT, new key", "rows_per_op_together", 0.45],
@@ -19,8 +19,8 @@ const BARS: readonly (readonly [command: string, figure: keyof typeof FIGURES, m
 ];
 
 export function verdictsOn(costs: readonly Cost[]): readonly Verdict[] {
-  return BARS.flatMap(([title, figure, most]) => {
+  return TARGETS.flatMap(([title, figure, most]) => {
     const value = costs.find(({ command }) => command === title)?.[figure] ?? Number.NaN;
-    return judge([bar(figure, `${title} (${FIGURES[figure]})`, { most }, "")], { [figure]: found(value) });
+    return judge([target(figure, `${title}: ${FIGURES[figure]}`, { most }, "")], { [figure]: found(value) });
   });
 }

@@ -1,37 +1,56 @@
-// `npm run bench -- storage`: what the stored state costs in the long run, with all checkpoints and merges. One replica
+// `npm run bench -- storage`: what stored data costs in the long run, with all checkpoints and merges. First, one replica
 // runs in this process. Its rows are scaled to a shard: two replicas store each log entry at once, and all three store the
-// state. Times are processor time, without the disk and the calls. Exit status 0: every bar is met.
+// state. Its times are CPU time. Then a whole shard runs in workerd (many-keys.ts).
 
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
-import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { report, TABLE_FILE } from "../harness/report.ts";
+import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
+import { report, RECORD } from "../harness/report.ts";
 import { median, percentile } from "../harness/statistics.ts";
 import { REPLICAS } from "../harness/system.ts";
-import { bar, type Findings, found, judge } from "../harness/targets.ts";
-import { BATCH, cpuMs, SingleReplica } from "./lone-replica.ts";
+import { target, type Findings, found, judge } from "../harness/targets.ts";
+import { onStage } from "../harness/stage.ts";
+import { hitsAgainstLru } from "./eviction.ts";
+import { FEW_KEYS, measureManyKeys } from "./many-keys.ts";
+import { BATCH, cpuMs, SingleReplica } from "./single-replica.ts";
 
-const FEW_KEYS = 10_000;
 const STARTS = 9;
 /** A prime, whose multiples visit the keys in a scattered order. */
 const STRIDE = 611_953;
 
-const BARS = [
-  bar("batch", `batch of ${BATCH} sets, with all merges of a load`, { most: 3.5 }, "rows"),
-  bar("single_put", "PUT, alone, with the checkpoints of a sleeping group", { most: 2.2 }, "rows"),
-  bar("expiry", "an entry that expires", { most: 0 }, "rows"),
-  bar("eviction", "an entry that is evicted", { most: 0.1 }, "rows"),
-  bar("merge_turn", "a turn of a merge, p99", { most: 5 }, "ms"),
-  bar("stall", "the longest turn of a load", { most: 50 }, "ms"),
-  bar("start", "start and first GET of one replica, after a load", { most: 25 }, "ms"),
-  bar("start_full_log", "the same with the longest log that lone writes leave", { most: 25 }, "ms"),
+const TARGETS = [
+  target("batch", `batch of ${BATCH}, with merges`, { most: 3.5 }, "rows"),
+  target("single_put", "single PUT, with checkpoints", { most: 2.2 }, "rows"),
+  target("expiry", "expired entry", { most: 0 }, "rows", "Expiry writes nothing itself; later checkpoints store the removal."),
+  target("eviction", "evicted entry", { most: 0.1 }, "rows"),
+  target("hits_vs_lru", "hit ratio ÷ LRU", { least: 1 }),
+  target("merge_turn", "merge step, p99", { most: 5 }, "ms"),
+  target("stall", "longest blocking step", { most: 50 }, "ms"),
+  target("start", "replica start", { most: 25 }, "ms"),
+  target("start_full_log", "replica start, full log", { most: 25 }, "ms"),
+  target("wake", "first GET after hibernation", { most: 25 }, "ms"),
+  target("wake_vs_warm", "the same ÷ (3 GETs + PUT)", { most: 1 }, "×", "One vote now confirms the read; two objects still start."),
+  target("many_keys_wake", "the same, million keys", { most: 25 }, "ms", "Replay is limited to 128 entries; indexes still load."),
+  target("many_keys_get", "GET rate, million ÷ 10,000 keys", { least: 0.85 }, "×", "Indexes are cached; each read checks ten filters."),
+  target("many_keys_put", "PUT rate, million ÷ 10,000 keys", { least: 0.85 }, "×", "Checkpoints are sliced; each replica reads the old value."),
+  target("many_keys_put_p99", "PUT p99, million keys", { most: 112 }, "ms"),
 ];
 
-const OPTIONS = { keys: whole(1_000_000, "keys that are loaded"), json: JSON_FILE, table: TABLE_FILE };
+const OPTIONS = {
+  keys: whole(1_000_000, "keys to load"),
+  rounds: whole(3, "rounds of each measurement in workerd"),
+  dir: DIR,
+  json: JSON_FILE,
+  record: RECORD,
+};
 
-export const storage = command("storage", OPTIONS, async ({ keys, json, table }) => {
-  const findings = { ...(await singleWrites()), ...(await eviction()), ...(await load(keys)) };
-  writeJson(json, findings);
-  return report("storage", judge(BARS, findings), table);
+export const storage = command("storage", OPTIONS, async ({ keys, rounds, dir, json, record }) => {
+  const inProcess = { ...(await singleWrites()), ...(await eviction()), ...(await load(keys)) };
+  return await onStage(dir, async (stage) => {
+    const findings = { ...inProcess, hits_vs_lru: hitsAgainstLru(), ...(await measureManyKeys(stage, keys, rounds)) };
+    writeJson(json, { ...findings, errors: stage.errors });
+    for (const sample of stage.errorSamples) console.error(`wrong reply: ${sample}`);
+    return Math.max(report("storage", judge(TARGETS, findings), record), stage.errors > 0 ? 1 : 0);
+  });
 });
 
 /** The rows of a shard whose replicas do what this one has done. Followers get log entries in turn. */

@@ -1,9 +1,10 @@
 // `npm run bench -- transactions`: what a transaction over shards costs, beside PUTs and beside transactions within one
-// shard. The figures come from the simulator, so they are the same on every machine. Exit status 0: every bar is met.
+// shard. The figures come from the simulator, so they are the same on every machine. Exit status 0: every target is met.
 
 import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
+import { RECORD, report } from "../harness/report.ts";
 import { align, round, spread } from "../harness/statistics.ts";
-import { bar, judge, verdictLine } from "../harness/targets.ts";
+import { target, judge } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
 
 /** As in a new cluster. */
@@ -12,24 +13,26 @@ const SHARDS = 4;
 const SINGLE_PAUSE_MS = 1_000;
 const HOT = `${HOT_CLIENTS} clients on ${HOT_KEYS} keys`;
 
-const BARS = [
-  bar("latency_vs_put", "2 keys in 2 shards: latency, to a PUT", { most: 2.2 }),
-  bar("rows_vs_two_puts", "2 keys in 2 shards: rows, to two PUTs", { most: 2.5 }),
-  bar("calls_vs_two_puts", "2 keys in 2 shards: calls, to two PUTs", { most: 2.5 }),
+const TARGETS = [
+  target("latency_vs_put", "two shards: latency ÷ PUT", { most: 2.2 }),
+  target("rows_vs_two_puts", "two shards: rows ÷ two PUTs", { most: 2.5 }),
+  target("calls_vs_two_puts", "two shards: calls ÷ two PUTs", { most: 2.5 }),
   // The margin is for the network's jitter.
-  bar("get_vs_before", "strong GET after transactions: latency and calls, to before", { most: 1.05 }),
-  bar("hot_keys_vs_one_shard", `${HOT}: commits, to one shard`, { least: 0.5 }),
-  bar("worst_client_vs_median", `${HOT}: slowest client, to the median`, { most: 20 }),
-  bar("worst_transfer_vs_median", `${HOT}: slowest transfer, to the median`, { most: 20 }),
+  target("get_vs_before", "GET cost, after ÷ before", { most: 1.05 }),
+  target("hot_keys_vs_one_shard", "hot keys: commits ÷ one shard", { least: 0.5 }),
+  target("hot_increments_vs_one_shard", "hot increments: commits ÷ one shard", { least: 0.5 }, "×", "Keys stay locked for two commits; use one hash tag."),
+  target("worst_client_vs_median", "hot keys: slowest ÷ median client", { most: 20 }),
+  target("worst_transfer_vs_median", "hot keys: slowest ÷ median transfer", { most: 20 }),
 ];
 
 const OPTIONS = {
   requests: whole(300, "transactions without conflicts"),
   seconds: amount(5, "simulated seconds of each load on hot keys"),
   json: JSON_FILE,
+  record: RECORD,
 };
 
-export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json }) => {
+export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json, record }) => {
   const busy = await withoutConflicts(requests, 0);
   const single = await withoutConflicts(requests, SINGLE_PAUSE_MS);
   const hot = {
@@ -47,21 +50,22 @@ export const transactions = command("transactions", OPTIONS, async ({ requests, 
       Math.max(after.p50_ms / get.p50_ms, after.calls / get.calls),
     ),
     hot_keys_vs_one_shard: round(hot.four_shards.commits_per_second / hot.one_shard.commits_per_second),
+    hot_increments_vs_one_shard: round(hot.increments_four_shards.commits_per_second / hot.increments_one_shard.commits_per_second),
     worst_client_vs_median: hot.four_shards.worst_client_vs_median,
     worst_transfer_vs_median: round(hot.four_shards.worst_ms / hot.four_shards.p50_ms),
   };
   const findings = Object.entries(ratios).map(([id, ratio]) => [id, { value: spread([ratio]) }]);
-  const verdicts = judge(BARS, Object.fromEntries(findings));
+  const verdicts = judge(TARGETS, Object.fromEntries(findings));
   const tables = [tableOf("one after the other", busy), tableOf("one a second", single), tableOf(HOT, hot)];
-  console.log([...tables, align(verdicts.map(verdictLine))].join("\n\n"));
+  console.log(tables.join("\n\n"));
   writeJson(json, {
     ...ratios,
     busy,
     single,
     hot,
-    bars: Object.fromEntries(verdicts.map(({ id, state }) => [id, state])),
+    targets: Object.fromEntries(verdicts.map(({ id, state }) => [id, state])),
   });
-  return verdicts.every(({ state }) => state === "met") ? 0 : 1;
+  return report("transactions", verdicts, record);
 });
 
 function tableOf(title: string, rows: Readonly<Record<string, object>>): string {

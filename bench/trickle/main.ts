@@ -1,6 +1,6 @@
 // `npm run bench -- trickle`: what a small project pays. The production core runs in the deterministic simulator, as the
 // default cluster, and gets a request a second or less. `bill.ts` applies the platform's price rules. Exit status 0:
-// every bar is met.
+// every target is met.
 
 import { systemKey } from "../../common/keys/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";
@@ -9,9 +9,9 @@ import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { report, TABLE_FILE } from "../harness/report.ts";
+import { report, RECORD } from "../harness/report.ts";
 import { align, round } from "../harness/statistics.ts";
-import { type Bar, bar, found, judge } from "../harness/targets.ts";
+import { type Target, target, found, judge } from "../harness/targets.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
 import { User } from "../world/user.ts";
 import { Bill, dollars, type Usage } from "./bill.ts";
@@ -50,21 +50,21 @@ const TRICKLES: Readonly<Record<string, { readonly title: string; readonly strea
   idle: { title: "nothing", streams: [] },
 };
 
-const BARS: readonly Bar[] = [
-  bar("strong_get", "a strong GET a second: dollars a day", { most: 0.08 }, ""),
-  bar("session_get", "a session GET a second: dollars a day", { most: 0.05 }, ""),
-  bar("eventual_get", "an eventual GET a second: dollars a day", { most: 0.05 }, ""),
-  bar("put", "a PUT in ten seconds, beside strong GETs: dollars a day more", { most: 0.05 }, ""),
-  bar("idle", "nothing: dollars a day", { most: 0 }, ""),
+const TARGETS: readonly Target[] = [
+  target("strong_get", "strong GET each second, $/day", { most: 0.08 }, ""),
+  target("session_get", "session GET each second, $/day", { most: 0.05 }, ""),
+  target("eventual_get", "eventual GET each second, $/day", { most: 0.05 }, ""),
+  target("put", "PUT every 10 s, extra $/day", { most: 0.05 }, ""),
+  target("idle", "idle, $/day", { most: 0 }, ""),
 ];
 
 interface Figures extends Usage {
   readonly dollars_a_day: number;
 }
 
-const OPTIONS = { seconds: whole(3_600, "simulated seconds of each trickle"), json: JSON_FILE, table: TABLE_FILE };
+const OPTIONS = { seconds: whole(3_600, "simulated seconds of each trickle"), json: JSON_FILE, record: RECORD };
 
-export const trickle = command("trickle", OPTIONS, async ({ seconds, json, table }) => {
+export const trickle = command("trickle", OPTIONS, async ({ seconds, json, record }) => {
   const measured: Record<string, Figures> = {};
   for (const [name, { streams }] of Object.entries(TRICKLES)) measured[name] = await measure(streams, seconds);
   const { put, strong_get: gets } = measured;
@@ -83,7 +83,7 @@ export const trickle = command("trickle", OPTIONS, async ({ seconds, json, table
     found(dollars_a_day, `$${dollars_a_day.toFixed(4)}: ${calls} calls, ${rows} rows`),
   ]);
   writeJson(json, figures);
-  return report("trickle", judge(BARS, Object.fromEntries(findings)), table);
+  return report("trickle", judge(TARGETS, Object.fromEntries(findings)), record);
 });
 
 /** Figures for a day, measured for `seconds`. */
@@ -145,14 +145,14 @@ function difference<F extends Usage>(after: F, before: F): F {
   return Object.fromEntries(names.map((name) => [name, Number(after[name]) - Number(before[name])])) as unknown as F;
 }
 
-/** Asks for the right to load a missing value, and stores the value. Each fill is for a new key. */
+/** Asks for the fill lease of a missing value, and stores the value. Each fill is for a new key. */
 async function fill(edge: Edge, _: User, key: string, at: number): Promise<string> {
   const name = `${key}/${at}`;
   const slot = slotOf(name);
-  const right = await edge.client.fill({ slot, key: name, leaseMs: 5_000, waitMs: 0, isEarly: false, holder: name });
-  if (right.status !== "ok" || right.fill?.state !== "granted") return `no right to fill: ${right.status}`;
+  const lease = await edge.client.fill({ slot, key: name, leaseMs: 5_000, waitMs: 0, isEarly: false, holder: name });
+  if (lease.status !== "ok" || lease.fill?.state !== "granted") return `no fill lease: ${lease.status}`;
   const value = new TextEncoder().encode(name);
-  const put = { kind: "put", slot, key: name, value, contentType: "text/plain", fillToken: right.fill.token } as const;
+  const put = { kind: "put", slot, key: name, value, contentType: "text/plain", fillToken: lease.fill.token } as const;
   return (await edge.client.write(put, { balance: DEFAULT_BALANCE_POLICY })).status;
 }
 

@@ -1,17 +1,18 @@
 // `npm run bench -- world`: what users in each region wait for, in virtual milliseconds. The production core runs in the
 // deterministic simulator, with the round trips of real regions. So the figures depend on the code alone, and not on
 // this machine. They leave out processor time, and the way from the client to the nearest edge. Exit status 0: every
-// bar is met.
+// target is met.
 
 import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
+import { RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
-import { judge, verdictLine } from "../harness/targets.ts";
+import { judge } from "../harness/targets.ts";
 import { OBJECT_REGIONS, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
 import * as load from "./scenarios.ts";
-import { BARS, type Figures, findingsOf } from "./targets.ts";
+import { TARGETS, type Figures, findingsOf } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
 const VOTER_REGIONS: Option<Voters> = {
@@ -27,7 +28,9 @@ const VOTER_REGIONS: Option<Voters> = {
   },
 };
 
-export const world = command("world", { voters: VOTER_REGIONS, json: JSON_FILE }, async ({ voters, json }) => {
+const OPTIONS = { voters: VOTER_REGIONS, json: JSON_FILE, record: RECORD };
+
+export const world = command("world", OPTIONS, async ({ voters, json, record }) => {
   const [home] = voters;
   const figures: Figures = {
     home,
@@ -36,11 +39,10 @@ export const world = command("world", { voters: VOTER_REGIONS, json: JSON_FILE }
     elections: await load.countElections(voters),
     writeGapsMs: await load.measureWriteGaps(voters),
   };
-  const verdicts = judge(BARS, findingsOf(figures));
-  console.log(`${assumptions(voters)}\n\n${tableOf(figures)}\n\n${peersTable(home)}\n`);
-  console.log(align(verdicts.map(verdictLine)));
+  const verdicts = judge(TARGETS, findingsOf(figures));
+  console.log(`${assumptions(voters)}\n\n${tableOf(figures)}\n\n${peersTable(home)}`);
   const { elections, regions, costs, traffic, writeGapsMs } = figures;
-  const bars = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
+  const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
   writeJson(json, {
     home,
     voters,
@@ -49,9 +51,9 @@ export const world = command("world", { voters: VOTER_REGIONS, json: JSON_FILE }
     costs,
     traffic,
     write_gap_ms: rounded(spread(writeGapsMs)),
-    bars,
+    targets,
   });
-  return verdicts.every(({ state }) => state === "met") ? 0 : 1;
+  return report("world", verdicts, record);
 });
 
 function assumptions(voters: Voters): string {

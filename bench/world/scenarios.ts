@@ -18,7 +18,7 @@ const READ_SECONDS = 30;
 const PUT_SECONDS = 1_200;
 const EVERYWHERE_PUT_SECONDS = 150;
 
-/** After this time without a request, a group sleeps. */
+/** After this time without a request, a group quiesces. */
 const SILENT_SECONDS = 60;
 const FIRST_READS = 9;
 

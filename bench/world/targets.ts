@@ -2,7 +2,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { round, spread } from "../harness/statistics.ts";
-import { type Bar, bar, type Finding, type Findings } from "../harness/targets.ts";
+import { type Target, target, type Finding, type Findings } from "../harness/targets.ts";
 import { REGIONS, roundTripMs } from "./map.ts";
 import { HOUR_JITTER_MS, type Latencies, type Traffic } from "./scenarios.ts";
 import type { Kind } from "./user.ts";
@@ -15,23 +15,23 @@ export interface Figures extends Latencies {
   readonly traffic: Traffic;
 }
 
-export const BARS: readonly Bar[] = [
-  bar("home_strong_get", "home: strong GET", { most: 4 }, "ms"),
-  bar("home_put", "home: PUT", { most: 12 }, "ms"),
-  bar("near_get", "beside a replica: session, bounded and eventual GET", { most: 4 }, "ms"),
-  bar("near_first_get", "beside a replica: the first GET, beyond the round trip to home", { most: 10 }, "ms"),
-  bar("far_strong_get", "elsewhere: strong GET, beyond the round trip to home", { most: 4 }, "ms"),
-  bar("far_put", "elsewhere: PUT, beyond the round trip to home", { most: 12 }, "ms"),
-  bar("everywhere_get", "beside a replica: strong GET with `reads: everywhere`", { most: 4 }, "ms"),
-  bar("write_gap", "home: no write after the leader is killed, median", { most: 250 }, "ms"),
-  bar("elections", `elections in an hour of health with ${HOUR_JITTER_MS} ms of jitter`, { most: 0 }, ""),
-  bar(
+export const TARGETS: readonly Target[] = [
+  target("home_strong_get", "home: strong GET", { most: 4 }, "ms"),
+  target("home_put", "home: PUT", { most: 12 }, "ms"),
+  target("near_get", "near a replica: weaker GETs", { most: 4 }, "ms"),
+  target("near_first_get", "near a replica: first GET, overhead", { most: 10 }, "ms"),
+  target("far_strong_get", "remote: strong GET, overhead", { most: 4 }, "ms"),
+  target("far_put", "remote: PUT, overhead", { most: 12 }, "ms"),
+  target("everywhere_get", "strong GET, `reads: everywhere`", { most: 4 }, "ms"),
+  target("write_gap", "write gap after a kill", { most: 250 }, "ms"),
+  target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
+  target(
     "calls_per_read",
-    "elsewhere: calls between replicas for a read, at 100 GETs and a PUT a second",
+    "remote: replication calls per read",
     { most: 0.05 },
     "",
   ),
-  bar("unread_calls", "a region without readers: calls a minute", { most: 2 }, ""),
+  target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),
 ];
 
 export function findingsOf(figures: Figures): Findings {

@@ -19,7 +19,6 @@ export interface LocalOptions extends ClusterOptions {
   readonly logFile?: string | undefined;
   /** Workers that use this cluster through a service binding. */
   readonly guests?: readonly GuestPlan[] | undefined;
-  readonly isInspectable?: boolean | undefined;
   /** Directory of the dev registry, in which other local Workers find this cluster. Absent: they cannot. */
   readonly registryDir?: string | undefined;
 }
@@ -29,8 +28,6 @@ export interface LocalCluster {
   readonly token: string;
   /** The ids of the workerd processes, for reading their CPU time. They change only if workerd crashes. */
   readonly workerdPids: readonly number[];
-  /** The URL of V8's inspector. Undefined unless `isInspectable` was set. */
-  readonly inspectorUrl: string | undefined;
   /** Ends every process at once, like a power failure. The data stays. */
   kill(): Promise<void>;
   stop(): Promise<void>;
@@ -55,7 +52,6 @@ export async function startLocal(options: LocalOptions): Promise<LocalCluster> {
         port: options.port ?? 0,
         guests: options.guests,
         registryDir: options.registryDir,
-        isInspectable: options.isInspectable,
       },
       { runDir, logFile },
     );
@@ -63,7 +59,6 @@ export async function startLocal(options: LocalOptions): Promise<LocalCluster> {
       url: runtime.url,
       token: options.token,
       workerdPids: [runtime.workerdPid],
-      inspectorUrl: runtime.inspectorUrl,
       kill: async () => {
         await runtime.kill();
         await rm(runDir, { recursive: true, force: true });

@@ -1,48 +1,20 @@
-import { readFileSync } from "node:fs";
-import { describe, expect, it } from "vitest";
-import {
-  BUSY_PER_CORE,
-  GUARDED,
-  judgeGuard,
-  type Ratios,
-  REGRESSION,
-  ROUNDS_LEAST,
-} from "../../../bench/guard/verdict.ts";
-import { selectPaths } from "../../../bench/harness/paths.ts";
+import { expect, test } from "vitest";
+import { regressionsOf, type Work } from "../../../bench/guard/verdict.ts";
 
-const RECORDED: Ratios = Object.fromEntries(GUARDED.map(({ id }) => [id, 1]));
-const all = (ratio: number): Ratios => Object.fromEntries(GUARDED.map(({ id }) => [id, ratio]));
-const statesOf = (rounds: readonly Ratios[], loadPerCore = 1) =>
-  judgeGuard({ rounds, loadPerCore }, RECORDED).map(({ state }) => state);
+const RECORDED: Work = { calls: 2, rows: 0, bytes: 400, steps: 1_000 };
+const regressions = (change: Partial<Work>) => regressionsOf({ put: { ...RECORDED, ...change } }, { put: RECORDED });
 
-describe("the guard", () => {
-  it("fails if a path is much more expensive than recorded in more than half of the rounds", () => {
-    expect(statesOf([all(0.69), all(0.69), all(1)])).toEqual(GUARDED.map(() => "regressed"));
-    expect(statesOf([all(REGRESSION), all(0.71), all(0.1)])).toEqual(GUARDED.map(() => "kept"));
-  });
+test("the guard accepts less work, and growth within the tolerance", () => {
+  expect(regressions({ calls: 1, bytes: 10 })).toEqual([]);
+  expect(regressions({ calls: 2.2, rows: 0.02, bytes: 500, steps: 1_300 })).toEqual([]);
+});
 
-  it("ignores extreme values in single rounds", () => {
-    expect(statesOf([all(0.01), all(0.02), all(1), all(0.9), all(1.1)])).toEqual(GUARDED.map(() => "kept"));
-  });
+test("the guard names each count that has grown too much", () => {
+  expect(regressions({ calls: 3, rows: 1 })).toEqual(["put: 3 calls, recorded 2", "put: 1 rows, recorded 0"]);
+  expect(regressions({ bytes: 501, steps: 1_301 })).toHaveLength(2);
+});
 
-  it("stays undecided after too few rounds, so that a slow machine fails no change", () => {
-    const few = Array.from({ length: ROUNDS_LEAST - 1 }, () => all(0.1));
-    expect(statesOf(few)).toEqual(GUARDED.map(() => "undecided"));
-    expect(statesOf([])).toEqual(GUARDED.map(() => "undecided"));
-  });
-
-  it("reports no regression on a busy machine, but still reports unchanged paths", () => {
-    const rounds = [all(0.5), all(0.5), all(0.5)];
-    expect(statesOf(rounds, BUSY_PER_CORE + 0.1)).toEqual(GUARDED.map(() => "undecided"));
-    expect(statesOf(rounds, BUSY_PER_CORE)).toEqual(GUARDED.map(() => "regressed"));
-    expect(statesOf([all(1), all(1), all(1)], 100)).toEqual(GUARDED.map(() => "kept"));
-  });
-
-  it("has a recorded ratio for each path, and only existing paths", () => {
-    const { ratios } = JSON.parse(readFileSync("bench/guard/recorded.json", "utf8")) as { ratios: Ratios };
-    expect(Object.keys(ratios)).toEqual(GUARDED.map(({ id }) => id));
-    expect(Object.values(ratios).every((ratio) => ratio > 0)).toBe(true);
-    for (const { path, baseline } of GUARDED) expect(selectPaths([path, baseline])).toHaveLength(2);
-    expect(() => judgeGuard({ rounds: [all(1)], loadPerCore: 1 }, {})).toThrow("--record");
-  });
+test("the guard fails without a count or without a record", () => {
+  expect(regressions({ steps: Number.NaN })).toHaveLength(1);
+  expect(regressionsOf({ get: RECORDED }, {})).toEqual(["get: nothing is recorded"]);
 });

@@ -1,14 +1,14 @@
 import { CommanderError } from "commander";
 import { describe, expect, it } from "vitest";
-import { figuresOf, judgeRatios, OPTIONS, summarize, tableOf } from "../../../bench/compare.ts";
 import { amount, command, flag, parse, text, whole } from "../../../bench/harness/command.ts";
 import { Laps } from "../../../bench/harness/contender.ts";
 import { assertRealDisk } from "../../../bench/harness/environment.ts";
-import { selectPaths } from "../../../bench/harness/paths.ts";
-import { cpuSecondsFrom, cpuSecondsOf, cpuSecondsOfThreads } from "../../../bench/harness/processes.ts";
+import { cpuSecondsFrom, cpuSecondsOf } from "../../../bench/harness/processes.ts";
 import { align, median, percentile, ratioSpread, spread } from "../../../bench/harness/statistics.ts";
 import { workOf, workSince } from "../../../bench/harness/system.ts";
-import { verdictLine } from "../../../bench/harness/targets.ts";
+import { withResults } from "../../../bench/harness/report.ts";
+import { findingsOf } from "../../../bench/peers/main.ts";
+import { found, judge, target, verdictLine } from "../../../bench/harness/targets.ts";
 import { DATA } from "../../../bench/mixes/catalogue.ts";
 import { KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Mix } from "../../../bench/mixes/mix.ts";
@@ -51,62 +51,46 @@ describe("statistics", () => {
   });
 });
 
-describe("the comparison", () => {
-  const RATES = {
-    bare_row_write: [1_000, 500],
-    put: [1_100, 700],
-    naive_put: [400, 200],
-    bare_read: [4_000, 4_000],
-    strong_get: [3_000, 3_000],
-  };
+describe("targets", () => {
+  const TARGETS = [target("rate", "rate", { least: 4 }, "×", "Batching."), target("gap", "gap", { most: 300 }, "ms")];
+  const verdicts = (rate: number, gap: number) => judge(TARGETS, { rate: found(rate, "a note"), gap: found(gap) });
 
-  /** Each request costs 1 ms of CPU time. Ten requests share a batch with 3 rows and 2 calls. */
-  function lapsOf(rates: Partial<typeof RATES>): Laps {
+  it("are met at the bound, missed beyond it, and not measured without a figure", () => {
+    expect(verdicts(4, 300).map(({ state }) => state)).toEqual(["met", "met"]);
+    expect(verdicts(3.9, 300.1).map(({ state }) => state)).toEqual(["missed", "missed"]);
+    const unmeasured = judge(TARGETS, { rate: found(Number.NaN) });
+    expect(unmeasured.map(({ state }) => state)).toEqual(["not measured", "not measured"]);
+  });
+
+  it("are printed with figure, bound and note", () => {
+    expect(verdicts(4.5, 1).map(verdictLine)[0]).toEqual(["met", "rate", "4.50 ×", "at least 4", "a note"]);
+  });
+
+  it("replace only their command's rows in the table, and say what was tried if they are missed", () => {
+    const page = ["text", "| one | a |", "| two   | old |", "| three | c |"].join("\n");
+    expect(withResults(page, "two", verdicts(3, 20)).split("\n")).toEqual([
+      ...["text", "| one | a |"],
+      ...["| two | rate | ≥4 | 3, **missed**. Batching. |", "| two | gap | ≤300 | 20 ms |"],
+      "| three | c |",
+    ]);
+    expect(() => withResults(page, "four", [])).toThrow('no row of the command "four"');
+  });
+});
+
+describe("the comparison with peers", () => {
+  it("divides rates within each round, and leaves out a peer that did not run", () => {
     const laps = new Laps();
     const workload = () => ({ next: () => undefined, check: () => undefined });
-    for (const [id, values] of Object.entries(rates)) {
+    const rates = { put: 100, bare_row_write: 50, zipf_get: 1_000, zipf_put: 200, mix_95_5: 480 };
+    for (const [id, rate] of Object.entries({ ...rates, batch_get: 200, strong_get: 1_000 })) {
       const contender = { id, title: id, target: { url: "http://h" }, pids: [], connections: 1, workload };
-      for (const rps of values) {
-        const work = { batches: rps / 10, calls: rps / 5, rows: (rps / 10) * 3 };
-        laps.add(contender, { load: loadOf(rps), cpuSeconds: rps / 1_000, work });
-      }
+      for (const speed of [1, 2]) laps.add(contender, { load: loadOf(speed * rate), cpuSeconds: 1 });
     }
-    return laps;
-  }
-  const laps = lapsOf(RATES);
-  const summaries = Object.fromEntries(
-    selectPaths(Object.keys(RATES)).map((path) => [path.id, summarize(path, laps, laps)]),
-  );
-
-  it("judges a bar by the median ratio, and calls it not measured if one of the paths did not run", () => {
-    expect(judgeRatios(laps).map(verdictLine)).toEqual([
-      ["met", expect.any(String), "1.25 (1.10–1.40) ×", "at least 1", ""],
-      ["met", expect.any(String), "3.13 (2.75–3.50) ×", "at least 3", ""],
-      ["missed", expect.any(String), "0.75 ×", "at least 0.8", ""],
-    ]);
-    expect(judgeRatios(lapsOf({ put: [1] })).every(({ state }) => state === "not measured")).toBe(true);
-  });
-
-  it("divides CPU time, calls and rows by the requests", () => {
-    expect(summaries.put).toMatchObject({ cpu_us: 1_000, rpcs_per_op: 0.2, rows_per_op: 0.3, per_batch: 10 });
-    expect(summaries.naive_put).toMatchObject({ rpcs_per_op: 2, rows_per_op: 3 });
-    expect(tableOf(Object.values(summaries)).split("\n")).toHaveLength(6);
-  });
-
-  it("writes the documented keys", () => {
-    expect(JSON.parse(JSON.stringify(figuresOf(summaries, judgeRatios(laps))))).toMatchObject({
-      ratios: { put_vs_bare_row_write: 1.25, put_vs_naive: 3.125, strong_get_vs_bare_read: 0.75 },
-      cpu_us: { put: 1_000, bare_row_write: 1_000 },
-      ...{ rows_per_put: 0.3, rpcs_per_put: 0.2, puts_per_batch: 10 },
-      bars: { put_vs_naive: { least: 3, met: true }, strong_get_vs_bare_read: { least: 0.8, met: false } },
-      paths: {
-        put: {
-          rps: { median: 900, min: 700, max: 1_100 },
-          ratio: { median: 1.25, min: 1.1, max: 1.4, baseline: "bare_row_write" },
-          ...{ p50_ms: 1, p99_ms: 2, open_loop: { p50_ms: 1, p99_ms: 2, max_ms: 3 } },
-          ...{ generator_cpu_us: expect.any(Number), rpcs_per_op: 0.2, rows_per_op: 0.3 },
-        },
-      },
+    expect(findingsOf(laps)).toMatchObject({
+      put_vs_bare_row_write: { value: spread([2]) },
+      mix_95_5_vs_parts: { value: spread([0.5]) },
+      batch_get_vs_single: { value: spread([10]) },
+      put_cpu_vs_etcd: { reason: "put or etcd_put did not run" },
     });
   });
 });
@@ -121,21 +105,12 @@ describe("the measurement of processes and replicas", () => {
     expect(cpuSecondsOf([process.pid])).toBeGreaterThan(0);
   });
 
-  it("reads the CPU time of this process's threads, which grows, and is at most that of the process", () => {
-    const before = cpuSecondsOfThreads([process.pid]);
-    const own = process.cpuUsage();
-    while (process.cpuUsage(own).user < 20_000) Math.sqrt(2);
-    expect(cpuSecondsOfThreads([process.pid]) - before).toBeGreaterThan(0.01);
-    const { user, system } = process.cpuUsage();
-    expect(before).toBeLessThanOrEqual((user + system) / 1e6);
-  });
-
   it("adds up the work of replicas, and refuses counters that decreased", () => {
     const replica = { rowsOwed: 0 };
-    const of = (calls: number) => ({ ...replica, counters: { rpcs_sent: calls, batches: 1, rows_written: 5 } });
+    const of = (calls: number) => ({ ...replica, counters: { rpcs_sent: calls, rows_written: 5 } });
     const [before, after] = [workOf([of(1), of(2)]), workOf([of(4), of(5)])];
-    expect(before).toEqual({ rows: 10, calls: 3, batches: 2 });
-    expect(workSince(before, after)).toEqual({ rows: 0, calls: 6, batches: 0 });
+    expect(before).toEqual({ rows: 10, calls: 3 });
+    expect(workSince(before, after)).toEqual({ rows: 0, calls: 6 });
     expect(() => workSince(after, before)).toThrow("restarted");
   });
 
@@ -191,7 +166,6 @@ describe("a command line", () => {
     expect(parse("", options, ["--quick", "--put-rate", "1.5", "--rounds", "7", "--paths", "put"])).toEqual({
       ...{ quick: true, putRate: 1.5, rounds: 7, paths: "put" },
     });
-    expect(parse("", OPTIONS, [])).toMatchObject({ quick: false, connections: 32, getRate: 500, putRate: 150 });
   });
 
   it.each([["--rounds", "0"], ["--rounds", "1.5"], ["--put-rate", "x"], ["--put-rate", ""], ["--unknown"]])(

@@ -2,12 +2,9 @@ import { describe, expect, it } from "vitest";
 import { CONSTANT_TEXT, sequenceOf, startValue, VALUE_BYTES, valueText } from "../../../bench/data-set.ts";
 import {
   BATCH_GET,
-  CATALOGUE,
   DATA,
   MIX_95_5,
-  UNIQUE_PUT,
   ZIPF_GET,
-  ZIPF_PUT,
 } from "../../../bench/mixes/catalogue.ts";
 import { constantGets, KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Ledger } from "../../../bench/mixes/ledger.ts";
@@ -17,7 +14,6 @@ import { SeededRandom, zipf } from "../../../tools/load/seeded-random.ts";
 import type { LoadRequest, Workload } from "../../../tools/load/workload.ts";
 import { httpServer } from "./servers.ts";
 
-const ALL = [ZIPF_GET, ZIPF_PUT, UNIQUE_PUT, MIX_95_5, BATCH_GET, ...CATALOGUE];
 
 function replyOf(status: number, body = ""): HttpReply {
   return new HttpReply(status, {}, Buffer.from(body));
@@ -44,30 +40,19 @@ describe("zipf's law", () => {
   });
 });
 
-describe("the catalogue", () => {
-  it("has shares that add up to 1, and unique names", () => {
-    const sum = (shares: readonly number[]) => shares.reduce((all, share) => all + share, 0);
-    for (const { operations, values } of ALL) {
-      expect(sum(Object.values(operations))).toBeCloseTo(1);
-      expect(sum(values.map(({ share }) => share))).toBeCloseTo(1);
-    }
-    expect(new Set(ALL.map(({ id }) => id)).size).toBe(ALL.length);
-  });
-});
-
 describe("the ledger", () => {
   it("calls a value stale after a later write was acknowledged", () => {
     const ledger = new Ledger();
     const first = ledger.send(7);
     ledger.acknowledge(7, first);
     const later = ledger.send(7);
-    expect(ledger.verdict(7, first, ledger.floorOf(7), false)).toBeUndefined();
+    expect(ledger.verdict(7, first, ledger.floorOf(7))).toBeUndefined();
     ledger.acknowledge(7, later);
     const floor = ledger.floorOf(7);
-    expect(ledger.verdict(7, later, floor, false)).toBeUndefined();
-    expect(ledger.verdict(7, first, floor, false)).toContain("or later was acknowledged");
-    expect(ledger.verdict(7, undefined, floor, false)).toContain("no entry");
-    expect(ledger.verdict(7, later + 1, floor, false)).toContain("were sent");
+    expect(ledger.verdict(7, later, floor)).toBeUndefined();
+    expect(ledger.verdict(7, first, floor)).toContain("or later was acknowledged");
+    expect(ledger.verdict(7, undefined, floor)).toContain("no entry");
+    expect(ledger.verdict(7, later + 1, floor)).toContain("were sent");
   });
 
   it("accepts each of several overlapping writes, whichever was acknowledged last", () => {
@@ -76,9 +61,9 @@ describe("the ledger", () => {
     ledger.acknowledge(7, other);
     ledger.acknowledge(7, one);
     const floor = ledger.floorOf(7);
-    expect(ledger.verdict(7, one, floor, false)).toBeUndefined();
-    expect(ledger.verdict(7, other, floor, false)).toBeUndefined();
-    expect(ledger.verdict(7, undefined, floor, false)).toContain("no entry");
+    expect(ledger.verdict(7, one, floor)).toBeUndefined();
+    expect(ledger.verdict(7, other, floor)).toBeUndefined();
+    expect(ledger.verdict(7, undefined, floor)).toContain("no entry");
   });
 
   it("accepts a write after an overlapping one, and after one without a reply", () => {
@@ -86,7 +71,7 @@ describe("the ledger", () => {
     const unanswered = ledger.send(7);
     const acknowledged = ledger.send(7);
     ledger.acknowledge(7, acknowledged);
-    expect(ledger.verdict(7, unanswered, ledger.floorOf(7), false)).toBeUndefined();
+    expect(ledger.verdict(7, unanswered, ledger.floorOf(7))).toBeUndefined();
   });
 
   it("judges a read by the writes that were acknowledged when it was sent", () => {
@@ -96,21 +81,7 @@ describe("the ledger", () => {
     const floor = ledger.floorOf(7);
     const later = ledger.send(7);
     ledger.acknowledge(7, later);
-    expect(ledger.verdict(7, first, floor, false)).toBeUndefined();
-  });
-
-  it("refuses values that a purge removed, and accepts those of overlapping writes", () => {
-    const ledger = new Ledger();
-    const old = ledger.send(7);
-    ledger.acknowledge(7, old);
-    const beside = ledger.send(7);
-    const taken = ledger.sendPurge(7);
-    ledger.acknowledge(7, beside);
-    ledger.purged(7, taken);
-    const floor = ledger.floorOf(7);
-    expect(ledger.verdict(7, old, floor, true)).toContain("a purge had taken");
-    expect(ledger.verdict(7, beside, floor, true)).toBeUndefined();
-    expect(ledger.verdict(7, undefined, floor, true)).toBeUndefined();
+    expect(ledger.verdict(7, first, floor)).toBeUndefined();
   });
 });
 
@@ -141,19 +112,11 @@ describe("a mix", () => {
     return { name: "storing", target, stored };
   }
 
-  it("loads every key once, each with its own size and value", async () => {
-    const spec = CATALOGUE.find(({ id }) => id === "sizes_95_5");
-    if (spec === undefined) throw new Error("no such mix");
+  it("loads every key once, each with its own value", async () => {
     const system = await storing();
-    await new Mix(spec).load(system);
-    expect(system.stored.size).toBe(spec.keys);
-    for (const [key, text] of system.stored) {
-      expect(sequenceOf(Number(key.slice(-6)), text, text.length)).toBeGreaterThan(0);
-    }
-    for (const { bytes, share } of spec.values) {
-      const count = [...system.stored.values()].filter(({ length }) => length === bytes).length;
-      expect(count / spec.keys).toBeCloseTo(share, 1);
-    }
+    await new Mix({ ...DATA, keys: 1_200 }).load(system);
+    expect(system.stored.size).toBe(1_200);
+    for (const [key, text] of system.stored) expect(sequenceOf(Number(key.slice(-6)), text)).toBeGreaterThan(0);
   });
 
   it("repeats refused batches, and reads the stored values back", async () => {
@@ -174,7 +137,7 @@ describe("a mix", () => {
   });
 
   it("calls a refusal, another key's value and an older value wrong", () => {
-    const mix = new Mix({ ...MIX_95_5, keys: 1, draw: "one" });
+    const mix = new Mix({ ...MIX_95_5, keys: 1 });
     const writes = mix.workload({ operations: { put: 1 } });
     const values = Array.from({ length: 2 }, () => {
       const write = next(writes);
@@ -199,7 +162,7 @@ describe("a mix", () => {
   });
 
   it("knows the initial values of a system that starts with the keys", () => {
-    const reads = new Mix({ ...DATA, draw: "one" }, { dialect: KEY_PATHS, isWritten: true }).workload();
+    const reads = new Mix({ ...DATA, keys: 1 }, { dialect: KEY_PATHS, isWritten: true }).workload();
     const read = next(reads);
     expect([read.path, read.headers]).toEqual(["/v1/kv/data/key-000000", undefined]);
     expect(reads.check(read, replyOf(200, startValue(0)), 0)).toBeUndefined();

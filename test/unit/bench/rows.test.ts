@@ -33,7 +33,7 @@ describe("the rows that commands write", () => {
   test("are priced beside what others ask", () => {
     const cost = { rows_per_op: 9, calls_per_op: 4, rows_per_op_together: 3, calls_per_op_together: 1 };
     const lines = comparisonOf(COMMANDS.map(({ title }) => ({ command: title, ...cost }))).split("\n");
-    expect(lines[2]).toMatch(/^PUT, alone +10\.05 +1\.45 +5\.30 +2\.30$/);
+    expect(lines[2]).toMatch(/^PUT, single +10\.05 +1\.45 +5\.30 +2\.30$/);
     expect(lines[3]).toMatch(/^PUT, 16 at once +3\.60 /);
     expect(lines[4]).toMatch(/ 10\.50 +– +– +–$/);
   });

@@ -4,7 +4,7 @@ import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../.
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
 import { latencyOf } from "../../../bench/world/scenarios.ts";
-import { BARS, type Figures, findingsOf } from "../../../bench/world/targets.ts";
+import { TARGETS, type Figures, findingsOf } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 
@@ -30,7 +30,7 @@ describe("other stores", () => {
   });
 });
 
-describe("the bars", () => {
+describe("the targets", () => {
   const HOME = "weur";
   /** Every request takes its round trip and `extraMs`, except below `strong` where there is a replica. */
   function figures(extraMs: number, replicaRegions: readonly Region[], nearMs = 0): Figures {
@@ -55,7 +55,7 @@ describe("the bars", () => {
     };
   }
   const statesOf = (given: Figures) =>
-    Object.fromEntries(judge(BARS, findingsOf(given)).map(({ id, state }) => [id, state]));
+    Object.fromEntries(judge(TARGETS, findingsOf(given)).map(({ id, state }) => [id, state]));
 
   it("are met exactly at their limits, and those of missing features are not measured", () => {
     const { near_get, near_first_get, everywhere_get, ...others } = statesOf(figures(2, [HOME]));

@@ -58,6 +58,5 @@ async function start({ plan }: Extract<ToRuntime, { kind: "start" }>): Promise<v
   const miniflare = new Miniflare(miniflareOptions(plan));
   await miniflare.ready;
   const url = await miniflare.unsafeGetDirectURL(plan.name);
-  const inspectorUrl = plan.isInspectable === true ? (await miniflare.getInspectorURL()).href : undefined;
-  send({ kind: "ready", url: url.origin, inspectorUrl });
+  send({ kind: "ready", url: url.origin });
 }

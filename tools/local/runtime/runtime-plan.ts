@@ -40,8 +40,6 @@ export interface RuntimePlan {
   /** The directory of the dev registry. Absent: the process does not look for other processes. */
   readonly registryDir?: string | undefined;
   readonly guests?: readonly GuestPlan[] | undefined;
-  /** Opens V8's inspector for profiles, on a port of loopback that the system chooses. */
-  readonly isInspectable?: boolean | undefined;
 }
 
 type WorkerOptions = MiniflareOptions["workers"][number];
@@ -61,7 +59,6 @@ export function miniflareOptions(plan: RuntimePlan): MiniflareOptions {
     logRequests: false,
     resourcePersistencePath: plan.dataDir,
     enableDevRegistry: plan.registryDir !== undefined,
-    ...(plan.isInspectable === true ? { inspectorPort: 0, inspectorHost: LOOPBACK } : {}),
     ...(plan.registryDir === undefined ? {} : { unsafeDevRegistryPath: plan.registryDir }),
     workers: [
       {

@@ -36,7 +36,6 @@ export class Runtime {
   readonly #child: ChildProcess;
   readonly #logFile: string;
   #url: string | undefined;
-  #inspectorUrl: string | undefined;
   #failure: string | undefined;
   /** The id of every workerd that this process has started. The current one comes last. */
   readonly #workerdPids: number[] = [];
@@ -50,7 +49,6 @@ export class Runtime {
       if (message.kind === "workerd") this.#workerdPids.push(message.pid);
       else if (message.kind === "ready") {
         this.#url = message.url.replace(LOOPBACK, address);
-        this.#inspectorUrl = message.inspectorUrl;
       } else this.#failure = message.reason;
     });
     // If only the Node process dies, its workerd must not continue as an orphan.
@@ -105,11 +103,6 @@ export class Runtime {
   get url(): string {
     if (this.#url === undefined) throw new Error(`${this.plan.name} is not ready`);
     return this.#url;
-  }
-
-  /** The URL of V8's inspector. Undefined: the plan does not open the inspector. */
-  get inspectorUrl(): string | undefined {
-    return this.#inspectorUrl;
   }
 
   /** The port of the Worker. A restart uses the same port. */

@@ -14,7 +14,7 @@ const GB = 1_000_000_000;
  * because it says little about a day.
  */
 export const PERIOD_MS_MIN = 60_000;
-/** CPU time of a GET or PUT at the edge, rounded up from `npm run bench` (docs/understand/benchmarks.md). */
+/** CPU time of a GET or PUT at the edge, rounded up from `npm run bench -- peers`. */
 export const CPU_MS_PER_REQUEST = 0.5;
 
 export type CostWhat =

@@ -1,7 +1,7 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
-import { retryingFetch } from "../../../bench/harness/patient-fetch.ts";
+import { retryingFetch } from "../../../bench/harness/retrying-fetch.ts";
 
 const SHED = { status: 503, type: "/problems/overloaded" };
 

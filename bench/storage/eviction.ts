@@ -1,38 +1,25 @@
-// `npm run bench -- eviction`: how many requests a full cache answers with Halo's eviction, with LRU, and with the best
-// possible choice. It simulates the requests without processes or a clock, so the figures are the same on every
-// machine. Exit status 0: Halo answers more than LRU.
+// Compares the hit ratio of a full cache under Halo's eviction with LRU and with the optimum. It is deterministic.
 
 import { LRUCache } from "lru-cache";
 import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
-import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { align } from "../harness/statistics.ts";
+import { type Finding, found } from "../harness/targets.ts";
+import { ZIPF_SKEW } from "../mixes/catalogue.ts";
 import { type Cache, haloCache } from "./halo-cache.ts";
 
 const KEYS = 100_000;
 const CAPACITY = 5_000;
-/** Exponents of Zipf's law. The higher, the more requests go to the most popular keys. */
-const SKEWS = [0.7, 0.99, 1.2];
+const REQUESTS = 300_000;
 
-const OPTIONS = { requests: whole(300_000, "requests for each skew"), json: JSON_FILE };
-
-export const eviction = command("eviction", OPTIONS, ({ requests, json }) => {
-  const figures = SKEWS.map((skew) => {
-    const draw = zipf(KEYS, skew);
-    const random = new SeededRandom(1);
-    const keys = Uint32Array.from({ length: requests }, () => draw(random));
-    const percent = (cache: Cache) => Math.round((keys.filter(cache).length / requests) * 1_000) / 10;
-    return {
-      skew,
-      lru: percent(lruCache(CAPACITY)),
-      halo: percent(haloCache(KEYS, CAPACITY)),
-      optimum: percent(optimalCache(keys, CAPACITY)),
-    };
-  });
-  const rows = figures.map((each) => Object.values(each).map(String));
-  console.log(align([["zipf", "LRU, %", "Halo, %", "optimum, %"], ...rows], "right"));
-  writeJson(json, { requests, figures });
-  return figures.every(({ lru, halo }) => halo > lru) ? 0 : 1;
-});
+/** Halo's hits divided by those of LRU. */
+export function hitsAgainstLru(): Finding {
+  const draw = zipf(KEYS, ZIPF_SKEW);
+  const random = new SeededRandom(1);
+  const keys = Uint32Array.from({ length: REQUESTS }, () => draw(random));
+  const percent = (cache: Cache) => (100 * keys.filter(cache).length) / REQUESTS;
+  const [halo, lru] = [percent(haloCache(KEYS, CAPACITY)), percent(lruCache(CAPACITY))];
+  const optimum = percent(optimalCache(keys, CAPACITY));
+  return found(halo / lru, `Halo ${halo.toFixed(1)} %, LRU ${lru.toFixed(1)} %, optimum ${optimum.toFixed(1)} %`);
+}
 
 export function lruCache(capacity: number): Cache {
   const stored = new LRUCache<number, true>({ max: capacity });
