@@ -10,11 +10,20 @@ const EXIT_USAGE = 2;
 /** Each command is loaded on demand, because some of them bundle the Worker or load the simulator. */
 const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<Command>]>([
   ["world", ["latency from every region (simulated)", async () => (await import("./world/main.ts")).world]],
-  ["transactions", ["cost and contention of transactions (simulated)", async () => (await import("./transactions/main.ts")).transactions]],
+  [
+    "transactions",
+    [
+      "cost and contention of transactions (simulated)",
+      async () => (await import("./transactions/main.ts")).transactions,
+    ],
+  ],
   ["trickle", ["daily price of a small project (simulated)", async () => (await import("./trickle/main.ts")).trickle]],
   ["rows", ["rows and calls of every command", async () => (await import("./rows/main.ts")).rows]],
   ["storage", ["a million keys, eviction and hibernation", async () => (await import("./storage/main.ts")).storage]],
-  ["peers", ["Halo beside a plain Durable Object, etcd and others", async () => (await import("./peers/main.ts")).peers]],
+  [
+    "peers",
+    ["Halo beside a plain Durable Object, etcd and others", async () => (await import("./peers/main.ts")).peers],
+  ],
   ["guard", ["work per request, against recorded counts", async () => (await import("./guard/main.ts")).guard]],
 ]);
 

@@ -54,7 +54,8 @@ export function verdictLine({ state, title, finding, bound, unit }: Verdict): re
   const asked = bound.least === undefined ? `at most ${bound.most}` : `at least ${bound.least}`;
   if ("reason" in finding) return [state, title, "", asked, finding.reason];
   const { median, min, max } = finding.value;
-  const shown = min === max ? formatNumber(median) : `${formatNumber(median)} (${formatNumber(min)}–${formatNumber(max)})`;
+  const shown =
+    min === max ? formatNumber(median) : `${formatNumber(median)} (${formatNumber(min)}–${formatNumber(max)})`;
   return [state, title, `${shown} ${unit}`.trim(), asked, finding.note ?? ""];
 }
 

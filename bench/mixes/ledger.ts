@@ -45,8 +45,7 @@ export class Ledger {
    * key was missing.
    */
   verdict(key: number, found: number | undefined, floor: number): string | undefined {
-    if (found === undefined)
-      return floor > 0 ? `no entry, but write ${floor} or later` : undefined;
+    if (found === undefined) return floor > 0 ? `no entry, but write ${floor} or later` : undefined;
     if (found < floor) return `the value of write ${found}, but write ${floor} or later was acknowledged`;
     const sent = this.#sent[key] ?? 0;
     return found > sent ? `the value of write ${found}, but only ${sent} were sent` : undefined;

@@ -172,7 +172,6 @@ export class Mix {
       return undefined;
     });
   }
-
 }
 
 function posted<Reply>(path: string, body: object, judgeBody: (body: Reply) => string | undefined): JudgingRequest {

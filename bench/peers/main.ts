@@ -20,17 +20,52 @@ const MANY_CONNECTIONS = 256;
 const WARMUP_SECONDS = 0.5;
 
 /** By the name of the Debian package. */
-const PEERS = { "etcd-server": startEtcd, "redis-server": startRedis, "nginx-light": startNginx, varnish: startVarnish };
+const PEERS = {
+  "etcd-server": startEtcd,
+  "redis-server": startRedis,
+  "nginx-light": startNginx,
+  varnish: startVarnish,
+};
 
 const TARGETS = [
-  target("put_vs_bare_row_write", "PUT rate ÷ plain object", { least: 1.3 }, "×", "Concurrent writes already share one call and one log entry."),
+  target(
+    "put_vs_bare_row_write",
+    "PUT rate ÷ plain object",
+    { least: 1.3 },
+    "×",
+    "Concurrent writes already share one call and one log entry.",
+  ),
   target("put_vs_naive", "PUT rate ÷ unbatched replication", { least: 4 }, "×", "Same batching."),
-  target("put_256_vs_put", "PUT rate, 256 ÷ 32 connections", { least: 2 }, "×", "Larger batches do not reduce the edge's work."),
-  target("mix_95_5_vs_parts", "95/5 mix ÷ its parts", { least: 0.9 }, "×", "Pacing small batches halved their calls; waiting longer adds latency."),
+  target(
+    "put_256_vs_put",
+    "PUT rate, 256 ÷ 32 connections",
+    { least: 2 },
+    "×",
+    "Larger batches do not reduce the edge's work.",
+  ),
+  target(
+    "mix_95_5_vs_parts",
+    "95/5 mix ÷ its parts",
+    { least: 0.9 },
+    "×",
+    "Pacing small batches halved their calls; waiting longer adds latency.",
+  ),
   target("batch_get_vs_single", "keys read, batched ÷ single", { least: 12 }),
   target("put_cpu_vs_etcd", "PUT CPU ÷ etcd, saturated", { most: 0.95 }),
-  target("put_cpu_vs_etcd_at_rate", `PUT CPU ÷ etcd, ${RATES.put}/s`, { most: 0.55 }, "×", "Delaying writes to batch them saved no CPU."),
-  target("put_p99_vs_etcd_at_rate", `PUT p99 ÷ etcd, ${RATES.put}/s`, { most: 1 }, "×", "Checkpoints are sliced; garbage collection pauses remain."),
+  target(
+    "put_cpu_vs_etcd_at_rate",
+    `PUT CPU ÷ etcd, ${RATES.put}/s`,
+    { most: 0.55 },
+    "×",
+    "Delaying writes to batch them saved no CPU.",
+  ),
+  target(
+    "put_p99_vs_etcd_at_rate",
+    `PUT p99 ÷ etcd, ${RATES.put}/s`,
+    { most: 1 },
+    "×",
+    "Checkpoints are sliced; garbage collection pauses remain.",
+  ),
 ];
 
 const OPTIONS = {
@@ -88,7 +123,12 @@ async function contendersOf(stage: Stage, peers: readonly Peer[]): Promise<reado
   const atRate = (ids: readonly string[], ratePerSecond: number) =>
     contenders
       .filter(({ id }) => ids.includes(id))
-      .map((each) => ({ ...each, id: `${each.id}_at_rate`, title: `${each.title}, ${ratePerSecond}/s`, ratePerSecond }));
+      .map((each) => ({
+        ...each,
+        id: `${each.id}_at_rate`,
+        title: `${each.title}, ${ratePerSecond}/s`,
+        ratePerSecond,
+      }));
   return [
     ...contenders,
     ...atRate(["bare_read", "strong_get", "etcd_get"], RATES.get),

@@ -1,6 +1,6 @@
 // Pure. The targets for the rows and calls of commands.
 
-import { target, found, judge, type Verdict } from "../harness/targets.ts";
+import { found, judge, target, type Verdict } from "../harness/targets.ts";
 import type { Cost } from "./commands.ts";
 
 const FILL = "fill: lease and value";

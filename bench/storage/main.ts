@@ -4,11 +4,11 @@
 
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
 import { command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { report, RECORD } from "../harness/report.ts";
+import { RECORD, report } from "../harness/report.ts";
+import { onStage } from "../harness/stage.ts";
 import { median, percentile } from "../harness/statistics.ts";
 import { REPLICAS } from "../harness/system.ts";
-import { target, type Findings, found, judge } from "../harness/targets.ts";
-import { onStage } from "../harness/stage.ts";
+import { type Findings, found, judge, target } from "../harness/targets.ts";
 import { hitsAgainstLru } from "./eviction.ts";
 import { FEW_KEYS, measureManyKeys } from "./many-keys.ts";
 import { BATCH, cpuMs, SingleReplica } from "./single-replica.ts";
@@ -20,7 +20,13 @@ const STRIDE = 611_953;
 const TARGETS = [
   target("batch", `batch of ${BATCH}, with merges`, { most: 3.5 }, "rows"),
   target("single_put", "single PUT, with checkpoints", { most: 2.2 }, "rows"),
-  target("expiry", "expired entry", { most: 0 }, "rows", "Expiry writes nothing itself; later checkpoints store the removal."),
+  target(
+    "expiry",
+    "expired entry",
+    { most: 0 },
+    "rows",
+    "Expiry writes nothing itself; later checkpoints store the removal.",
+  ),
   target("eviction", "evicted entry", { most: 0.1 }, "rows"),
   target("hits_vs_lru", "hit ratio ÷ LRU", { least: 1 }),
   target("merge_turn", "merge step, p99", { most: 5 }, "ms"),
@@ -28,10 +34,34 @@ const TARGETS = [
   target("start", "replica start", { most: 25 }, "ms"),
   target("start_full_log", "replica start, full log", { most: 25 }, "ms"),
   target("wake", "first GET after hibernation", { most: 25 }, "ms"),
-  target("wake_vs_warm", "the same ÷ (3 GETs + PUT)", { most: 1 }, "×", "One vote now confirms the read; two objects still start."),
-  target("many_keys_wake", "the same, million keys", { most: 25 }, "ms", "Replay is limited to 128 entries; indexes still load."),
-  target("many_keys_get", "GET rate, million ÷ 10,000 keys", { least: 0.85 }, "×", "Indexes are cached; each read checks ten filters."),
-  target("many_keys_put", "PUT rate, million ÷ 10,000 keys", { least: 0.85 }, "×", "Checkpoints are sliced; each replica reads the old value."),
+  target(
+    "wake_vs_warm",
+    "the same ÷ (3 GETs + PUT)",
+    { most: 1 },
+    "×",
+    "One vote now confirms the read; two objects still start.",
+  ),
+  target(
+    "many_keys_wake",
+    "the same, million keys",
+    { most: 25 },
+    "ms",
+    "Replay is limited to 128 entries; indexes still load.",
+  ),
+  target(
+    "many_keys_get",
+    "GET rate, million ÷ 10,000 keys",
+    { least: 0.85 },
+    "×",
+    "Indexes are cached; each read checks ten filters.",
+  ),
+  target(
+    "many_keys_put",
+    "PUT rate, million ÷ 10,000 keys",
+    { least: 0.85 },
+    "×",
+    "Checkpoints are sliced; each replica reads the old value.",
+  ),
   target("many_keys_put_p99", "PUT p99, million keys", { most: 112 }, "ms"),
 ];
 

@@ -19,7 +19,10 @@ export async function measureManyKeys(stage: Stage, manyKeys: number, rounds: nu
   const many = await stage.ownHalo("many-keys", WITHOUT_STANDBY);
   const contenders = [];
   for (const operation of ["get", "put"] as const) {
-    for (const [name, keys, system] of [["few", FEW_KEYS, few], ["many", manyKeys, many]] as const) {
+    for (const [name, keys, system] of [
+      ["few", FEW_KEYS, few],
+      ["many", manyKeys, many],
+    ] as const) {
       // Reads and writes have separate keys, so each gets half of them.
       const spec = { id: `${name}_${operation}`, title: `${operation}, ${name} keys`, keys: Math.ceil(keys / 2) };
       contenders.push(await stage.mix({ ...DATA, ...spec, operations: { [operation]: 1 } }, system));

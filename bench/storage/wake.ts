@@ -68,5 +68,6 @@ export async function firstGetWithFullLogMs(system: Halo): Promise<number> {
  */
 async function assertWoken({ replicas }: Halo): Promise<void> {
   const reads = sum((await replicas()).map(({ counters }) => counters.reads ?? 0));
-  if (reads > 1) throw new Error(`the group did not hibernate: its replicas have answered ${reads} reads since they woke`);
+  if (reads > 1)
+    throw new Error(`the group did not hibernate: its replicas have answered ${reads} reads since they woke`);
 }

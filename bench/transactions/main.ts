@@ -4,7 +4,7 @@
 import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { align, round, spread } from "../harness/statistics.ts";
-import { target, judge } from "../harness/targets.ts";
+import { judge, target } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
 
 /** As in a new cluster. */
@@ -20,7 +20,13 @@ const TARGETS = [
   // The margin is for the network's jitter.
   target("get_vs_before", "GET cost, after ÷ before", { most: 1.05 }),
   target("hot_keys_vs_one_shard", "hot keys: commits ÷ one shard", { least: 0.5 }),
-  target("hot_increments_vs_one_shard", "hot increments: commits ÷ one shard", { least: 0.5 }, "×", "Keys stay locked for two commits; use one hash tag."),
+  target(
+    "hot_increments_vs_one_shard",
+    "hot increments: commits ÷ one shard",
+    { least: 0.5 },
+    "×",
+    "Keys stay locked for two commits; use one hash tag.",
+  ),
   target("worst_client_vs_median", "hot keys: slowest ÷ median client", { most: 20 }),
   target("worst_transfer_vs_median", "hot keys: slowest ÷ median transfer", { most: 20 }),
 ];
@@ -50,7 +56,9 @@ export const transactions = command("transactions", OPTIONS, async ({ requests, 
       Math.max(after.p50_ms / get.p50_ms, after.calls / get.calls),
     ),
     hot_keys_vs_one_shard: round(hot.four_shards.commits_per_second / hot.one_shard.commits_per_second),
-    hot_increments_vs_one_shard: round(hot.increments_four_shards.commits_per_second / hot.increments_one_shard.commits_per_second),
+    hot_increments_vs_one_shard: round(
+      hot.increments_four_shards.commits_per_second / hot.increments_one_shard.commits_per_second,
+    ),
     worst_client_vs_median: hot.four_shards.worst_client_vs_median,
     worst_transfer_vs_median: round(hot.four_shards.worst_ms / hot.four_shards.p50_ms),
   };

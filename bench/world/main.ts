@@ -12,7 +12,7 @@ import { OBJECT_REGIONS, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
 import * as load from "./scenarios.ts";
-import { TARGETS, type Figures, findingsOf } from "./targets.ts";
+import { type Figures, findingsOf, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
 const VOTER_REGIONS: Option<Voters> = {

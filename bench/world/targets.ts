@@ -2,7 +2,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { round, spread } from "../harness/statistics.ts";
-import { type Target, target, type Finding, type Findings } from "../harness/targets.ts";
+import { type Finding, type Findings, type Target, target } from "../harness/targets.ts";
 import { REGIONS, roundTripMs } from "./map.ts";
 import { HOUR_JITTER_MS, type Latencies, type Traffic } from "./scenarios.ts";
 import type { Kind } from "./user.ts";
@@ -25,12 +25,7 @@ export const TARGETS: readonly Target[] = [
   target("everywhere_get", "strong GET, `reads: everywhere`", { most: 4 }, "ms"),
   target("write_gap", "write gap after a kill", { most: 250 }, "ms"),
   target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
-  target(
-    "calls_per_read",
-    "remote: replication calls per read",
-    { most: 0.05 },
-    "",
-  ),
+  target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),
   target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),
 ];
 

@@ -11,7 +11,7 @@ export function checkAcknowledgedWrites(timeline: KeyTimeline): readonly Violati
   const last = lastStrongRead(timeline.operations);
   if (last === undefined) return [];
   const floorNs = timeline.floorBefore(last.call_ns);
-  if (timeline.isPossibleAfter(last.result ?? null, floorNs)) return [];
+  if (timeline.isPossibleAfter(last, floorNs)) return [];
   const replacement = timeline.operations.filter(({ op, call_ns }) => op !== "read" && call_ns === floorNs);
   return [violation(NAME, `${timeline.key}: the last strong read misses a write`, [...replacement, last])];
 }

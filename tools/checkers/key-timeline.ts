@@ -30,8 +30,7 @@ export class KeyTimeline {
   /** By value: the change that stores it. Refused changes are left out. */
   readonly #writes = new Map<string, Change>();
   readonly #refused = new Set<string>();
-  /** Latest time by which some deletion may have taken effect. */
-  #lastDeletionNs = NEVER;
+  readonly #deletions: Change[] = [];
   /** Acknowledged changes by return time, ascending. */
   readonly #acknowledged: Acknowledged[] = [];
 
@@ -59,7 +58,7 @@ export class KeyTimeline {
       return;
     }
     const latestNs = return_ns ?? Number.POSITIVE_INFINITY;
-    if (op === "delete") this.#lastDeletionNs = Math.max(this.#lastDeletionNs, latestNs);
+    if (op === "delete") this.#deletions.push({ callNs: call_ns, latestNs });
     else if (value !== undefined) this.#writes.set(value, { callNs: call_ns, latestNs });
     if (return_ns !== undefined) this.#acknowledged.push({ returnNs: return_ns, latestCallNs: call_ns, version });
   }
@@ -110,13 +109,11 @@ export class KeyTimeline {
     return this.#acknowledged[low - 1];
   }
 
-  /**
-   * Whether the key can still have this state (null: no value) after a change that was called at `floorNs` has taken
-   * effect.
-   */
-  isPossibleAfter(state: string | null, floorNs: number): boolean {
-    if (state !== null) return this.latestNs(state) >= floorNs;
-    return floorNs === NEVER || this.#lastDeletionNs >= floorNs;
+  /** Whether the read's result can be the key's state after a change that was called at `floorNs` has taken effect. */
+  isPossibleAfter({ result, return_ns = Number.POSITIVE_INFINITY }: ClientOperation, floorNs: number): boolean {
+    if (typeof result === "string") return this.latestNs(result) >= floorNs;
+    const explains = ({ callNs, latestNs }: Change) => latestNs >= floorNs && callNs <= return_ns;
+    return floorNs === NEVER || this.#deletions.some(explains);
   }
 }
 

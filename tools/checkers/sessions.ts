@@ -42,9 +42,8 @@ function checkSession(operations: readonly ClientOperation[], timeline: KeyTimel
 function problemOf(operation: ClientOperation, floor: Floor, timeline: KeyTimeline): string | undefined {
   const { op, level, result, version } = operation;
   if (op !== "read" || (level !== "session" && level !== "strong")) return undefined;
-  const seen = result ?? null;
-  if (!timeline.isPossibleAfter(seen, floor.callNs)) {
-    return `read ${seen ?? "nothing"}, which is older than what it had seen before`;
+  if (!timeline.isPossibleAfter(operation, floor.callNs)) {
+    return `read ${result ?? "nothing"}, which is older than what it had seen before`;
   }
   if (version !== undefined && version < floor.version) {
     return `went back from version ${floor.version} to ${version}`;

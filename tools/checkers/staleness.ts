@@ -15,12 +15,12 @@ const ROUNDING_MS = 2;
 
 export function checkStaleness(timeline: KeyTimeline): readonly Violation[] {
   return timeline.operations.flatMap((operation) => {
-    const { op, outcome, bound_ms, call_ns, result, version } = operation;
+    const { op, outcome, bound_ms, call_ns, version } = operation;
     if (op !== "read" || outcome !== "ok" || bound_ms === undefined) return [];
     // The replica measures the bound by its own clock, which may run at a different rate.
     const limitNs = call_ns - (bound_ms * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS) * 1e6;
     const isFresh =
-      timeline.isPossibleAfter(result ?? null, timeline.floorBefore(limitNs)) &&
+      timeline.isPossibleAfter(operation, timeline.floorBefore(limitNs)) &&
       (version === undefined || version >= timeline.versionBefore(limitNs));
     return isFresh ? [] : [violation(NAME, `${timeline.key}: a read is staler than ${bound_ms} ms`, [operation])];
   });

@@ -1,8 +1,8 @@
 // The simulation of eviction with few requests: the caches that Halo is compared with match their names.
 
 import { expect, test } from "vitest";
-import { haloCache } from "../../../bench/storage/halo-cache.ts";
 import { lruCache, optimalCache } from "../../../bench/storage/eviction.ts";
+import { haloCache } from "../../../bench/storage/halo-cache.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
 
 test("LRU and the optimum match results that were computed by hand", () => {

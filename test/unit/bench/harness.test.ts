@@ -4,14 +4,14 @@ import { amount, command, flag, parse, text, whole } from "../../../bench/harnes
 import { Laps } from "../../../bench/harness/contender.ts";
 import { assertRealDisk } from "../../../bench/harness/environment.ts";
 import { cpuSecondsFrom, cpuSecondsOf } from "../../../bench/harness/processes.ts";
+import { withResults } from "../../../bench/harness/report.ts";
 import { align, median, percentile, ratioSpread, spread } from "../../../bench/harness/statistics.ts";
 import { workOf, workSince } from "../../../bench/harness/system.ts";
-import { withResults } from "../../../bench/harness/report.ts";
-import { findingsOf } from "../../../bench/peers/main.ts";
 import { found, judge, target, verdictLine } from "../../../bench/harness/targets.ts";
 import { DATA } from "../../../bench/mixes/catalogue.ts";
 import { KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Mix } from "../../../bench/mixes/mix.ts";
+import { findingsOf } from "../../../bench/peers/main.ts";
 import type { LoadResult } from "../../../tools/load/workload.ts";
 import { httpServer } from "./servers.ts";
 

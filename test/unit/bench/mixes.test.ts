@@ -1,11 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { CONSTANT_TEXT, sequenceOf, startValue, VALUE_BYTES, valueText } from "../../../bench/data-set.ts";
-import {
-  BATCH_GET,
-  DATA,
-  MIX_95_5,
-  ZIPF_GET,
-} from "../../../bench/mixes/catalogue.ts";
+import { BATCH_GET, DATA, MIX_95_5, ZIPF_GET } from "../../../bench/mixes/catalogue.ts";
 import { constantGets, KEY_PATHS } from "../../../bench/mixes/dialect.ts";
 import { Ledger } from "../../../bench/mixes/ledger.ts";
 import { Mix } from "../../../bench/mixes/mix.ts";
@@ -13,7 +8,6 @@ import { HttpReply } from "../../../tools/load/http-reply.ts";
 import { SeededRandom, zipf } from "../../../tools/load/seeded-random.ts";
 import type { LoadRequest, Workload } from "../../../tools/load/workload.ts";
 import { httpServer } from "./servers.ts";
-
 
 function replyOf(status: number, body = ""): HttpReply {
   return new HttpReply(status, {}, Buffer.from(body));

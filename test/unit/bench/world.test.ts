@@ -4,7 +4,7 @@ import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../.
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
 import { latencyOf } from "../../../bench/world/scenarios.ts";
-import { TARGETS, type Figures, findingsOf } from "../../../bench/world/targets.ts";
+import { type Figures, findingsOf, TARGETS } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 

@@ -210,6 +210,12 @@ test("versions show that a bounded read is stale where the writes overlapped", (
   expect(checkersThatObject([...writes, bounded(200)])).toEqual([]);
 });
 
+test("a deletion explains a missing value only if it was called before the read returned", () => {
+  const missing = [write(0, 1, "a"), read(100, 101, null, { ...other, ...lower("bounded", 10) })];
+  expect(checkersThatObject([...missing, remove(102, 103)])).toEqual(["staleness bound"]);
+  expect(checkersThatObject([...missing, remove(100, 103)])).toEqual([]);
+});
+
 test("keys are judged apart", () => {
   const history = [write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a"), read(4, 5, null, { key: "other" })];
   expect(
