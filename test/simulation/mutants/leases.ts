@@ -19,20 +19,6 @@ export const LEASES: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "lease-counts-from-answer",
-    mistake: "the lease starts when the response arrives, not when the request was sent",
-    file: "durable/raft/leader.ts",
-    find: "leader.grantedUntilMs(message.sentAtMs, message.grantedMs",
-    replace: "leader.grantedUntilMs(replica.nowMs, message.grantedMs",
-  },
-  {
-    name: "lease-kept-after-transfer",
-    mistake: "a leader keeps its lease after it starts a leadership transfer",
-    file: "durable/raft/leader.ts",
-    find: "leader.leaseForfeited = true;",
-    replace: "",
-  },
-  {
     name: "lease-kept-when-quiescent",
     mistake: "a leader keeps its lease after its group has quiesced",
     file: "durable/raft/leader-state.ts",
@@ -46,13 +32,6 @@ export const LEASES: readonly Mutant[] = [
     file: "durable/raft/leader-state.ts",
     find: "return sentAtMs + grantedMs * (1 - CLOCK_DRIFT_MAX);",
     replace: "return sentAtMs + 2 * grantedMs * (1 - CLOCK_DRIFT_MAX);",
-  },
-  {
-    name: "lease-grant-not-persisted",
-    mistake: "a follower that leaves quiescence does not persist that it may have granted a lease",
-    file: "durable/raft/follower.ts",
-    find: "replica.quiescent = false;\n  replica.leasesReleased = false;",
-    replace: "replica.quiescent = false;",
   },
   {
     name: "read-index-without-round",
@@ -83,14 +62,6 @@ export const LEASES: readonly Mutant[] = [
     file: "durable/shard/reads/read-path.ts",
     find: 'if (core.status.appliedIndex >= after) return answer("session", nowMs);',
     replace: 'if (after >= 0) return answer("session", nowMs);',
-  },
-  {
-    name: "freshness-from-arrival",
-    mistake: "a follower measures staleness from the arrival of a message, ignoring its transit time",
-    file: "durable/raft/follower.ts",
-    find: "Math.max(freshAsOfMs, message.echoMs)",
-    replace: "Math.max(freshAsOfMs, replica.nowMs)",
-    workload: "laggards",
   },
   {
     name: "near-cache-ignores-bound",

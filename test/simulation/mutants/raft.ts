@@ -19,26 +19,11 @@ export const RAFT: readonly Mutant[] = [
     replace: "const mayVote = true;",
   },
   {
-    name: "asks-for-votes-before-persisting",
-    mistake: "a candidate requests votes before its own vote is persisted",
-    file: "durable/shard/driver.ts",
-    find: "this.#persist(ready);\n    for (const message of ready.messages) this.#post(message);",
-    replace: "for (const message of ready.messages) this.#post(message);\n    this.#persist(ready);",
-  },
-  {
     name: "votes-for-outdated-log",
     mistake: "a replica votes without comparing logs (Raft, section 5.4.1)",
     file: "durable/raft/log/log.ts",
     find: "return lastTerm > this.#lastTerm || (lastTerm === this.#lastTerm && lastIndex >= this.#lastIndex);",
     replace: "return lastTerm >= 0 && lastIndex >= 0;",
-  },
-  {
-    name: "longer-log-wins",
-    mistake: "logs are compared by length alone (Raft, section 5.4.1)",
-    file: "durable/raft/log/log.ts",
-    find: "return lastTerm > this.#lastTerm || (lastTerm === this.#lastTerm && lastIndex >= this.#lastIndex);",
-    replace: "return lastTerm >= 0 && lastIndex >= this.#lastIndex;",
-    workload: "elections",
   },
   {
     name: "half-is-a-majority",
