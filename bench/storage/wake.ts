@@ -46,10 +46,10 @@ export async function measureWakes(system: Halo, rounds: number): Promise<Findin
 
 /** Milliseconds of the first GET, after nearly as many single writes as a quiescent group takes without a checkpoint. */
 export async function firstGetWithFullLogMs(system: Halo): Promise<number> {
-  const { entriesAtRest = 0 } = DEFAULT_CHECKPOINT_LIMITS;
+  const { quiescentEntriesMax = 0 } = DEFAULT_CHECKPOINT_LIMITS;
   await pause(HIBERNATED_AFTER_MS);
   const client = new HttpConnection(system.target);
-  for (let at = 0; at < 0.95 * entriesAtRest; at += 1) {
+  for (let at = 0; at < 0.95 * quiescentEntriesMax; at += 1) {
     await client.ask({ method: "PUT", path: `${PATH}${at}`, body: "value" }, [201]);
     await pause(SINGLE_WRITE_MS);
   }
