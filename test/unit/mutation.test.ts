@@ -1,0 +1,55 @@
+// How `npm run test:mutation` draws its mutants and chooses their tests.
+
+import { runInNewContext } from "node:vm";
+import { expect, test } from "vitest";
+import { importersOf, relatedTests } from "../mutation/related.ts";
+import { type Mutant, sampleMutants } from "../mutation/sample.ts";
+
+const SOURCES = new Map([["a.ts", "const limit = 3;\nresult = input > limit;\n"]]);
+
+test("a seed determines the sample, which has each mutant once", async () => {
+  const changes = async (count: number, seed: number) =>
+    (await sampleMutants(SOURCES, count, seed)).mutants.map(({ replacement }) => replacement);
+  expect((await changes(100, 1)).sort()).toEqual(["false", "input <= limit", "input >= limit", "true"]);
+  expect(await changes(2, 1)).toEqual(await changes(2, 1));
+  expect(await changes(4, 1)).not.toEqual(await changes(4, 2));
+});
+
+test("a mutant names its place, and changes the code only while it is switched on", async () => {
+  const { mutants, instrumented } = await sampleMutants(SOURCES, 100, 1);
+  const mutant = mutants.find(({ replacement }) => replacement === "input >= limit");
+  expect(mutant).toMatchObject({ file: "a.ts", line: 2, original: "input > limit" });
+  const run = (activeMutant?: string) =>
+    runInNewContext(`${instrumented.get("a.ts")};result`, { input: 3, __stryker__: { activeMutant } });
+  expect([run(), run(mutant?.id)]).toEqual([false, true]);
+});
+
+const IMPORTERS = importersOf(
+  new Map([
+    ["src/b.ts", 'import {\n  a,\n} from "./a.ts";'],
+    ["own.test.ts", 'import { a } from "./src/a.ts";'],
+    ["fast.test.ts", 'const { b } = await import("./src/b.ts");'],
+    ["slow.test.ts", 'import { b } from "./src/b.ts";'],
+    ["types.test.ts", 'import type { A } from "./src/a.ts";'],
+  ]),
+);
+const MUTANT: Mutant = { id: "7", file: "src/a.ts", line: 1, original: "", replacement: "" };
+
+function chosenOf(covering: readonly string[], budgetMs: number, atLoad: readonly string[] = []): readonly string[] {
+  const tests = Object.entries({ slow: 50, types: 1, fast: 10, own: 900 }).map(([name, durationMs]) => {
+    return { file: `${name}.test.ts`, durationMs, covered: new Set(covering.includes(name) ? ["7"] : []) };
+  });
+  const { chosen } = relatedTests(MUTANT, { tests, atLoad: new Set(atLoad) }, IMPORTERS, budgetMs);
+  return chosen.map(({ file }) => file.replace(".test.ts", ""));
+}
+
+test("the closest tests that execute a mutant always run, and others while they fit into the budget", () => {
+  expect(chosenOf(["slow", "fast", "own"], 60)).toEqual(["own", "fast", "slow"]);
+  expect(chosenOf(["slow", "fast", "own"], 59)).toEqual(["own", "fast"]);
+  expect(chosenOf(["slow", "fast"], 0)).toEqual(["fast", "slow"]);
+  expect(chosenOf([], 1_000)).toEqual([]);
+});
+
+test("a mutant in a constant faces the tests that load its module", () => {
+  expect(chosenOf([], 1_000, ["7"])).toEqual(["own", "fast", "slow"]);
+});
