@@ -15,6 +15,13 @@ interface Change {
   latestNs: number;
 }
 
+/** An acknowledged change, with the maxima over it and all changes that were acknowledged before it. */
+interface Acknowledged {
+  readonly returnNs: number;
+  latestCallNs: number;
+  version: number;
+}
+
 const NEVER = Number.NEGATIVE_INFINITY;
 
 export class KeyTimeline {
@@ -23,13 +30,9 @@ export class KeyTimeline {
   /** By value: the change that stores it. Refused changes are left out. */
   readonly #writes = new Map<string, Change>();
   readonly #refused = new Set<string>();
-  /** Latest time by which some deletion may have taken effect. */
-  #lastDeletionNs = NEVER;
-  /**
-   * Acknowledged changes by return time, ascending. `latestCallNs`: the latest call time of this change and of all
-   * changes before it in the list.
-   */
-  readonly #acknowledged: { readonly returnNs: number; latestCallNs: number }[] = [];
+  readonly #deletions: Change[] = [];
+  /** Acknowledged changes by return time, ascending. */
+  readonly #acknowledged: Acknowledged[] = [];
 
   /** `operations`: all operations on this key. Throws `HistoryError` if a value is written twice. */
   constructor(key: string, operations: readonly ClientOperation[]) {
@@ -38,14 +41,15 @@ export class KeyTimeline {
     for (const operation of operations) if (operation.op !== "read") this.#addChange(operation);
     for (const operation of operations) this.#narrow(operation);
     this.#acknowledged.sort((one, other) => one.returnNs - other.returnNs);
-    let latestCallNs = NEVER;
+    let [latestCallNs, version] = [NEVER, 0];
     for (const change of this.#acknowledged) {
       latestCallNs = Math.max(latestCallNs, change.latestCallNs);
-      change.latestCallNs = latestCallNs;
+      version = Math.max(version, change.version);
+      Object.assign(change, { latestCallNs, version });
     }
   }
 
-  #addChange({ op, key, value, call_ns, return_ns, outcome }: ClientOperation): void {
+  #addChange({ op, key, value, call_ns, return_ns, outcome, version = 0 }: ClientOperation): void {
     if (value !== undefined && (this.#writes.has(value) || this.#refused.has(value))) {
       throw new HistoryError(`"${value}" is written to ${key} twice; values must be unique`);
     }
@@ -54,9 +58,9 @@ export class KeyTimeline {
       return;
     }
     const latestNs = return_ns ?? Number.POSITIVE_INFINITY;
-    if (op === "delete") this.#lastDeletionNs = Math.max(this.#lastDeletionNs, latestNs);
+    if (op === "delete") this.#deletions.push({ callNs: call_ns, latestNs });
     else if (value !== undefined) this.#writes.set(value, { callNs: call_ns, latestNs });
-    if (return_ns !== undefined) this.#acknowledged.push({ returnNs: return_ns, latestCallNs: call_ns });
+    if (return_ns !== undefined) this.#acknowledged.push({ returnNs: return_ns, latestCallNs: call_ns, version });
   }
 
   /** Notes that the write of a value had taken effect when this operation returned the value. */
@@ -87,22 +91,29 @@ export class KeyTimeline {
    * replaced every state from before that call.
    */
   floorBefore(timeNs: number): number {
+    return this.#lastAcknowledgedBefore(timeNs)?.latestCallNs ?? NEVER;
+  }
+
+  /** The highest version that was acknowledged before `timeNs`, or 0. Versions also order writes that overlapped. */
+  versionBefore(timeNs: number): number {
+    return this.#lastAcknowledgedBefore(timeNs)?.version ?? 0;
+  }
+
+  #lastAcknowledgedBefore(timeNs: number): Acknowledged | undefined {
     let [low, high] = [0, this.#acknowledged.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#acknowledged[middle]?.returnNs ?? 0) < timeNs) low = middle + 1;
       else high = middle;
     }
-    return this.#acknowledged[low - 1]?.latestCallNs ?? NEVER;
+    return this.#acknowledged[low - 1];
   }
 
-  /**
-   * Whether the key can still have this state (null: no value) after a change that was called at `floorNs` has taken
-   * effect.
-   */
-  isPossibleAfter(state: string | null, floorNs: number): boolean {
-    if (state !== null) return this.latestNs(state) >= floorNs;
-    return floorNs === NEVER || this.#lastDeletionNs >= floorNs;
+  /** Whether the read's result can be the key's state after a change that was called at `floorNs` has taken effect. */
+  isPossibleAfter({ result, return_ns = Number.POSITIVE_INFINITY }: ClientOperation, floorNs: number): boolean {
+    if (typeof result === "string") return this.latestNs(result) >= floorNs;
+    const explains = ({ callNs, latestNs }: Change) => latestNs >= floorNs && callNs <= return_ns;
+    return floorNs === NEVER || this.#deletions.some(explains);
   }
 }
 

@@ -1,0 +1,65 @@
+// Compares the hit ratio of a full cache under Halo's eviction with LRU and with the optimum. It is deterministic.
+
+import { LRUCache } from "lru-cache";
+import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
+import { type Finding, found } from "../harness/targets.ts";
+import { ZIPF_SKEW } from "../mixes/catalogue.ts";
+import { type Cache, haloCache } from "./halo-cache.ts";
+
+const KEYS = 100_000;
+const CAPACITY = 5_000;
+const REQUESTS = 300_000;
+
+/** Halo's hits divided by those of LRU. */
+export function hitsAgainstLru(): Finding {
+  const draw = zipf(KEYS, ZIPF_SKEW);
+  const random = new SeededRandom(1);
+  const keys = Uint32Array.from({ length: REQUESTS }, () => draw(random));
+  const percent = (cache: Cache) => (100 * keys.filter(cache).length) / REQUESTS;
+  const [halo, lru] = [percent(haloCache(KEYS, CAPACITY)), percent(lruCache(CAPACITY))];
+  const optimum = percent(optimalCache(keys, CAPACITY));
+  return found(halo / lru, `Halo ${halo.toFixed(1)} %, LRU ${lru.toFixed(1)} %, optimum ${optimum.toFixed(1)} %`);
+}
+
+export function lruCache(capacity: number): Cache {
+  const stored = new LRUCache<number, true>({ max: capacity });
+  return (key) => {
+    const isHit = stored.get(key) === true;
+    if (!isHit) stored.set(key, true);
+    return isHit;
+  };
+}
+
+/**
+ * Creates a cache with Belady's algorithm, which knows the future: it evicts the key whose next request is furthest
+ * away. Call the cache with the keys of `requests`, in order.
+ */
+export function optimalCache(requests: Uint32Array, capacity: number): Cache {
+  const nextRequest = new Map<number, number>();
+  const nextOfSameKey = new Uint32Array(requests.length);
+  for (let at = requests.length - 1; at >= 0; at--) {
+    const key = requests[at] ?? 0;
+    nextOfSameKey[at] = nextRequest.get(key) ?? requests.length;
+    nextRequest.set(key, at);
+  }
+  /** For each position in `requests`: 1 if the cache holds the key at the time of this request. */
+  const isHeldFor = new Uint8Array(requests.length);
+  let at = 0;
+  let held = 0;
+  let furthest = 0;
+  return () => {
+    const isHit = isHeldFor[at] === 1;
+    const next = nextOfSameKey[at] ?? 0;
+    at += 1;
+    if (isHit) held -= 1;
+    if (next === requests.length) return isHit;
+    isHeldFor[next] = 1;
+    held += 1;
+    furthest = Math.max(furthest, next);
+    if (held <= capacity) return isHit;
+    furthest = isHeldFor.lastIndexOf(1, furthest);
+    isHeldFor[furthest] = 0;
+    held -= 1;
+    return isHit;
+  };
+}

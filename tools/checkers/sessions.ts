@@ -1,0 +1,66 @@
+// Pure. Checks the session guarantees (Terry et al. 1994) of clients that send their bookmark with each request. A
+// session read or strong read must return the client's own writes. It must never return a state older than one that the
+// client has seen, at any level.
+//
+// There are two tests. One compares the times at which the writes were called, which clients measured themselves. The
+// other compares versions, which grow with every change of a shard and so also order writes that overlapped.
+
+import type { ClientOperation } from "./client-operation.ts";
+import { type KeyTimeline, seenValue } from "./key-timeline.ts";
+import { type Violation, violation } from "./violation.ts";
+
+const NAME = "session guarantees";
+
+/** The newest state of a key that a client has seen, and the operation that returned it. */
+interface Floor {
+  callNs: number;
+  version: number;
+  by: ClientOperation;
+}
+
+export function checkSessions(timeline: KeyTimeline): readonly Violation[] {
+  const succeeded = timeline.operations.filter(({ outcome }) => outcome === "ok");
+  const sessions = Map.groupBy(succeeded, ({ client }) => String(client));
+  return [...sessions.values()].flatMap((operations) => checkSession(operations, timeline));
+}
+
+/** An operation must reflect those that had returned when it was called. Concurrent ones promise nothing. */
+function checkSession(operations: readonly ClientOperation[], timeline: KeyTimeline): readonly Violation[] {
+  let floor: Floor | undefined;
+  let running: readonly ClientOperation[] = [];
+  const inOrder = operations.toSorted((one, other) => one.call_ns - other.call_ns);
+  return inOrder.flatMap((operation) => {
+    const hasReturned = ({ return_ns = 0 }: ClientOperation) => return_ns <= operation.call_ns;
+    for (const earlier of running.filter(hasReturned)) floor = raised(floor, earlier, timeline);
+    running = [...running.filter((earlier) => !hasReturned(earlier)), operation];
+    const problem = floor && problemOf(operation, floor, timeline);
+    if (floor === undefined || problem === undefined) return [];
+    return [violation(NAME, `${timeline.key}: client ${operation.client} ${problem}`, [floor.by, operation])];
+  });
+}
+
+function problemOf(operation: ClientOperation, floor: Floor, timeline: KeyTimeline): string | undefined {
+  const { op, level, result, version } = operation;
+  if (op !== "read" || (level !== "session" && level !== "strong")) return undefined;
+  if (!timeline.isPossibleAfter(operation, floor.callNs)) {
+    return `read ${result ?? "nothing"}, which is older than what it had seen before`;
+  }
+  if (version !== undefined && version < floor.version) {
+    return `went back from version ${floor.version} to ${version}`;
+  }
+  return undefined;
+}
+
+function raised(floor: Floor | undefined, operation: ClientOperation, timeline: KeyTimeline): Floor {
+  const before = floor ?? { callNs: Number.NEGATIVE_INFINITY, version: 0, by: operation };
+  const seen = operation.op === "read" ? seenValue(operation) : undefined;
+  const callNs =
+    operation.op !== "read"
+      ? operation.call_ns
+      : typeof seen === "string"
+        ? (timeline.calledNs(seen) ?? before.callNs)
+        : before.callNs;
+  const version = operation.version ?? 0;
+  if (callNs <= before.callNs && version <= before.version) return before;
+  return { callNs: Math.max(callNs, before.callNs), version: Math.max(version, before.version), by: operation };
+}
