@@ -4,8 +4,10 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import type { Profile } from "../platform/profiles.ts";
 import { buildWorker } from "./build.ts";
 import { type ClusterOptions, clusterConfig } from "./cluster-options.ts";
+import { PLATFORM_MAIN, platformConfig } from "./platform.ts";
 import { Runtime } from "./runtime/runtime.ts";
 import type { GuestPlan } from "./runtime/runtime-plan.ts";
 
@@ -21,6 +23,8 @@ export interface LocalOptions extends ClusterOptions {
   readonly guests?: readonly GuestPlan[] | undefined;
   /** Directory of the dev registry, in which other local Workers find this cluster. Absent: they cannot. */
   readonly registryDir?: string | undefined;
+  /** The latencies and limits to impose, such as `{ ...profileNamed("free"), rowsWrittenPerDay: 50 }`. Absent: none. */
+  readonly platform?: Profile | undefined;
 }
 
 export interface LocalCluster {
@@ -35,8 +39,9 @@ export interface LocalCluster {
 
 /** Starts the cluster. If the configuration is invalid, throws a `ConfigError` whose message has one line. */
 export async function startLocal(options: LocalOptions): Promise<LocalCluster> {
-  const config = clusterConfig(options);
-  const workerPath = await buildWorker();
+  const { platform } = options;
+  const config = platform === undefined ? clusterConfig(options) : platformConfig(options, platform);
+  const workerPath = await buildWorker(platform && PLATFORM_MAIN);
   const runDir = await mkdtemp(path.join(tmpdir(), "halo-local-"));
   const logFile = options.logFile ?? path.join(options.persistTo, "local.log");
   try {

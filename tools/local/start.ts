@@ -8,6 +8,7 @@ import { plural } from "../cli/shared/plural.ts";
 import { parseRegions, variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, UsageError, untilAskedToEnd } from "./command.ts";
 import { startLocal } from "./local.ts";
+import { parsePlatform } from "./platform.ts";
 import { freePortFrom, isFree } from "./ports.ts";
 import { stateDir } from "./project.ts";
 import { announce } from "./running.ts";
@@ -24,6 +25,7 @@ async function main(): Promise<number> {
       shards: { type: "string" },
       replicas: { type: "string" },
       regions: { type: "string" },
+      platform: { type: "string" },
       data: { type: "string", default: stateDir },
     },
   });
@@ -32,6 +34,7 @@ async function main(): Promise<number> {
     shards: values.shards,
     replicas: values.replicas,
     regions: parseRegions(values.regions),
+    platform: parsePlatform(values.platform),
     vars: variablesFrom(process.env),
     port: await choosePort(parsePort(values.port)),
     persistTo: path.join(values.data, "data"),
@@ -45,7 +48,9 @@ async function main(): Promise<number> {
     const status = await untilAllAnswer(cluster, ALL_ANSWER_TIMEOUT_MS);
     const replicas = Math.max(...status.shards.map((group) => group.replicas.length));
     const shape = `${plural(status.shards.length, "shard")} × ${plural(replicas, "replica")}`;
-    console.log(welcome(cluster.url, cluster.token, `${shape}, data in ${path.relative(process.cwd(), values.data)}`));
+    const simulated = values.platform === undefined ? "" : `, simulated platform: ${values.platform}`;
+    const data = `data in ${path.relative(process.cwd(), values.data)}`;
+    console.log(welcome(cluster.url, cluster.token, `${shape}, ${data}${simulated}`));
     await asked;
   } finally {
     await withdraw();
@@ -82,6 +87,7 @@ const USAGE = `npm start -- [options]      a replicated cluster on this machine,
   --shards N                default: from wrangler.toml, as for the next two
   --replicas N              1, 3 or 5 per shard
   --regions NAMES or N      between commas
+  --platform NAME or FILE   imposes Cloudflare's latencies and limits: free, paid, worst, or a file from selftest --json
   --port N                  default: 8787, or the next free port
   --data DIR                where data, token and log are kept; default: .halo
 

@@ -138,6 +138,11 @@ export const PLATFORM_ERRORS = {
   callDepth: "Subrequest depth limit exceeded. This request recursed through Workers too many times.",
   databaseFull: "database or disk is full: SQLITE_FULL",
   rowsWritten: "Exceeded allowed rows written in Durable Objects free tier.",
+  rowsRead: "Exceeded allowed rows read in Durable Objects free tier.",
+  objectRequests: "Exceeded allowed volume of requests in Durable Objects free tier.",
+  duration: "Exceeded allowed duration in Durable Objects free tier.",
+  /** The body of a reply with status 429. The Worker does not run. */
+  workerRequests: "error code: 1027",
   codeUpdated: "Durable Object reset because its code was updated.",
   connectionLost: "Network connection lost.",
 } as const;

@@ -25,6 +25,12 @@ test("a Worker with the handler has all of it, and the edge imports no module du
   expect(importing.filter((file) => file.startsWith("worker/"))).toEqual([]);
 });
 
+test("the Worker contains no tool, so nothing of the model of the platform", async () => {
+  const { bundled } = await bundle("default, HaloReplica, HaloDirectory, HaloEntrypoint");
+  expect(bundled).toContain("durable/object/cache-replica.ts");
+  expect(bundled.filter((file) => file.startsWith("tools/"))).toEqual([]);
+});
+
 /**
  * Bundles these exports of the Worker as Wrangler does. `bundled`: the modules of which the bundle contains code.
  * `importing`: the modules that call `import()`.

@@ -1,0 +1,86 @@
+// Halo in real workerd under the profiles of the platform. A busy machine only adds time, so the tests of imposed
+// durations assert lower bounds.
+
+import { setTimeout } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { text } from "../../client/index.ts";
+import { injectFault } from "../../tools/local/platform.ts";
+import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import { until } from "../../tools/local/until.ts";
+import { type Latency, profileNamed } from "../../tools/platform/profiles.ts";
+import { contractSuite } from "../support/client-contract.ts";
+import { type PlatformCluster, startUnder } from "./support/platform-cluster.ts";
+
+describe.concurrent.each(["free", "paid"] as const)("under the profile %s", (name) => {
+  let cluster: PlatformCluster;
+
+  beforeAll(async () => {
+    cluster = await startUnder(profileNamed(name));
+    // A count asks the leader of every shard.
+    await until("every shard has a leader", async () => (await cluster.halo.count()) === 0, { timeoutMs: 45_000 });
+  });
+  afterAll(() => cluster?.stop());
+
+  contractSuite(() => ({ halo: cluster.halo, pass: (ms) => setTimeout(ms) }));
+});
+
+describe("the imposed figures", () => {
+  const exactly = (ms: number): Latency => ({ p50Ms: ms, p99Ms: ms });
+  /** Timers may fire a millisecond early, and a request passes several. */
+  const ROUNDING_MS = 10;
+  const profile = {
+    ...profileNamed("free"),
+    dataCentres: { AMS: 1 },
+    roundTrip: exactly(100),
+    write: exactly(200),
+    create: exactly(0),
+    coldStart: exactly(500),
+    openCallsMax: 1,
+  };
+  let cluster: PlatformCluster;
+
+  async function timed(work: () => Promise<unknown>): Promise<number> {
+    const startMs = performance.now();
+    await work();
+    return performance.now() - startMs + ROUNDING_MS;
+  }
+
+  beforeAll(async () => {
+    cluster = await startUnder(profile, { shards: 3 });
+    await cluster.halo.set("k", "v", text);
+  });
+  afterAll(() => cluster?.stop());
+
+  test("a read takes a round trip, and a write also waits for the output gate", async () => {
+    expect(await timed(() => cluster.halo.get("k", text))).toBeGreaterThan(100);
+    expect(await timed(() => cluster.halo.set("k", "v", text))).toBeGreaterThan(300);
+  });
+
+  test("calls beyond the limit of open calls wait", async () => {
+    expect(await timed(() => readStatus(cluster))).toBeGreaterThan(300);
+  });
+
+  test("an object learns the data centre that was drawn for it", async () => {
+    const headers = { Authorization: `Bearer ${cluster.token}` };
+    const view = async () => (await fetch(`${cluster.url}/admin/v1/cluster`, { headers })).text();
+    await expect.poll(view, { timeout: 30_000, interval: 200 }).toMatch(/"colo": ?"AMS"/);
+  });
+
+  test("a stall of the storage holds a write back", async () => {
+    const replicas = answeringReplicas(await untilAllAnswer(cluster, 30_000));
+    const stallAndWrite = async () => {
+      for (const { name } of replicas) await injectFault(cluster, { kind: "stall", object: name, forMs: 1_000 });
+      await cluster.halo.set("k", "v", text);
+    };
+    expect(await timed(stallAndWrite)).toBeGreaterThan(1_200);
+  });
+
+  test("after a deployment, objects start cold and have their data", async () => {
+    await injectFault(cluster, { kind: "deploy" });
+    expect(await timed(async () => expect(await cluster.halo.get("k", text)).toBe("v"))).toBeGreaterThan(600);
+  });
+
+  test("only the root token injects a fault", async () => {
+    await expect(injectFault({ ...cluster, token: "other" }, { kind: "deploy" })).rejects.toThrow("401");
+  });
+});

@@ -1,0 +1,88 @@
+// What outlives requests and instances of objects: where each object is, when it was last active, and the day's quotas.
+// A local workerd runs the edge and all objects in one isolate, so they share this state. It is lost at a restart.
+
+import { measuredRoundTripMs } from "../../../routing/regions/measured-round-trips.ts";
+import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
+import { SeededRandom } from "../../load/seeded-random.ts";
+import { DailyQuotas } from "../daily-quotas.ts";
+import { IMPOSED_VARIABLE, type Imposed } from "../imposed.ts";
+import { drawDataCentre, drawMs, extraRoundTripMs, type Latency, type Profile } from "../profiles.ts";
+import { runtime } from "./runtime.ts";
+
+export interface Place {
+  readonly region: Region;
+  readonly dataCentre: string;
+}
+
+export interface ObjectRecord {
+  readonly place: Place;
+  /** Undefined: the object has not run since workerd started. */
+  lastActiveMs: number | undefined;
+  /** Whether the last instance was reset. The next one then starts cold. */
+  wasReset: boolean;
+  stalledUntilMs: number;
+  /** The class of the object. Undefined until a stub has been made for it. */
+  className?: string;
+}
+
+export class Account {
+  readonly profile: Profile;
+  readonly quotas: DailyQuotas;
+  /** Requests arrive in the data centre that gets the most objects. */
+  readonly edge: Place;
+  readonly #objects = new Map<string, ObjectRecord>();
+
+  constructor({ profile, edgeRegion }: Imposed) {
+    const [largest] = Object.entries(profile.dataCentres).toSorted(([, one], [, other]) => other - one);
+    if (largest === undefined) throw new Error("a platform profile needs at least one data centre");
+    this.profile = profile;
+    this.quotas = new DailyQuotas(profile, runtime.now);
+    this.edge = { region: edgeRegion, dataCentre: largest[0] };
+  }
+
+  /** Only the first call places the object, in `region`. Its id decides the data centre, so a restart moves nothing. */
+  object(id: DurableObjectId, region: Region = this.edge.region): ObjectRecord {
+    const hex = id.toString();
+    let record = this.#objects.get(hex);
+    if (record === undefined) {
+      const random = new SeededRandom(Number.parseInt(hex.slice(0, 8), 16));
+      const place = { region: startRegionOf(region), dataCentre: drawDataCentre(this.profile, () => random.unit()) };
+      record = { place, lastActiveMs: undefined, wasReset: false, stalledUntilMs: 0 };
+      this.#objects.set(hex, record);
+    }
+    return record;
+  }
+
+  /** The objects that stubs have been made for, by id. */
+  get objects(): ReadonlyMap<string, ObjectRecord> {
+    return this.#objects;
+  }
+
+  roundTripMs(from: Place, to: Place): number {
+    if (from.region !== to.region) return measuredRoundTripMs(from.region, to.region);
+    return draw(this.profile.roundTrip) + extraRoundTripMs(this.profile, from.dataCentre, to.dataCentre);
+  }
+
+  /** How long the next instance of an object takes to start. */
+  startMs({ lastActiveMs, wasReset }: ObjectRecord, hasData: boolean): number {
+    const { create, coldStart, wake, evictAfterMs } = this.profile;
+    if (lastActiveMs === undefined) return draw(hasData ? coldStart : create);
+    return draw(wasReset || runtime.now() - lastActiveMs >= evictAfterMs ? coldStart : wake);
+  }
+
+  /** When a write that the object makes now is confirmed. */
+  confirmedAtMs({ stalledUntilMs }: ObjectRecord): number {
+    return Math.max(runtime.now(), stalledUntilMs) + draw(this.profile.write);
+  }
+}
+
+function draw(latency: Latency): number {
+  return drawMs(latency, Math.random);
+}
+
+let account: Account | undefined;
+
+export function accountOf(env: object): Account {
+  account ??= new Account(JSON.parse(String(Reflect.get(env, IMPOSED_VARIABLE))));
+  return account;
+}
