@@ -16,11 +16,13 @@ import type { MovePort, StandbyBacklog } from "../shard/ports.ts";
 import { ShardReplica } from "../shard/shard-replica.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
+import { KeptStubs } from "../wire/kept-stubs.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
-import { type HaloEnv, replicaNamespace } from "../wire/stubs/namespaces.ts";
-import { tellOn } from "../wire/stubs/topology-admin.ts";
+import type { HaloEnv } from "../wire/stubs/namespaces.ts";
+import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
+import { stubOf } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
-import { type Peer, RpcTransport, stubOf } from "./rpc-transport.ts";
+import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
 /** The parts of the object that its replica uses. */
@@ -50,8 +52,11 @@ export interface OpenReplica {
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
   const { env, settings, ownership, topology, timers, pausedUntilMs, restart, scheduleStandbySync } = host;
   const telemetry = telemetryOf(settings);
+  // The cast restores plain data: the platform's own type wraps every field of a reply in promises.
+  const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to) as unknown as ReplicaRpc);
   const transport = new RpcTransport(
-    (member) => peerOf(host, identity.shard, member),
+    stubs,
+    (member) => ownership.peer(identity.shard, member),
     () => ownership.epoch,
   );
   const storage = openStorage(host, name, identity.shard);
@@ -65,15 +70,15 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       restart,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
-        const tell = tellOn(env, timers);
-        for (const placed of ownership.placed(shard)) void tell(placed, ownership.epoch);
+        for (const to of ownership.placed(shard))
+          stubs.call(to, (stub) => stub.topologyChanged(to.name, ownership.epoch)).catch(() => undefined);
       },
       tellTopology: (member) => transport.tellEpoch(member),
       onSpan: spanPort(name, ownership.view.topology.cluster, telemetry, timers),
       diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
-      moves: movePort(host),
+      moves: movePort(host, stubs),
       shards: {
-        send: async (to, request) => unpack(await stubOf(replicaNamespace(env, to), to).transact(pack(request))),
+        send: async (to, request) => unpack(await stubs.call(to, (stub) => stub.transact(pack(request)))),
         learned: (newer) => topology.take(newer),
       },
       scheduleStandbySync,
@@ -87,12 +92,6 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     isReadReplica: isReadReplica(identity.replica),
     hasServerTiming: telemetry.hasServerTiming,
   };
-}
-
-function peerOf({ env, ownership }: ReplicaHost, shard: number, member: string): Peer | undefined {
-  const peer = ownership.peer(shard, member);
-  if (peer === undefined) return undefined;
-  return { name: peer.name, region: peer.region, namespace: replicaNamespace(env, peer) };
 }
 
 function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
@@ -111,12 +110,12 @@ function openStorage({ storage, ownership, restart }: ReplicaHost, name: string,
   }
 }
 
-function movePort({ env, ownership, topology }: ReplicaHost): MovePort {
+function movePort({ env, ownership, topology }: ReplicaHost, stubs: ReplicaStubs): MovePort {
   const { completeMoves, settleCancelled } = createDirectoryClient(env, ownership.view.topology.cluster);
   return {
     completeMoves,
     settleCancelled,
-    send: (to, request) => stubOf(replicaNamespace(env, to), to).move(request),
+    send: (to, request) => stubs.call(to, (stub) => stub.move(request)),
     learned: (newer) => topology.take(newer),
   };
 }

@@ -13,6 +13,7 @@ import { Store } from "../store/store.ts";
 import { HitCounter } from "../wire/hit-counts.ts";
 import { BackgroundPause } from "./background-pause.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
+import { limitLateCalls } from "./late-peers.ts";
 import { GroupWaker } from "./leadership/group-waker.ts";
 import { Leadership } from "./leadership/leadership.ts";
 import { MembershipReconciler } from "./leadership/membership-reconciler.ts";
@@ -51,7 +52,8 @@ export function assembleReplica(
   turnEnded: () => void,
 ): ReplicaParts {
   const activity = new ActivityMeter(given.timers);
-  const ports = { ...given, timers: activity.timers, transport: activity.transport(given.transport) };
+  const limited = limitLateCalls(given.transport, given.timers);
+  const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };
   const { storage, transport, timers } = ports;
   const core = new Replica(raftConfig(options, ports), storage, storage.checkpointIndex, timers.now());
   const store = new Store(storage, storage.checkpointState, options.store);

@@ -15,7 +15,7 @@ export interface Call {
 export type LinkFault =
   /** The connection is refused: the caller knows soon. */
   | "refused"
-  /** The other side is frozen: the call never ends. */
+  /** The other side is frozen: the call ends only when the link is whole again, and then fails. */
   | "silent"
   /** The call arrives, its answer does not. */
   | "answers_lost";
@@ -27,6 +27,8 @@ export class MemoryNetwork {
   jitterMs: () => number = () => 0;
   readonly #clock: ManualClock;
   readonly #faults = new Map<string, LinkFault>();
+  /** The calls that have met silence, with the function that fails each. */
+  readonly #hung = new Map<() => void, Call>();
 
   constructor(clock: ManualClock) {
     this.#clock = clock;
@@ -36,14 +38,21 @@ export class MemoryNetwork {
   fault(member: string, fault: LinkFault | undefined): void {
     if (fault === undefined) this.#faults.delete(member);
     else this.#faults.set(member, fault);
+    for (const [fail, { from, to }] of this.#hung) {
+      if (this.#faults.has(from) || this.#faults.has(to)) continue;
+      this.#hung.delete(fail);
+      fail();
+    }
   }
 
-  /** `run` acts on the callee when the call arrives. Calls that meet silence stay open for ever. */
+  /** `run` acts on the callee when the call arrives. Calls that meet silence stay open until the fault ends. */
   call<T>(call: Call, run: () => T): Promise<T> {
     this.calls.push(call);
     const fault = () => this.#faults.get(call.to) ?? this.#faults.get(call.from);
     return new Promise((resolve, reject) => {
+      const hang = () => this.#hung.set(() => reject(new Error("connection lost")), call);
       const arrive = (): void => {
+        if (fault() === "silent") hang();
         if (fault() === "refused") reject(new Error("connection refused"));
         if (fault() === "refused" || fault() === "silent") return;
         let answer: T;
@@ -56,6 +65,7 @@ export class MemoryNetwork {
         this.#clock.after(this.oneWayMs + this.jitterMs(), () => {
           if (fault() === "refused") reject(new Error("connection lost"));
           else if (fault() === undefined) resolve(answer);
+          else hang();
         });
       };
       this.#clock.after(this.oneWayMs + this.jitterMs(), arrive);

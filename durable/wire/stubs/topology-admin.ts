@@ -75,6 +75,7 @@ export function statusOn(
   };
 }
 
+/** Returns a new stub. The runtime does not retry its calls: that would hide a dead replica for up to ten seconds. */
 export function stubOf(env: HaloEnv, replica: ReplicaView) {
   const namespace = replicaNamespace(env, replica);
   return namespace.get(namespace.idFromName(replica.name), { locationHint: replica.region, retry: { maxRetries: 0 } });

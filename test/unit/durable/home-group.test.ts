@@ -85,7 +85,7 @@ describe("a group that is awake", () => {
 });
 
 describe("a group that sleeps", () => {
-  test("waits for a silent follower once in ten seconds", async () => {
+  test("waits for a silent follower once in ten seconds, and no more once two calls to it are open", async () => {
     const { group, clock, put, sleep } = await home();
     await sleep();
     group.network.fault(group.host(1).member, "silent");
@@ -96,7 +96,7 @@ describe("a group that sleeps", () => {
       if (clock.nowMs - startMs >= ANSWER_DUE_MS) slow++;
       await clock.pass(1_000);
     }
-    expect(slow).toBe(3);
+    expect(slow).toBe(2);
   });
 
   test.each([false, true])("can be verified after lone writes; after hibernation: %s", async (hibernates) => {

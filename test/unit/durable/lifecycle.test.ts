@@ -1,9 +1,10 @@
 // A group over time: sleeping and waking, checkpoints, snapshots, and peers that fail.
 
 import { describe, expect, test, vi } from "vitest";
+import { LATE_CALLS_MAX } from "../../../durable/shard/late-peers.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
 import { PART_DEADLINE_MS } from "../../../durable/shard/maintenance/snapshot-stream.ts";
-import { CALL_DEADLINE_MS, OPEN_CALLS_MAX } from "../../../durable/shard/peer-calls.ts";
+import { CALL_DEADLINE_MS } from "../../../durable/shard/peer-calls.ts";
 import { hashBytes } from "../../../routing/hash.ts";
 import { type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -313,11 +314,11 @@ describe("broken peers", () => {
     await putMany(group, leader, 0, 1);
     const toFrozen = () => group.network.calls.filter(({ to }) => to === "2.1").length;
     const before = toFrozen();
-    for (let second = 0; second < 120; second++) {
+    for (let second = 0; second < 90; second++) {
       await group.clock.until(leader.read("k0"));
       await group.clock.pass(1_000);
     }
-    expect(toFrozen() - before).toBeLessThanOrEqual(OPEN_CALLS_MAX);
+    expect(toFrozen() - before).toBeLessThanOrEqual(LATE_CALLS_MAX);
     group.network.fault("2.1", undefined);
     expect(await group.clock.until(leader.put("k0", "v"))).toMatchObject({ status: "ok" });
   });

@@ -1,0 +1,75 @@
+// Limits the calls to a member of the group that is late. A call cannot be cancelled, and the platform may allow an
+// object only six open calls. Calls to one stalled member must not use up those that the other members need.
+// Platform-free.
+//
+// Invariant: no call to a late peer starts while two are open. A further call waits for the peer's next answer, so a
+// short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
+
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import { ANSWER_DUE_MS } from "../raft/config.ts";
+import { RecentMinimum } from "../raft/recent-minimum.ts";
+import { CALL_DEADLINE_MS } from "./peer-calls.ts";
+import type { ReplicaTransport } from "./ports.ts";
+
+export const LATE_CALLS_MAX = 2;
+/** After this long without an answer, open calls no longer count. They may never end. Reported stalls are shorter. */
+export const FORGET_CALLS_MS = 120_000;
+
+class Peer {
+  /** The open calls that are newer than the newest answered one. An older one may be lost, and the peer still be well. */
+  #open: object[] = [];
+  /** Since when the peer owes an answer. */
+  #silentSinceMs = 0;
+  readonly #roundTripMs = new RecentMinimum();
+  /** Starts or fails the calls that wait, in order. */
+  readonly #waiting: ((error?: unknown) => void)[] = [];
+
+  call<T>(timers: ReplicaTimers, start: () => Promise<T>): Promise<T> {
+    const nowMs = timers.now();
+    if (nowMs - this.#silentSinceMs >= FORGET_CALLS_MS) this.#open = [];
+    if (this.#open.length === 0) this.#silentSinceMs = nowMs;
+    const silentMs = nowMs - this.#silentSinceMs;
+    const usualMs = Number.isFinite(this.#roundTripMs.value) ? this.#roundTripMs.value : 0;
+    if (this.#open.length >= LATE_CALLS_MAX && silentMs >= Math.min(usualMs + ANSWER_DUE_MS, CALL_DEADLINE_MS)) {
+      return new Promise((resolve, reject) => {
+        this.#waiting.push((error) => (error === undefined ? resolve(this.call(timers, start)) : reject(error)));
+        if (silentMs >= CALL_DEADLINE_MS) this.#release(new Error("the replica does not answer"));
+      });
+    }
+    const open = {};
+    const call = start();
+    this.#open.push(open);
+    call.then(
+      () => {
+        this.#silentSinceMs = timers.now();
+        this.#roundTripMs.note(this.#silentSinceMs - nowMs);
+        this.#open.splice(0, this.#open.indexOf(open) + 1);
+        this.#release();
+      },
+      () => {
+        this.#open = this.#open.filter((other) => other !== open);
+        this.#release(new Error("the connection to the replica broke"));
+      },
+    );
+    return call;
+  }
+
+  #release(error?: Error): void {
+    for (const proceed of this.#waiting.splice(0)) proceed(error);
+  }
+}
+
+/** Returns the same transport, with the limit for late peers. */
+export function limitLateCalls(transport: ReplicaTransport, timers: ReplicaTimers): ReplicaTransport {
+  const peers = new Map<string, Peer>();
+  const call = <T>(to: string, start: () => Promise<T>): Promise<T> => {
+    const peer = peers.get(to) ?? new Peer();
+    peers.set(to, peer);
+    return peer.call(timers, start);
+  };
+  return {
+    send: (message, trace) => call(message.to, () => transport.send(message, trace)),
+    sendSnapshotPart: (part) => call(part.to, () => transport.sendSnapshotPart(part)),
+    ping: (to) => call(to, () => transport.ping(to)),
+  };
+}

@@ -1,0 +1,113 @@
+// What the platform limits between objects: the number of open calls, and the depth of a chain of calls.
+
+import { describe, expect, test } from "vitest";
+import { FORGET_CALLS_MS, LATE_CALLS_MAX, limitLateCalls } from "../../../durable/shard/late-peers.ts";
+import { CALL_DEADLINE_MS } from "../../../durable/shard/peer-calls.ts";
+import type { Pong } from "../../../durable/shard/ports.ts";
+import { KeptStubs } from "../../../durable/wire/kept-stubs.ts";
+
+const PONG: Pong = { term: 1, lastIndex: 0 };
+const LATE_MS = 100;
+const settle = () => new Promise((resolve) => setImmediate(resolve));
+
+function peers() {
+  const clock = { nowMs: 0 };
+  const started: { to: string; answer(): void; fail(): void }[] = [];
+  const results: string[] = [];
+  const unused = () => Promise.reject(new Error("unused"));
+  const ping = (to: string) =>
+    new Promise<Pong>((resolve, reject) => {
+      started.push({ to, answer: () => resolve(PONG), fail: () => reject(new Error("gone")) });
+    });
+  const timers = { now: () => clock.nowMs, after: () => () => undefined };
+  const transport = limitLateCalls({ send: unused, sendSnapshotPart: unused, ping }, timers);
+  const call = (count: number, to = "b") => {
+    for (let at = 0; at < count; at++) {
+      transport.ping(to).then(
+        () => results.push("answered"),
+        () => results.push("failed"),
+      );
+    }
+  };
+  return { clock, started, results, call };
+}
+
+/** A peer that owes one answer, and five more calls to it. */
+function latePeer() {
+  const rig = peers();
+  rig.call(1);
+  rig.clock.nowMs = LATE_MS;
+  rig.call(5);
+  return rig;
+}
+
+describe("a late peer", () => {
+  test("gets two calls, and other peers get theirs", () => {
+    const { started, call } = latePeer();
+    call(3, "c");
+    expect(started.map(({ to }) => to).join("")).toBe("bbccc");
+  });
+
+  test("gets the waiting calls when it answers", async () => {
+    const { started, results } = latePeer();
+    started[0]?.answer();
+    await settle();
+    for (const each of started) each.answer();
+    await settle();
+    expect(results).toEqual(Array(6).fill("answered"));
+  });
+
+  test("fails the waiting calls when a call breaks, and is then called again", async () => {
+    const { started, results, call } = latePeer();
+    started[0]?.fail();
+    await settle();
+    expect(results).toEqual(Array(5).fill("failed"));
+    call(2);
+    expect(started).toHaveLength(LATE_CALLS_MAX + 1);
+  });
+
+  test("fails calls at once after the deadline, and is called again if its calls never end", async () => {
+    const { clock, started, results, call } = latePeer();
+    clock.nowMs = CALL_DEADLINE_MS;
+    call(1);
+    await settle();
+    expect([started.length, results]).toEqual([LATE_CALLS_MAX, Array(5).fill("failed")]);
+    clock.nowMs = FORGET_CALLS_MS;
+    call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX + 1);
+  });
+
+  test("is not one that is far away, nor one that has answered after lost calls", async () => {
+    const { clock, started, call } = peers();
+    call(3);
+    clock.nowMs = 3 * LATE_MS;
+    started[2]?.answer();
+    await settle();
+    for (let at = 0; at < 3; at++, clock.nowMs += LATE_MS) call(2);
+    expect(started).toHaveLength(9);
+  });
+});
+
+describe("kept stubs", () => {
+  test("keep two objects that call each other at their first depth", async () => {
+    let incomingDepth = 1;
+    const objects = [0, 1].map(() => new KeptStubs(() => ({ depth: incomingDepth + 1 })));
+    for (let round = 0; round < 40; round++) {
+      await objects[round % 2]?.call({ name: "other" }, async ({ depth }) => (incomingDepth = depth));
+    }
+    expect(incomingDepth).toBe(3);
+  });
+
+  test("race: a late failure of a replaced stub does not drop its successor", async () => {
+    let created = 0;
+    const stubs = new KeptStubs(() => ++created);
+    const to = { name: "b" };
+    let failLate: (error: Error) => void = () => undefined;
+    const late = stubs.call(to, () => new Promise((_, reject) => (failLate = reject)));
+    await expect(stubs.call(to, () => Promise.reject(new Error("reset")))).rejects.toThrow("reset");
+    expect(await stubs.call(to, async (stub) => stub)).toBe(2);
+    failLate(new Error("reset"));
+    await expect(late).rejects.toThrow("reset");
+    expect(await stubs.call(to, async (stub) => stub)).toBe(2);
+  });
+});
