@@ -1,7 +1,8 @@
 // All routes of the API: those for clients, then those for operators.
 
 import type { Route } from "../router/route.ts";
-import { CLIENT_ROUTES } from "../v1/routes.ts";
+import { DATA_ROUTES, STATUS_ROUTES } from "../v1/routes.ts";
+import { unstorageRoutes } from "../v1/unstorage.ts";
 import { auditRoutes } from "./routes/audit.ts";
 import { backgroundRoutes } from "./routes/background.ts";
 import { clusterRoutes } from "./routes/cluster.ts";
@@ -18,7 +19,9 @@ import { backupRoutes } from "./routes/transfer.ts";
 import { verifyRoutes } from "./routes/verify.ts";
 
 export const ROUTES: readonly Route[] = [
-  CLIENT_ROUTES,
+  DATA_ROUTES,
+  unstorageRoutes,
+  STATUS_ROUTES,
   metricsRoutes,
   clusterRoutes,
   eventRoutes,

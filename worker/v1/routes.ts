@@ -14,10 +14,9 @@ import { scanRoutes } from "./scan.ts";
 import { statusRoutes } from "./status.ts";
 import { touchRoutes } from "./touch.ts";
 import { transactionRoutes } from "./transactions.ts";
-import { unstorageRoutes } from "./unstorage.ts";
 import { whoAmIRoutes } from "./whoami.ts";
 
-export const CLIENT_ROUTES: readonly Route[] = [
+export const DATA_ROUTES: readonly Route[] = [
   [getValue, putValue, deleteValue],
   touchRoutes,
   fillRoutes,
@@ -29,7 +28,9 @@ export const CLIENT_ROUTES: readonly Route[] = [
   lockRoutes,
   limitRoutes,
   transactionRoutes,
-  unstorageRoutes,
-  statusRoutes,
-  whoAmIRoutes,
 ].flat();
+
+export const STATUS_ROUTES: readonly Route[] = [statusRoutes, whoAmIRoutes].flat();
+
+/** What a binding reaches. The routes for unstorage's `http` driver are missing, because that driver needs HTTP. */
+export const CLIENT_ROUTES: readonly Route[] = [...DATA_ROUTES, ...STATUS_ROUTES];
