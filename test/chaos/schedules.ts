@@ -15,6 +15,7 @@ import { isClearRefusal } from "./failover/minority.ts";
 import * as failoverReport from "./failover/report.ts";
 import type { Failure } from "./failover/rounds.ts";
 import { runFailover } from "./failover/run.ts";
+import { runStall, stallLine } from "./failover/stall.ts";
 import type { FaultNetwork } from "./fault-network.ts";
 import { Recorder } from "./recorder.ts";
 import { figuresOf, outcomeTable, tellViolations } from "./report.ts";
@@ -53,6 +54,8 @@ export interface Schedule {
 const RANDOM_SHARDS = 3;
 /** As in a new cluster. */
 const SHARDS = 4;
+/** Stalls on Cloudflare have lasted a minute. This is enough to outlast the deadline of a request. */
+const STALL_MS = 15_000;
 
 /** Kills, freezes, slows and partitions machines in an order that the seed chooses. */
 const random: Schedule = {
@@ -124,7 +127,7 @@ const bank: Workload = async (cluster, network, options) => {
   return figures;
 };
 
-/** Kills the leading machine again and again, freezes it, and finally kills a majority. */
+/** Kills the leading machine again and again, freezes it, and kills a majority. Then stalls a leader's storage. */
 const failover: Schedule = {
   options: ["kills", "sample", "shards", "placement", "namespaces"],
   async start({ kills, sample, placement, namespaces, shards = SHARDS }) {
@@ -143,7 +146,10 @@ const failover: Schedule = {
       const figures = failoverReport.figuresOf(done);
       console.log(`\n${failoverReport.summary(figures)}`);
       for (const description of done.history.told) console.log(`  ! ${description}`);
-      return { figures, problems: failoverReport.faultsOf(figures, isClearRefusal) };
+      console.log(`\nThe leader's storage stalls for ${STALL_MS / 1_000} s (simulated platform):`);
+      const stall = await runStall(STALL_MS);
+      console.log(stall.map(stallLine).join("\n"));
+      return { figures: { ...figures, stall }, problems: failoverReport.faultsOf(figures, isClearRefusal) };
     };
     return { cluster, run };
   },

@@ -8,8 +8,9 @@ import { injectFault } from "../../tools/local/platform.ts";
 import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
 import { until } from "../../tools/local/until.ts";
 import { type Latency, profileNamed } from "../../tools/platform/profiles.ts";
+import { runStall } from "../chaos/failover/stall.ts";
 import { contractSuite } from "../support/client-contract.ts";
-import { type PlatformCluster, startUnder } from "./support/platform-cluster.ts";
+import { type PlatformCluster, startUnder } from "../support/platform-cluster.ts";
 
 describe.concurrent.each(["free", "paid"] as const)("under the profile %s", (name) => {
   let cluster: PlatformCluster;
@@ -83,4 +84,11 @@ describe("the imposed figures", () => {
   test("only the root token injects a fault", async () => {
     await expect(injectFault({ ...cluster, token: "other" }, { kind: "deploy" })).rejects.toThrow("401");
   });
+});
+
+test("while the leader's storage stalls, three replicas accept writes and one does not", async () => {
+  const [one, three] = await runStall(10_000);
+  expect(one).toMatchObject({ replicas: 1, acknowledged_in_stall: 0 });
+  expect(one?.failed).toBeGreaterThan(0);
+  expect(three?.acknowledged_in_stall).toBeGreaterThan(0);
 });

@@ -3,12 +3,12 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { Halo } from "../../../client/index.ts";
-import type { ClusterOptions } from "../../../tools/local/cluster-options.ts";
-import { type LocalCluster, startLocal } from "../../../tools/local/local.ts";
-import { type Endpoint, untilAllAnswer } from "../../../tools/local/status.ts";
-import { newToken } from "../../../tools/local/token.ts";
-import type { Profile } from "../../../tools/platform/profiles.ts";
+import { Halo } from "../../client/index.ts";
+import type { ClusterOptions } from "../../tools/local/cluster-options.ts";
+import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { type Endpoint, untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import type { Profile } from "../../tools/platform/profiles.ts";
 
 export interface PlatformCluster extends Endpoint {
   readonly halo: Halo;
