@@ -89,6 +89,8 @@ export class Edge {
   readonly name: string;
   /** The platform sheds calls to this replica until then. */
   readonly overloadedUntil = new Map<ReplicaHost, number>();
+  /** Whether it runs the newer of two versions. */
+  hasNewCode = false;
   client: ShardClient;
   /** What its isolate routes by. */
   topology: TopologyHolder;
@@ -375,7 +377,7 @@ export class Edge {
 
   /** An edge that runs newer code sends fields that older code does not know. */
   #decorated<R extends ReadRequest | WriteRequest>(request: R): R {
-    if (!this.#world.config.newerEdges) return request;
+    if (!this.#world.config.newerEdges && !this.hasNewCode) return request;
     this.#world.coverage.count("request of a newer protocol");
     return { ...request, fieldOfTheFuture: { nested: true } };
   }

@@ -2,6 +2,8 @@
 
 import type { Edge } from "./edge.ts";
 import type { CutMode } from "./network.ts";
+import { loseDataCentre, reachLimit, rollOut, stallStorage } from "./platform-faults.ts";
+import { PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
@@ -25,10 +27,12 @@ export class Storm {
   }
 
   begin(): void {
-    for (const kind of [...FAULT_KINDS, ...MEMBER_FAULT_KINDS, ...HANDOVER_FAULT_KINDS]) {
+    for (const kind of [...FAULT_KINDS, ...MEMBER_FAULT_KINDS, ...HANDOVER_FAULT_KINDS, ...PLATFORM_FAULT_KINDS]) {
       const everyMs = this.#world.config.faults[kind];
       if (everyMs !== undefined) this.#schedule(kind, everyMs);
     }
+    const { config, loop } = this.#world;
+    if (config.stallsAtMs !== undefined) loop.at(config.stallsAtMs, () => this.#inject("stall"));
   }
 
   #schedule(kind: FaultKind, everyMs: number): void {
@@ -48,7 +52,7 @@ export class Storm {
     const { coverage } = this.#world;
     switch (kind) {
       case "crash":
-        host.crash("killed", host.current, random.chance(0.5) ? lastsMs : 0);
+        host.leaveHost("killed", random.chance(0.5) ? lastsMs : 0);
         this.#world.checks.distance.wanted(host.options.shard);
         break;
       case "evict":
@@ -100,6 +104,34 @@ export class Storm {
       case "pause":
         coverage.count("silence of all clients");
         this.#world.clientsSilentUntilMs = this.#world.loop.nowMs + lastsMs;
+        break;
+      default:
+        this.#injectOfPlatform(kind, host, lastsMs);
+    }
+  }
+
+  #injectOfPlatform(kind: (typeof PLATFORM_FAULT_KINDS)[number], host: ReplicaHost, lastsMs: number): void {
+    const [world, random] = [this.#world, this.#random];
+    switch (kind) {
+      case "stall":
+        stallStorage(world, host);
+        break;
+      case "data_centre": {
+        const lost = loseDataCentre(world, host.options.region, world.platform.dataCentreOf(host.name));
+        const names = lost.map(({ name }) => name);
+        // Calls may also hang until the platform has noticed the loss.
+        if (random.chance(0.5)) this.#cut(names, this.#machines(), lastsMs, "silent", undefined);
+        break;
+      }
+      case "rollout":
+        rollOut(world, this.#edges, 2 * lastsMs, random);
+        break;
+      case "database_full":
+        // The replicas of a shard hold the same data, so they often fill up together.
+        reachLimit(world, random.chance(0.5) ? [host] : world.hostsOf(host.options.shard), "databaseFull", lastsMs);
+        break;
+      case "quota":
+        reachLimit(world, world.hosts, "rowsWritten", lastsMs);
         break;
     }
   }
@@ -207,7 +239,7 @@ export class Storm {
   #deploy(): void {
     const { loop, hosts } = this.#world;
     const withinMs = this.#random.pick([0, 20, 500]);
-    for (const host of hosts) loop.after(this.#random.between(0, withinMs), () => host.crash("deploy"));
+    for (const host of hosts) loop.after(this.#random.between(0, withinMs), () => host.leaveHost("deploy"));
     for (const edge of this.#edges) loop.after(this.#random.between(0, withinMs), () => edge.restart());
   }
 

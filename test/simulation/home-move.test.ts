@@ -25,7 +25,8 @@ const NEAR_MS = 50;
 const FAILOVER_MS = 300;
 
 function configOf(seed: number): SwarmConfig {
-  const far = drawSwarm(seed, "far");
+  // The bounds are those of the protocol, without the time that the platform takes to create the new objects.
+  const far = drawSwarm(seed, "far", null);
   return {
     ...far,
     cluster: { cluster: "sim", replicas: 3, regions: ["weur"], weights: [1] },

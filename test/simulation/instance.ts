@@ -22,9 +22,10 @@ import type { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { Resting } from "./checkers/at-rest.ts";
 import type { DiskWrite } from "./disk.ts";
 import type { MessageKind } from "./network.ts";
+import { FIRST_DEPTH } from "./platform.ts";
 import type { ReplicaHost } from "./replica-host.ts";
-import type { Caller } from "./rpc.ts";
-import { SimStorage, StorageGoneError } from "./sim-storage.ts";
+import { type Caller, type CallOptions, OutgoingCalls, type Stub } from "./rpc.ts";
+import { SimStorage, StorageGoneError, StorageLimitError } from "./sim-storage.ts";
 import { SqlMirror } from "./sql-mirror.ts";
 
 const CRASH_NAMES = {
@@ -58,6 +59,9 @@ export class Instance implements Caller {
   /** The store that the newest batch was applied to; a snapshot replaces it. */
   store: Store | undefined;
   isAlive = true;
+  readonly hasNewCode: boolean;
+  depth = FIRST_DEPTH;
+  readonly outgoing = new OutgoingCalls();
   /** Superseded: running on, without its storage. */
   isZombie = false;
   /** Probability that a caller who asks for this replica is sent to this zombie, by caller. */
@@ -84,6 +88,7 @@ export class Instance implements Caller {
 
   readonly #label: string;
   readonly #zombieLabel: string;
+  readonly #stubs = new Map<ReplicaHost, Stub>();
   #openWrites: DiskWrite[] = [];
   #pending: Unit[] = [];
   #closedUnits = 0;
@@ -96,6 +101,7 @@ export class Instance implements Caller {
     const { world } = host;
     this.host = host;
     this.incarnation = incarnation;
+    this.hasNewCode = host.hasNewCode;
     this.#label = `${host.name}#${incarnation}`;
     this.#zombieLabel = `${this.#label}z`;
     this.storage = new SimStorage(
@@ -104,6 +110,7 @@ export class Instance implements Caller {
       (entries) => this.#onAppend(entries),
     );
     this.storage.coverage = world.coverage;
+    this.storage.assertWritable = (grows) => host.assertWritable(grows);
     this.storage.partRows = world.config.snapshotPartRows ?? this.storage.partRows;
     this.storage.onDamage = (error) => this.#fail(error);
     if (this.storage.recovered !== undefined) world.coverage.count(RECOVERY_NAMES[this.storage.recovered.kind]);
@@ -116,6 +123,7 @@ export class Instance implements Caller {
       now: () => host.clock.at(world.loop.nowMs),
       after: (ms, run) => this.#after(ms, run),
       event: () => world.loop.count,
+      isHeldBack: world.platform.profile?.isClockHeldBack,
     });
     const timers = this.#timerPort();
     this.ownership = new Ownership(host.topology);
@@ -296,9 +304,7 @@ export class Instance implements Caller {
   #tellTopology(to: ReplicaHost): void {
     const { epoch } = this.ownership;
     const run = (peer: Instance): Promise<void> => peer.topologyChanged(epoch);
-    this.host.world.rpc
-      .call(this, to, { label: `epoch ${epoch}`, kind: "other", isRepeatable: true, run })
-      .catch(() => undefined);
+    this.#callOnKeptStub(to, { label: `epoch ${epoch}`, kind: "other", isRepeatable: true, run }).catch(() => undefined);
   }
 
   topologyChanged(epoch: number): Promise<void> {
@@ -365,6 +371,10 @@ export class Instance implements Caller {
       host.world.loop.at(host.frozenUntilMs, () => this.#flush(unit, crashesBeforeSending, crashesAfterSending));
       return;
     }
+    if (host.isStalled) {
+      host.afterStall(() => this.#flush(unit, crashesBeforeSending, crashesAfterSending));
+      return;
+    }
     // In order: one that waited for a thaw goes with the next one that is flushed, at the latest.
     while (this.#pending[0] !== undefined && this.#pending[0].number <= unit.number) {
       for (const write of this.#pending.shift()?.writes ?? []) write(host.disk);
@@ -405,9 +415,17 @@ export class Instance implements Caller {
 
   // --- ports ---
 
+  /** As durable/object/rpc-transport.ts does: one stub for each replica, until a call on it fails. */
+  #callOnKeptStub<T>(to: ReplicaHost, options: CallOptions<T>): Promise<T> {
+    const stub = this.#stubs.get(to) ?? { depth: this.depth };
+    this.#stubs.set(to, stub);
+    const reply = this.host.world.rpc.call(this, to, { ...options, stub });
+    reply.catch(() => this.#stubs.get(to) === stub && this.#stubs.delete(to));
+    return reply;
+  }
+
   #transport(): ReplicaTransport {
     const { host } = this;
-    const { rpc } = host.world;
     const { shard } = host.options;
     const peer = (member: string): ReplicaHost => {
       if (this.ownership.peer(shard, member) === undefined) throw new Error(`no replica ${member} in the topology`);
@@ -417,7 +435,7 @@ export class Instance implements Caller {
       send: async (message) => {
         const sent = host.world.decorated(message, this);
         const { epoch } = this.ownership;
-        return rpc.call(this, peer(message.to), {
+        return this.#callOnKeptStub(peer(message.to), {
           label: messageLabel(message),
           kind: messageKind(message),
           isRepeatable: true,
@@ -430,7 +448,7 @@ export class Instance implements Caller {
       },
       sendSnapshotPart: async (part) => {
         host.world.coverage.count("snapshot part sent");
-        return rpc.call(this, peer(part.to), {
+        return this.#callOnKeptStub(peer(part.to), {
           label: `snapshot ${part.meta.index} part ${part.part}`,
           kind: "snapshot",
           isRepeatable: true,
@@ -438,7 +456,7 @@ export class Instance implements Caller {
         });
       },
       ping: async (to) =>
-        rpc.call(this, peer(to), {
+        this.#callOnKeptStub(peer(to), {
           label: "ping",
           kind: "other",
           isRepeatable: false,
@@ -516,7 +534,7 @@ export class Instance implements Caller {
     };
   }
 
-  /** After a freeze, the calls that have waited arrive before the overdue timers. */
+  /** After a freeze, overdue timers and waiting calls run in any order. On the ideal platform, the calls come first. */
   #after(ms: number, run: () => void): () => void {
     const { world, clock } = this.host;
     const fire = (): void => {
@@ -537,7 +555,7 @@ export class Instance implements Caller {
     const { world } = this.host;
     // The production code waits until this is stored.
     if (error instanceof DamagedStorageError) this.host.disk.isCondemned ||= this.storage.content.isCondemned;
-    const isExpected = error instanceof StorageGoneError || error instanceof DamagedStorageError;
+    const isExpected = [StorageGoneError, DamagedStorageError, StorageLimitError].some((kind) => error instanceof kind);
     if (!isExpected && !isFollowUp(error)) {
       world.checks.report("invariants", `${this.label}: ${error instanceof Error ? error.message : String(error)}`);
     }

@@ -1,6 +1,7 @@
 // npm run sim -- --seed S                    replays one seed with a readable log of events
 // npm run sim -- --runs N [--jobs J] [--seed S] [--json FILE]   searches N seeds from S, or from a random one
 // --workload reshard                        makes each of them a world in which slots move from shard to shard; others: swarm.ts
+// --platform paid|free|worst|ideal|FILE      the times and limits of the platform. Default: paid. FILE: from `selftest --json`
 // Both print what they did; a search also prints how often every fault and every rare path has occurred (coverage.ts).
 // Exit status 0 only if no seed broke a promise, and if a full search has left no row of that table at zero.
 
@@ -9,6 +10,7 @@ import { randomInt } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { DEFAULT_PLATFORM, platformOf } from "./platform-worlds.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import { type SimulationResult, simulate } from "./simulation.ts";
@@ -39,6 +41,15 @@ function wholeNumber(name: string, text: string | undefined, otherwise: number):
   process.exit(2);
 }
 
+function platformNamed(choice: string): ReturnType<typeof platformOf> {
+  try {
+    return platformOf(choice);
+  } catch (error) {
+    console.error(`--platform is "${choice}": ${error instanceof Error ? error.message : error}`);
+    process.exit(2);
+  }
+}
+
 function commit(): string {
   try {
     return execFileSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).trim();
@@ -48,11 +59,11 @@ function commit(): string {
 }
 
 async function explain({ seed, violations }: SeedReport): Promise<void> {
-  const result = await simulate(seed, { keepsText: true, workload });
+  const result = await simulate(seed, { keepsText: true, workload, platform });
   console.log(`\nseed ${seed} failed at commit ${commit()}`);
   for (const line of result.lastLines.slice(-LAST_LINES)) console.log(line);
   for (const { checker, message, atMs } of violations) console.log(`${checker} at ${atMs.toFixed(3)} ms: ${message}`);
-  console.log(`replay: npm run sim -- ${OF_WORKLOAD}--seed ${seed}`);
+  console.log(`replay: npm run sim -- ${CHOICES}--seed ${seed}`);
 }
 
 async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promise<Figures> {
@@ -63,6 +74,7 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
     seeds: seedsFrom(firstSeed, runs),
     jobs,
     workload,
+    platform,
     onReport: (report) => {
       reports.push(report);
       // At once: a long search may never get to its end.
@@ -87,7 +99,7 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       `${speed.toFixed(0)} group-seconds per second and thread, ${cpuSpeed.toFixed(0)} per second of processor time, ` +
       `${speedOfThree.toFixed(0)} in worlds of one group of three`,
   );
-  const uncovered = workload === undefined ? coverageGaps(reports.map(({ counts }) => counts)) : [];
+  const uncovered = workload === undefined && platform !== null ? coverageGaps(reports.map(({ counts }) => counts)) : [];
   if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
     runs,
@@ -117,10 +129,11 @@ async function replay(seed: number): Promise<Figures> {
   const result: SimulationResult = await simulate(seed, {
     keepsText: true,
     workload,
+    platform,
     onLine: (line) => console.log(line),
   });
   for (const { checker, message } of result.violations) console.log(`BROKEN ${checker}: ${message}`);
-  console.log(`commit ${commit()}, replay: npm run sim -- ${OF_WORKLOAD}--seed ${seed}`);
+  console.log(`commit ${commit()}, replay: npm run sim -- ${CHOICES}--seed ${seed}`);
   console.log(`seed ${seed}: ${result.operations} operations, ${result.faults} faults, trace ${result.traceHash}`);
   return {
     runs: 1,
@@ -139,6 +152,7 @@ const { values } = parseArgs({
     jobs: { type: "string" },
     json: { type: "string" },
     workload: { type: "string" },
+    platform: { type: "string", default: DEFAULT_PLATFORM },
   },
 });
 const workload = WORKLOADS.find((name) => name === values.workload);
@@ -146,7 +160,10 @@ if (values.workload !== undefined && workload === undefined) {
   console.error(`--workload is "${values.workload}": expected one of ${WORKLOADS.join(", ")}`);
   process.exit(2);
 }
-const OF_WORKLOAD = workload === undefined ? "" : `--workload ${workload} `;
+const platform = platformNamed(values.platform);
+const CHOICES =
+  (workload === undefined ? "" : `--workload ${workload} `) +
+  (values.platform === DEFAULT_PLATFORM ? "" : `--platform ${values.platform} `);
 const firstSeed = wholeNumber("seed", values.seed, randomInt(SEED_MAX / 2));
 const figures =
   values.runs === undefined && values.seed !== undefined

@@ -4,7 +4,7 @@ import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
 import { GAVE_UP } from "./checkers/report.ts";
 import { MUTANTS } from "./mutants/list.ts";
-import { mutatedSource, mutatedSources } from "./mutants/mutate.ts";
+import { mutatedSource, mutatedSources, worldsOf } from "./mutants/mutate.ts";
 import { search, seedsFrom } from "./search.ts";
 
 /** A sample of mutants that are caught within seconds. */
@@ -47,7 +47,7 @@ describe("mutants", () => {
       seeds: seedsFrom(1, QUICK_RUNS),
       jobs: availableParallelism(),
       mutant,
-      workload: mutant.workload,
+      ...worldsOf(mutant),
       onReport: ({ violations }) => {
         caughtBy.push(...violations.flatMap(({ checker }) => (checker === GAVE_UP ? [] : [checker])));
         return caughtBy.length > 0;

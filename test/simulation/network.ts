@@ -67,6 +67,8 @@ export class Network {
   isCalm = false;
   /** One way between two machines whose distance is known; undefined: it is drawn. */
   distanceMs: (from: string, to: string) => number | undefined = () => undefined;
+  /** Draws the least time that a message takes on the platform. */
+  floorMs: (from: string, to: string) => number = () => 0;
 
   constructor(loop: EventLoop, random: SeededRandom, config: NetworkConfig, coverage: Coverage) {
     this.#loop = loop;
@@ -85,7 +87,7 @@ export class Network {
     const random = this.#random;
     const config = this.#config;
     link.baseDelayMs ??= this.distanceMs(from, to) ?? random.logarithmic(...config.delayMs);
-    let delayMs = link.baseDelayMs + random.exponential(config.jitterMs);
+    let delayMs = Math.max(link.baseDelayMs, this.floorMs(from, to)) + random.exponential(config.jitterMs);
     if (!this.isCalm) {
       if (random.chance(config.lossProbability)) {
         const isNoticed = random.chance(config.lossIsNoticedProbability);

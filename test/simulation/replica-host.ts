@@ -9,14 +9,20 @@ import { memberId } from "../../routing/topology/replica-name.ts";
 import { isRetired } from "../../routing/topology/retired-shards.ts";
 import { FIRST_GENERATION, generationIn, type Topology } from "../../routing/topology/topology.ts";
 import type { ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { SimClock } from "./clock.ts";
 import { DiskContent } from "./disk.ts";
 import { Instance } from "./instance.ts";
+import { FIRST_DEPTH } from "./platform.ts";
+import { Residence } from "./residence.ts";
+import { StorageLimitError } from "./sim-storage.ts";
 import type { World } from "./world.ts";
 
 /** After this time, the platform repeats an alarm that has failed. */
 const ALARM_RETRY_MS = 2_000;
+
+export type StorageLimit = "databaseFull" | "rowsWritten";
 
 export class ReplicaHost {
   readonly world: World;
@@ -54,6 +60,15 @@ export class ReplicaHost {
   unpublished: Instance["unpublished"] = [];
   /** Number of alarms that were set. */
   alarms = 0;
+  readonly residence: Residence;
+  /** Whether instances that start from now on run the newer of two versions. */
+  hasNewCode = false;
+  /** Until when its storage refuses writes, for each limit. */
+  readonly limitedUntilMs: Record<StorageLimit, number> = { databaseFull: 0, rowsWritten: 0 };
+  /** Called before an instance ends. */
+  onEnd: ((instance: Instance) => void) | undefined;
+  /** The flushes that wait for the end of a stall. Undefined: the storage works. */
+  #stalled: (() => void)[] | undefined;
   #incarnations = 0;
   #isReminded = false;
 
@@ -64,6 +79,7 @@ export class ReplicaHost {
     this.member = memberId(view);
     this.options = { ...view, shard };
     this.clock = clock;
+    this.residence = new Residence(world);
     this.topology = topology;
     const createdIn = topology.shards.find((placement) => placement.shard === shard)?.createdIn ?? 0;
     this.isFounder = view.generation === generationIn(createdIn) && !isReadReplica(view.replica);
@@ -94,8 +110,11 @@ export class ReplicaHost {
     const ring = (): void => {
       if (this.isDestroyed) return;
       if (this.isDown) return void this.world.loop.after(ALARM_RETRY_MS, ring);
+      const startMs = this.startDelayMs();
+      if (startMs > 0) return void this.world.loop.after(startMs, ring);
       this.#isReminded = false;
       const instance = this.current ?? this.#start();
+      if (instance !== undefined) instance.depth = FIRST_DEPTH;
       this.world.coverage.count("standby visited");
       instance?.enter(() => void instance.replica.syncStandby(debt).catch(() => undefined));
     };
@@ -154,11 +173,16 @@ export class ReplicaHost {
     const { coverage, networkRandom } = this.world;
     if (frozenMs > 0) {
       coverage.count("call held up by a freeze");
-      return frozenMs;
+      return frozenMs + this.world.platform.resumeMs();
     }
     if (this.slowMs === 0 || networkRandom.chance(0.5)) return 0;
     coverage.count("call held up by a slow object");
     return networkRandom.exponential(this.slowMs);
+  }
+
+  /** Time until an instance can take a call. Begins a start if none runs. */
+  startDelayMs(): number {
+    return this.current === undefined ? this.residence.startDelayMs() : 0;
   }
 
   /** The instance that a call of `caller` reaches, started if need be; undefined: it failed at its start. */
@@ -174,6 +198,7 @@ export class ReplicaHost {
   #start(): Instance | undefined {
     const { world } = this;
     let instance: Instance | undefined;
+    this.residence.started();
     if (world.isStormy) world.bitRot.maybeStrike(this);
     world.starting(this, () => {
       this.#incarnations++;
@@ -188,8 +213,61 @@ export class ReplicaHost {
         `t${instance.core.status.term} at ${instance.core.status.appliedIndex}/${instance.core.status.lastIndex}`,
       );
       instance.enter(() => {});
+      this.#hibernateWhenIdle(instance);
     }
     return instance;
+  }
+
+  #hibernateWhenIdle(instance: Instance): void {
+    const { loop, platform, coverage } = this.world;
+    if (this.current !== instance || !platform.hibernates || platform.profile === undefined) return;
+    const { hibernateAfterMs } = platform.profile;
+    const leftMs = (this.residence.activeMs ?? 0) + hibernateAfterMs - loop.nowMs;
+    const isBusy = instance.isInUse || instance.outgoing.open > 0 || instance.durableUnits < instance.writtenUnits;
+    if (leftMs > 0 || isBusy) {
+      loop.after(leftMs > 0 ? Math.ceil(leftMs) : hibernateAfterMs, () => this.#hibernateWhenIdle(instance));
+      return;
+    }
+    coverage.count("object hibernated");
+    this.world.note(instance.label, "hibernates");
+    this.removed(instance);
+  }
+
+  /** Ends the instance, as `crash` does. The next one starts cold. */
+  leaveHost(why: string, downMs = 0): void {
+    this.crash(why, this.current, downMs);
+    this.residence.leaveHost();
+  }
+
+  get isStalled(): boolean {
+    return this.#stalled !== undefined;
+  }
+
+  /** From now on no write becomes durable, not even one of a later instance. */
+  stall(): void {
+    this.#stalled ??= [];
+  }
+
+  afterStall(flush: () => void): void {
+    this.#stalled?.push(flush);
+  }
+
+  endStall(): void {
+    for (const flush of this.#stalled ?? []) this.world.loop.after(0, flush);
+    this.#stalled = undefined;
+  }
+
+  /** Throws production's error if a limit forbids a write. A full database refuses only writes that need new pages. */
+  assertWritable(grows: boolean): void {
+    const { loop, coverage } = this.world;
+    if (loop.nowMs < this.limitedUntilMs.rowsWritten) {
+      coverage.count("write refused for the day's quota");
+      throw new StorageLimitError(PLATFORM_ERRORS.rowsWritten);
+    }
+    if (grows && loop.nowMs < this.limitedUntilMs.databaseFull) {
+      coverage.count("write refused by a full database");
+      throw new StorageLimitError(PLATFORM_ERRORS.databaseFull);
+    }
   }
 
   /** The instance loses its memory and what was not durable. `only`: nothing happens if another one runs by now. */
@@ -232,12 +310,15 @@ export class ReplicaHost {
     this.frozenUntilMs = 0;
     this.downUntilMs = 0;
     this.slowMs = 0;
+    this.endStall();
+    Object.assign(this.limitedUntilMs, { databaseFull: 0, rowsWritten: 0 });
     for (const zombie of [...this.zombies]) this.removed(zombie);
   }
 
   /** The instance is over: it failed, or it was a zombie whose time was up. */
   removed(instance: Instance): void {
     if (this.current === instance) {
+      this.onEnd?.(instance);
       this.current = undefined;
       this.unpublished = instance.unpublished;
     }

@@ -2,9 +2,12 @@
 // an instance or starts one, is answered when that instance's gate opens, and may get lost, hang or break at every step.
 
 import { IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import type { Coverage } from "./coverage.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
 import type { MessageKind, Network } from "./network.ts";
+import { FIRST_DEPTH, type Platform } from "./platform.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 
@@ -15,13 +18,30 @@ export interface Caller {
   readonly isAlive: boolean;
   /** Frozen until then. */
   readonly busyUntilMs: number;
+  /** The depth of the newest call to it, which a new stub inherits. Absent: that of a request to a Worker. */
+  readonly depth?: number;
+  /** Its calls without an answer. Absent: they belong to many requests, and the limit on open calls does not apply. */
+  readonly outgoing?: OutgoingCalls;
   /** Runs `send` once everything written before is durable. */
   whenGateOpens(send: () => void): void;
   /** Runs an event of the caller's. */
   enter(run: () => void): void;
 }
 
+export class OutgoingCalls {
+  open = 0;
+  /** Each sends a call that waits until fewer are open. */
+  readonly waiting: (() => void)[] = [];
+}
+
+/** A stub keeps the depth at which it was made. */
+export interface Stub {
+  readonly depth: number;
+}
+
 export interface CallOptions<T> {
+  /** Absent: a new one. */
+  readonly stub?: Stub;
   readonly label: string;
   readonly kind: MessageKind;
   /** The network may deliver it twice. Never for a client's writes: the platform does not repeat a call. */
@@ -38,20 +58,30 @@ export interface CallOptions<T> {
 /** A connection whose other end is silent for so long is taken down by the runtime. */
 export const HANG_MS_MAX = 20_000;
 
+const LOCAL_FAILURE_MS = 1;
+
 export class Rpc {
   readonly loop: EventLoop;
   readonly network: Network;
+  readonly platform: Platform;
   readonly note: (who: string, what: "<-" | "->", whom: string, label: string) => void;
   /** Called when a call or its reply leaves or arrives. */
   onStep: ((caller: Caller, to: ReplicaHost, label: string) => void) | undefined;
   /** Called when a call is made. */
   onCall: ((caller: Caller, label: string) => void) | undefined;
+  readonly #coverage: Coverage;
   readonly #random: SeededRandom;
   readonly #hung = new Set<() => void>();
 
-  constructor(loop: EventLoop, network: Network, random: SeededRandom, note: Rpc["note"]) {
-    this.loop = loop;
-    this.network = network;
+  constructor(
+    world: Pick<Rpc, "loop" | "network" | "platform"> & { readonly coverage: Coverage },
+    random: SeededRandom,
+    note: Rpc["note"],
+  ) {
+    this.loop = world.loop;
+    this.network = world.network;
+    this.platform = world.platform;
+    this.#coverage = world.coverage;
     this.note = note;
     this.#random = random;
   }
@@ -60,8 +90,20 @@ export class Rpc {
     this.onCall?.(caller, options.label);
     return new Promise((resolve, reject) => {
       const call = new Call(this, caller, to, options, resolve, reject);
-      caller.whenGateOpens(() => call.depart());
+      caller.whenGateOpens(() => this.#admit(caller, call));
     });
+  }
+
+  /** Applies the platform's limits to a call that has passed the gate. */
+  #admit<T>({ outgoing }: Caller, call: Call<T>): void {
+    const { callDepthMax, openCallsMax } = this.platform.limits;
+    if (callDepthMax !== null && call.depth > callDepthMax) {
+      this.#coverage.count("call refused for its depth");
+      call.refuse(new Error(PLATFORM_ERRORS.callDepth));
+    } else if (outgoing !== undefined && openCallsMax !== null && outgoing.open >= openCallsMax) {
+      this.#coverage.count("call waited for other open calls");
+      outgoing.waiting.push(() => call.depart());
+    } else call.depart();
   }
 
   /** Connections that hang break now: the network is whole again. */
@@ -81,6 +123,8 @@ export class Rpc {
 
 /** One call on its way. It may arrive twice; the caller hears of it once at most. */
 class Call<T> {
+  readonly depth: number;
+  #isOpen = false;
   readonly #rpc: Rpc;
   readonly #caller: Caller;
   readonly #to: ReplicaHost;
@@ -102,9 +146,17 @@ class Call<T> {
     this.#options = options;
     this.#resolve = resolve;
     this.#reject = reject;
+    this.depth = ((options.stub ?? caller).depth ?? FIRST_DEPTH) + 1;
+  }
+
+  /** Fails without leaving. */
+  refuse(error: Error): void {
+    this.#rpc.loop.after(LOCAL_FAILURE_MS, () => this.#fail(error));
   }
 
   depart(): void {
+    this.#isOpen = true;
+    if (this.#caller.outgoing !== undefined) this.#caller.outgoing.open++;
     this.#options.onLeave?.();
     this.#step();
     const { loop, network } = this.#rpc;
@@ -134,6 +186,11 @@ class Call<T> {
     }
     if (to.isRetired) {
       this.#meetRetired();
+      return;
+    }
+    const startMs = to.startDelayMs();
+    if (startMs > 0) {
+      this.#rpc.loop.after(startMs, () => this.#arrive());
       return;
     }
     const instance = to.instanceFor(this.#caller.name);
@@ -171,6 +228,7 @@ class Call<T> {
       });
     };
     instance.openCalls.add(open);
+    instance.depth = this.depth;
     instance.enter(() => {
       try {
         const result = this.#options.run(instance);
@@ -196,15 +254,26 @@ class Call<T> {
   }
 
   #settle(run: () => void): void {
-    const { loop } = this.#rpc;
+    const { loop, platform } = this.#rpc;
     if (!this.#caller.isAlive) return;
     if (loop.nowMs < this.#caller.busyUntilMs) {
-      loop.at(this.#caller.busyUntilMs, () => this.#settle(run));
+      loop.at(this.#caller.busyUntilMs + platform.resumeMs(), () => this.#settle(run));
       return;
     }
     this.#rpc.note(this.#caller.name, "->", this.#to.name, this.#options.label);
     this.#step();
+    this.#close();
     this.#caller.enter(run);
+  }
+
+  /** Lets calls go that have waited for this one. */
+  #close(): void {
+    const { outgoing } = this.#caller;
+    if (!this.#isOpen || outgoing === undefined) return;
+    this.#isOpen = false;
+    outgoing.open--;
+    const openMax = this.#rpc.platform.limits.openCallsMax ?? Number.POSITIVE_INFINITY;
+    while (outgoing.open < openMax && outgoing.waiting.length > 0) outgoing.waiting.shift()?.();
   }
 
   #step(): void {
@@ -218,7 +287,7 @@ function connectionRefused(): Error {
 }
 
 function connectionLost(): Error {
-  return Object.assign(new Error("Network connection lost."), { retryable: true, remote: true });
+  return Object.assign(new Error(PLATFORM_ERRORS.connectionLost), { retryable: true, remote: true });
 }
 
 function objectReset(): Error {

@@ -1,6 +1,7 @@
 // A thread that simulates the seeds it is given, one after the other, with a known mistake in the code if asked to.
 
 import { parentPort, workerData } from "node:worker_threads";
+import type { Profile } from "../../tools/platform/profiles.ts";
 import type { Counts } from "./coverage.ts";
 import { loadMutated, type Mutant } from "./mutants/mutate.ts";
 import type { WorkloadName } from "./swarm.ts";
@@ -8,6 +9,7 @@ import type { WorkloadName } from "./swarm.ts";
 export interface SeedTask {
   readonly seed: number;
   readonly workload: WorkloadName | undefined;
+  readonly platform: Profile | null | undefined;
 }
 
 export interface SeedReport {
@@ -31,10 +33,11 @@ Error.stackTraceLimit = 0;
 // Only now: what it imports is the code under test.
 const { simulate } = await import("./simulation.ts");
 
-parentPort?.on("message", async ({ seed, workload }: SeedTask) => {
+parentPort?.on("message", async ({ seed, workload, platform }: SeedTask) => {
   const before = process.threadCpuUsage();
   const { violations, groupMs, simulatedMs, operations, traceHash, counts, config } = await simulate(seed, {
     workload,
+    platform,
   });
   const used = process.threadCpuUsage(before);
   const cpuMs = (used.user + used.system) / 1_000;

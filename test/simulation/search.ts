@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
+import type { Profile } from "../../tools/platform/profiles.ts";
 import type { Mutant } from "./mutants/mutate.ts";
 import type { SeedReport, SeedTask } from "./search-worker.ts";
 import type { WorkloadName } from "./swarm.ts";
@@ -18,6 +19,8 @@ export interface SearchOptions {
   readonly jobs: number;
   readonly mutant?: Mutant;
   readonly workload?: WorkloadName | undefined;
+  /** Absent: the default profile. Null: the ideal platform. */
+  readonly platform?: Profile | null | undefined;
   /** Told of each seed as it is done; true: no further seed is begun. */
   readonly onReport: (report: SeedReport) => boolean;
 }
@@ -28,7 +31,7 @@ export function seedsFrom(firstSeed: number, runs: number): readonly number[] {
 }
 
 /** Seeds that were begun when `onReport` said stop are finished and told as well. */
-export async function search({ seeds, jobs, mutant, workload, onReport }: SearchOptions): Promise<void> {
+export async function search({ seeds, jobs, mutant, workload, platform, onReport }: SearchOptions): Promise<void> {
   let next = 0;
   let isOver = false;
   const nextSeed = (): number | undefined => (isOver ? undefined : seeds[next++]);
@@ -38,7 +41,7 @@ export async function search({ seeds, jobs, mutant, workload, onReport }: Search
       worker ??= (mutant === undefined ? idle.pop() : undefined) ?? startWorker(mutant);
       let report: SeedReport;
       try {
-        report = await simulateOn(worker, { seed, workload });
+        report = await simulateOn(worker, { seed, workload, platform });
       } catch (error) {
         // A promise was not handled, or the mutated code cannot be loaded. The thread has ended; a new one goes on.
         worker = undefined;

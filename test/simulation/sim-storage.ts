@@ -45,6 +45,9 @@ export class StorageGoneError extends Error {
   override readonly name = "StorageGoneError";
 }
 
+/** The platform has refused a write, which has changed nothing. The message is that of production. */
+export class StorageLimitError extends Error {}
+
 /** Rows in one part of a snapshot: few, so that streams of a small state have several parts. */
 const PART_ROWS = 6;
 
@@ -65,6 +68,8 @@ export class SimStorage implements ReplicaStorage {
   coverage: Coverage | undefined;
   /** Rows in one part of a snapshot. */
   partRows = PART_ROWS;
+  /** Called before each write, and throws to refuse it. `grows`: whether the write needs more space. */
+  assertWritable: (grows: boolean) => void = () => {};
   /** A snapshot has replaced the state. */
   onReplaced: () => void = () => {};
   readonly #onWrite: (write: DiskWrite) => void;
@@ -252,6 +257,7 @@ export class SimStorage implements ReplicaStorage {
   }
 
   appendLog(entries: readonly LogEntry[], commitIndex: number): void {
+    this.#admit(true);
     const from = entries[0]?.index ?? Number.POSITIVE_INFINITY;
     if (from <= this.lastIndex) {
       this.coverage?.count("log truncated");
@@ -268,16 +274,19 @@ export class SimStorage implements ReplicaStorage {
   }
 
   saveHardState(state: HardState): void {
+    this.#admit(false);
     this.#write((content) => {
       content.hardState = state;
     });
   }
 
   stageRows(rows: CheckpointRows): void {
+    this.#admit(true);
     this.#write(stageRows(rows));
   }
 
   saveCheckpoint(state: StoreState, index: number): void {
+    this.#admit(false);
     this.coverage?.count(this.content.staged.length > 1 ? "checkpoint in slices" : "checkpoint");
     this.#write(saveCheckpoint(state, index));
   }
@@ -296,6 +305,7 @@ export class SimStorage implements ReplicaStorage {
   readonly compactedEntries = new Map<number, LogEntry>();
 
   compactLog(meta: SnapshotMeta): void {
+    this.#admit(false);
     for (const { entry } of this.content.rows) {
       if (entry.index > meta.index) continue;
       this.logBytes -= entry.data.byteLength;
@@ -334,18 +344,26 @@ export class SimStorage implements ReplicaStorage {
   }
 
   beginImport(): void {
+    this.#admit(false);
     this.#write(beginImport());
   }
 
   importChunk(bytes: Uint8Array): void {
+    this.#admit(true);
     this.#write(importChunk(decodeSnapshotChunk(bytes)));
   }
 
   finishImport(meta: SnapshotMeta): void {
+    this.#admit(false);
     this.#write(finishImport(meta));
     this.logBytes = 0;
     this.coverage?.count("snapshot installed");
     this.onReplaced();
+  }
+
+  /** An instance that was superseded fails for that reason first. */
+  #admit(grows: boolean): void {
+    if (!this.isGone) this.assertWritable(grows);
   }
 
   #write(write: DiskWrite): void {

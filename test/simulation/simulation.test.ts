@@ -14,18 +14,22 @@ import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./s
 const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
 /** What is so rare that the batch may lack it is looked for in worlds of slots that move, a few at a time. */
 const FURTHER = { atOnce: 8, most: 160 };
+/** The seeds in seeds.json were found on the ideal platform, and stand for the same runs only there. */
+const IDEAL = null;
 const KEPT = seeds.flatMap(({ seed, workload }) => (workload === undefined ? [seed] : []));
 
 async function reportsOf(
   chosen: readonly number[],
   jobs: number,
   workload?: WorkloadName,
+  platform?: typeof IDEAL,
 ): Promise<readonly SeedReport[]> {
   const reports: SeedReport[] = [];
   await search({
     seeds: chosen,
     jobs,
     workload,
+    platform,
     onReport: (report) => {
       reports.push(report);
       return false;
@@ -91,7 +95,7 @@ describe("simulation", () => {
     "keeps every promise in worlds of the workload %s that once broke one, or else in its first",
     async (name) => {
       const kept = seeds.flatMap(({ seed, workload }) => (workload === name ? [seed] : []));
-      const reports = await reportsOf(kept.length > 0 ? kept : [1], availableParallelism(), name);
+      const reports = await (kept.length > 0 ? reportsOf(kept, availableParallelism(), name, IDEAL) : reportsOf([1], 1, name));
       expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual(
         [],
       );
@@ -100,7 +104,7 @@ describe("simulation", () => {
   );
 
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
-    const reports = await reportsOf([...BATCH, ...KEPT], availableParallelism());
+    const reports = [...(await reportsOf(BATCH, availableParallelism())), ...(await reportsOf(KEPT, availableParallelism(), undefined, IDEAL))];
     const broken = reports.filter(({ violations }) => violations.length > 0);
     expect(broken.map(({ seed, violations }) => ({ seed, violations }))).toEqual([]);
     expect(reports.length).toBe(BATCH.length + KEPT.length);

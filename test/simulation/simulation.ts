@@ -5,6 +5,7 @@ import { isMembershipOf } from "../../durable/raft/membership/membership-plan.ts
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { SETTLED_AFTER_MS } from "../../settings/read-lease.ts";
+import type { Profile } from "../../tools/platform/profiles.ts";
 import { checkAtRest } from "./checkers/at-rest.ts";
 import type { Violation } from "./checkers/report.ts";
 import { Client } from "./clients.ts";
@@ -66,12 +67,14 @@ export interface SimulationResult {
 export interface SimulationOptions {
   /** Absent: whatever the seed draws. */
   readonly workload?: WorkloadName | undefined;
+  /** Absent: the default profile. Null: the ideal platform. */
+  readonly platform?: Profile | null | undefined;
   readonly keepsText?: boolean;
   readonly onLine?: (line: string) => void;
 }
 
 export async function simulate(seed: number | string, options: SimulationOptions = {}): Promise<SimulationResult> {
-  const run = new SimulationRun(drawSwarm(seed, options.workload), options);
+  const run = new SimulationRun(drawSwarm(seed, options.workload, options.platform), options);
   return run.run();
 }
 
@@ -248,6 +251,7 @@ class SimulationRun {
   #calm(): void {
     const { hosts, network } = this.#world;
     this.#world.isStormy = false;
+    this.#world.platform.tighterLimits = undefined;
     network.isCalm = true;
     network.mendAll();
     for (const host of hosts) host.heal();
@@ -291,6 +295,8 @@ class SimulationRun {
 
   #healAll(): void {
     this.#world.note("network", "everything is whole again");
+    // Hibernation would hide what an idle object still holds. The last phase hibernates objects itself.
+    this.#world.platform.hibernates = false;
     this.#calm();
     this.#world.rpc.breakHung();
     this.#reshaping.tellAll();

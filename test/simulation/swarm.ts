@@ -12,6 +12,7 @@ import type { StandbyRegion } from "../../routing/regions/standby.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { ReadReplicaRegions } from "../../settings/cluster.ts";
 import { DEFAULT_TIMING, type ReplicaTiming } from "../../settings/timing.ts";
+import { type Profile, profileNamed } from "../../tools/platform/profiles.ts";
 import {
   atBoundaries,
   crowding,
@@ -28,6 +29,8 @@ import { distant, FAR_REGIONS } from "./far-worlds.ts";
 import { losingHome } from "./lost-home.ts";
 import { MESSAGE_KINDS, type NetworkConfig } from "./network.ts";
 import { type AgesConfig, ageing } from "./old-worlds.ts";
+import type { CallLimits } from "./platform.ts";
+import { DEFAULT_PLATFORM, onPlatform, type PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
 import { quieting } from "./quiet-worlds.ts";
 import { SeededRandom } from "./random.ts";
 import { observed } from "./reader-worlds.ts";
@@ -58,7 +61,8 @@ export const HANDOVER_FAULT_KINDS = ["estrange"] as const;
 export type FaultKind =
   | (typeof FAULT_KINDS)[number]
   | (typeof MEMBER_FAULT_KINDS)[number]
-  | (typeof HANDOVER_FAULT_KINDS)[number];
+  | (typeof HANDOVER_FAULT_KINDS)[number]
+  | (typeof PLATFORM_FAULT_KINDS)[number];
 
 /**
  * Some mistakes need several rare things at once. So half of all worlds have a theme that brings those together that one part
@@ -69,6 +73,12 @@ export type Theme = (typeof THEMES)[number];
 
 export interface SwarmConfig {
   readonly seed: number | string;
+  /** Times and limits of the platform. Absent: it is ideal (see platform.ts). */
+  readonly platform?: Profile | undefined;
+  /** Limits that replace those of the platform while the storm lasts. */
+  readonly stormCallLimits?: CallLimits | undefined;
+  /** When the storage of one object stalls. Absent: only as `faults` say. */
+  readonly stallsAtMs?: number | undefined;
   readonly theme: Theme | undefined;
   readonly cluster: ClusterConfig;
   readonly edges: number;
@@ -285,8 +295,15 @@ export function workloadOf(seed: number | string): WorkloadName | undefined {
   return ROTATION[(seed / ROTATION_STEP) % ROTATION.length];
 }
 
-export function drawSwarm(seed: number | string, workload = workloadOf(seed)): SwarmConfig {
-  const world = drawKind(seed, workload);
+/** `platform`: null stands for the ideal one. */
+export function drawSwarm(
+  seed: number | string,
+  workload = workloadOf(seed),
+  platform: Profile | null = profileNamed(DEFAULT_PLATFORM),
+): SwarmConfig {
+  const drawn = drawKind(seed, workload);
+  const hasOwnFaults = workload !== undefined || drawn.isFar === true;
+  const world = platform === null ? drawn : onPlatform(drawn, platform, hasOwnFaults, new SeededRandom(seed, "platform"));
   // Benchmarks name their seeds, and decide on the standby themselves.
   return typeof seed === "string" ? world : maybeWithStandby(world, new SeededRandom(seed, "has standby"));
 }

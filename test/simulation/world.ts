@@ -26,9 +26,11 @@ import { EventLoop } from "./event-loop.ts";
 import { delayBetweenMs } from "./far-worlds.ts";
 import type { Instance } from "./instance.ts";
 import { type CutMode, Network } from "./network.ts";
+import { Platform } from "./platform.ts";
 import { SeededRandom } from "./random.ts";
 import { ReplicaHost } from "./replica-host.ts";
 import { type Caller, HANG_MS_MAX, Rpc } from "./rpc.ts";
+import { StorageLimitError } from "./sim-storage.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { Trace, TracePart } from "./trace.ts";
 import { drawTransactions } from "./transactions/workload.ts";
@@ -77,6 +79,7 @@ export class World {
   readonly faultRandom: SeededRandom;
   readonly #diskRandom: SeededRandom;
   readonly bitRot: BitRot;
+  readonly platform: Platform;
   readonly network: Network;
   readonly rpc: Rpc;
   /** Epoch 0, which founds the groups. */
@@ -120,11 +123,14 @@ export class World {
     this.#diskRandom = this.random.fork("disk");
     this.bitRot = new BitRot(this.random.fork("bit rot"), config.disk.rotProbability, this.coverage);
     this.network = new Network(this.loop, this.networkRandom, config.network, this.coverage);
+    this.platform = new Platform(config.platform, this.random.fork("platform"));
+    this.platform.tighterLimits = config.stormCallLimits;
+    this.network.floorMs = (from, to) => this.platform.messageMs(from, to);
     this.network.distanceMs = (from, to) => {
       const [here, there] = [this.#regions.get(from), this.#regions.get(to)];
       return here === undefined || there === undefined ? undefined : delayBetweenMs(here, there);
     };
-    this.rpc = new Rpc(this.loop, this.network, this.networkRandom, (...parts) => this.note(...parts));
+    this.rpc = new Rpc(this, this.networkRandom, (...parts) => this.note(...parts));
     this.topology = buildTopology(config.cluster);
     this.view = new TopologyView(this.topology);
     const [one, other] = this.topology.shards;
@@ -323,6 +329,7 @@ export class World {
   enter(instance: Instance, run: () => void): void {
     if (!instance.isAlive) return;
     this.#entered = instance;
+    instance.host.residence.activeMs = this.loop.nowMs;
     run();
   }
 
@@ -337,7 +344,7 @@ export class World {
       run();
     } catch (error) {
       // It has found damage as it replayed its log, and knows at its next start.
-      if (error instanceof DamagedStorageError) return;
+      if (error instanceof DamagedStorageError || error instanceof StorageLimitError) return;
       this.checks.report("invariants", `${host.name} cannot start: ${error instanceof Error ? error.message : error}`);
     }
   }
@@ -355,7 +362,7 @@ export class World {
 
   flushDelayMs(): number {
     const { flushMs, slowFlushProbability, slowFlushMsMax } = this.config.disk;
-    const delayMs = this.#diskRandom.exponential(flushMs);
+    const delayMs = this.platform.writeMs() ?? this.#diskRandom.exponential(flushMs);
     if (!this.isStormy || !this.#diskRandom.chance(slowFlushProbability)) return delayMs;
     return delayMs + this.#diskRandom.between(0, slowFlushMsMax);
   }
@@ -493,7 +500,10 @@ export class World {
 
   /** A replica that runs newer code sends fields that older code does not know. */
   decorated<M extends PeerMessage>(message: M, by: Instance): M {
-    if (!this.config.newerReplicas.includes(by.host.options.replica)) return message;
+    const { hasNewCode, host } = by;
+    if (!hasNewCode && !this.config.newerReplicas.includes(host.options.replica)) return message;
+    if (hasNewCode && this.hostsOf(host.options.shard).some(({ current }) => current?.hasNewCode === false))
+      this.coverage.count("old and new code side by side");
     this.coverage.count("message of a newer protocol");
     return { ...message, v: message.v + 1, fieldOfTheFuture: { nested: true } };
   }

@@ -11,6 +11,8 @@ export interface Machine {
   after(ms: number, run: () => void): () => void;
   /** Identifies the current event. It stays the same while the event's promises settle. */
   event(): unknown;
+  /** False: the clock shows the machine's time, as in local workerd. Default: true. */
+  readonly isHeldBack?: boolean | undefined;
 }
 
 export class HeldClock implements ReplicaTimers {
@@ -29,6 +31,7 @@ export class HeldClock implements ReplicaTimers {
 
   now(): number {
     let nowMs = this.#machine.now();
+    if (this.#machine.isHeldBack === false) return nowMs;
     for (const { dueMs } of this.#pending) nowMs = Math.min(nowMs, dueMs);
     const running = this.#running;
     return running !== undefined && running.event === this.#machine.event() ? Math.min(nowMs, running.dueMs) : nowMs;

@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { GAVE_UP } from "../checkers/report.ts";
 import { search, seedsFrom } from "../search.ts";
 import { MUTANTS, MUTANTS_BY_PROTOCOL } from "./list.ts";
-import { type Mutant, mutatedSources } from "./mutate.ts";
+import { type Mutant, mutatedSources, worldsOf } from "./mutate.ts";
 
 /** Each mutant must be caught within this many runs. */
 const BUDGET_RUNS = 300;
@@ -27,12 +27,12 @@ interface Row {
 }
 
 /** Whether the seed also fails without the mutant, in which case it proves nothing. */
-async function isBrokenAnyway({ workload }: Mutant, seed: number): Promise<boolean> {
+async function isBrokenAnyway(mutant: Mutant, seed: number): Promise<boolean> {
   let isBroken = false;
   await search({
     seeds: [seed],
     jobs: 1,
-    workload,
+    ...worldsOf(mutant),
     onReport: ({ violations }) => {
       isBroken = violations.length > 0;
       return isBroken;
@@ -49,7 +49,7 @@ async function tryMutant(mutant: Mutant, firstSeed: number, budget: number, jobs
     seeds: seedsFrom(firstSeed, budget),
     jobs,
     mutant,
-    workload: mutant.workload,
+    ...worldsOf(mutant),
     onReport: ({ seed, violations }) => {
       runs++;
       const violation = violations.find(({ checker }) => checker !== GAVE_UP);

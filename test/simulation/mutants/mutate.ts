@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { fileURLToPath } from "node:url";
 
+import { type Profile, type ProfileName, profileNamed } from "../../../tools/platform/profiles.ts";
 import type { WorkloadName } from "../swarm.ts";
 
 export interface Snippet {
@@ -23,6 +24,16 @@ export interface Mutant extends Snippet {
   readonly also?: Snippet | undefined;
   /** The workload to search with. Default: all of them in turn. */
   readonly workload?: WorkloadName | undefined;
+  /**
+   * The platform to search on, for a mistake that needs its faults. Default: the ideal one, where a run has more elections
+   * and writes, and so finds a mistake in the protocol sooner.
+   */
+  readonly platform?: ProfileName | undefined;
+}
+
+/** Options of a search for the mutant. */
+export function worldsOf({ workload, platform }: Mutant): { workload: WorkloadName | undefined; platform: Profile | null } {
+  return { workload, platform: platform === undefined ? null : profileNamed(platform) };
 }
 
 const PROJECT = new URL("../../../", import.meta.url);
