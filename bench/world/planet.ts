@@ -220,7 +220,7 @@ function standbyFor([home = "weur", ...others]: readonly Region[]): Region {
 
 /** Shards with the default times and limits, on machines that never fail. */
 export function healthy(voters: readonly Region[], jitterMs: number, shards = 1): SwarmConfig {
-  const drawn = drawSwarm("world", "far");
+  const drawn = drawSwarm("world", "far", null);
   return {
     ...drawn,
     cluster: { cluster: "world", replicas: VOTERS, regions: voters, weights: new Array(shards).fill(1) },

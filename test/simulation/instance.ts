@@ -13,6 +13,7 @@ import type { MovePort, MovesReply, ReplicaTransport, ShardPort } from "../../du
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import type { Store } from "../../durable/store/store.ts";
+import { KeptStubs } from "../../durable/wire/kept-stubs.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import type { SlotMove } from "../../routing/topology/topology.ts";
@@ -88,7 +89,7 @@ export class Instance implements Caller {
 
   readonly #label: string;
   readonly #zombieLabel: string;
-  readonly #stubs = new Map<ReplicaHost, Stub>();
+  readonly #stubs = new KeptStubs<ReplicaHost, Stub>(() => ({ depth: this.depth }));
   #openWrites: DiskWrite[] = [];
   #pending: Unit[] = [];
   #closedUnits = 0;
@@ -297,14 +298,14 @@ export class Instance implements Caller {
     for (const placed of this.ownership.placed(shard)) {
       const options = { label: "wakeUp", kind: "other", isRepeatable: true } as const;
       const run = (source: Instance) => source.atEpoch(this.ownership.epoch, () => source.replica.topologyChanged());
-      world.rpc.call(this, world.member(shard, memberId(placed)), { ...options, run }).catch(() => undefined);
+      this.#call(world.member(shard, memberId(placed)), { ...options, run }).catch(() => undefined);
     }
   }
 
   #tellTopology(to: ReplicaHost): void {
     const { epoch } = this.ownership;
     const run = (peer: Instance): Promise<void> => peer.topologyChanged(epoch);
-    this.#callOnKeptStub(to, { label: `epoch ${epoch}`, kind: "other", isRepeatable: true, run }).catch(() => undefined);
+    this.#call(to, { label: `epoch ${epoch}`, kind: "other", isRepeatable: true, run }).catch(() => undefined);
   }
 
   topologyChanged(epoch: number): Promise<void> {
@@ -415,13 +416,8 @@ export class Instance implements Caller {
 
   // --- ports ---
 
-  /** As durable/object/rpc-transport.ts does: one stub for each replica, until a call on it fails. */
-  #callOnKeptStub<T>(to: ReplicaHost, options: CallOptions<T>): Promise<T> {
-    const stub = this.#stubs.get(to) ?? { depth: this.depth };
-    this.#stubs.set(to, stub);
-    const reply = this.host.world.rpc.call(this, to, { ...options, stub });
-    reply.catch(() => this.#stubs.get(to) === stub && this.#stubs.delete(to));
-    return reply;
+  #call<T>(to: ReplicaHost, options: CallOptions<T>): Promise<T> {
+    return this.#stubs.call(to, (stub) => this.host.world.rpc.call(this, to, { ...options, stub }));
   }
 
   #transport(): ReplicaTransport {
@@ -435,7 +431,7 @@ export class Instance implements Caller {
       send: async (message) => {
         const sent = host.world.decorated(message, this);
         const { epoch } = this.ownership;
-        return this.#callOnKeptStub(peer(message.to), {
+        return this.#call(peer(message.to), {
           label: messageLabel(message),
           kind: messageKind(message),
           isRepeatable: true,
@@ -448,7 +444,7 @@ export class Instance implements Caller {
       },
       sendSnapshotPart: async (part) => {
         host.world.coverage.count("snapshot part sent");
-        return this.#callOnKeptStub(peer(part.to), {
+        return this.#call(peer(part.to), {
           label: `snapshot ${part.meta.index} part ${part.part}`,
           kind: "snapshot",
           isRepeatable: true,
@@ -456,7 +452,7 @@ export class Instance implements Caller {
         });
       },
       ping: async (to) =>
-        this.#callOnKeptStub(peer(to), {
+        this.#call(peer(to), {
           label: "ping",
           kind: "other",
           isRepeatable: false,
@@ -472,7 +468,7 @@ export class Instance implements Caller {
         const host = world.hosts.find(({ options }) => options.name === to.name);
         if (host === undefined) throw new Error(`no replica ${to.name}`);
         const { step } = request;
-        return world.rpc.call(this, host, {
+        return this.#call(host, {
           label: `${step.kind} ${step.kind === "finish" ? step.id : step.kind === "read" ? step.transaction.key : step.attempt.id}`,
           kind: "other",
           isRepeatable: true,
@@ -491,7 +487,7 @@ export class Instance implements Caller {
       send: async (to, request) => {
         const host = world.hosts.find(({ options }) => options.name === to.name);
         if (host === undefined) throw new Error(`no replica ${to.name}`);
-        return world.rpc.call(this, host, {
+        return this.#call(host, {
           label: `${request.mutation.kind} ${"step" in request.mutation ? request.mutation.step : request.mutation.chunk} of slot ${request.mutation.slot}`,
           kind: "other",
           isRepeatable: true,

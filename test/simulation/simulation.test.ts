@@ -3,7 +3,9 @@
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
+import type { Profile } from "../../tools/platform/profiles.ts";
 import { COUNTED, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { IDEAL_PLATFORM, platformOf } from "./platform-worlds.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import seeds from "./seeds.json" with { type: "json" };
@@ -14,15 +16,14 @@ import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./s
 const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
 /** What is so rare that the batch may lack it is looked for in worlds of slots that move, a few at a time. */
 const FURTHER = { atOnce: 8, most: 160 };
-/** The seeds in seeds.json were found on the ideal platform, and stand for the same runs only there. */
-const IDEAL = null;
-const KEPT = seeds.flatMap(({ seed, workload }) => (workload === undefined ? [seed] : []));
+/** A seed stands for the same run only on the platform on which it was found. Absent: the ideal one. */
+const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = seeds;
 
 async function reportsOf(
   chosen: readonly number[],
   jobs: number,
   workload?: WorkloadName,
-  platform?: typeof IDEAL,
+  platform?: Profile | null,
 ): Promise<readonly SeedReport[]> {
   const reports: SeedReport[] = [];
   await search({
@@ -36,6 +37,16 @@ async function reportsOf(
     },
   });
   return reports.sort((left, right) => left.seed - right.seed);
+}
+
+async function reportsOfKept(workload?: WorkloadName): Promise<readonly SeedReport[]> {
+  const kept = KEPT.filter((one) => one.workload === workload);
+  const reports: SeedReport[] = [];
+  for (const [name, group] of Map.groupBy(kept, ({ platform }) => platform ?? IDEAL_PLATFORM)) {
+    const chosen = group.map(({ seed }) => seed);
+    reports.push(...(await reportsOf(chosen, availableParallelism(), workload, platformOf(name))));
+  }
+  return reports;
 }
 
 describe("simulation", () => {
@@ -94,8 +105,8 @@ describe("simulation", () => {
   it.each(WORKLOADS)(
     "keeps every promise in worlds of the workload %s that once broke one, or else in its first",
     async (name) => {
-      const kept = seeds.flatMap(({ seed, workload }) => (workload === name ? [seed] : []));
-      const reports = await (kept.length > 0 ? reportsOf(kept, availableParallelism(), name, IDEAL) : reportsOf([1], 1, name));
+      const kept = await reportsOfKept(name);
+      const reports = kept.length > 0 ? kept : await reportsOf([1], 1, name);
       expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual(
         [],
       );
@@ -104,10 +115,10 @@ describe("simulation", () => {
   );
 
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
-    const reports = [...(await reportsOf(BATCH, availableParallelism())), ...(await reportsOf(KEPT, availableParallelism(), undefined, IDEAL))];
+    const reports = [...(await reportsOf(BATCH, availableParallelism())), ...(await reportsOfKept())];
     const broken = reports.filter(({ violations }) => violations.length > 0);
     expect(broken.map(({ seed, violations }) => ({ seed, violations }))).toEqual([]);
-    expect(reports.length).toBe(BATCH.length + KEPT.length);
+    expect(reports.length).toBe(BATCH.length + KEPT.filter(({ workload }) => workload === undefined).length);
     expect(reports.filter(({ operations }) => operations === 0)).toEqual([]);
     const seen = reports.map(({ counts }) => counts);
     const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
