@@ -99,7 +99,8 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       `${speed.toFixed(0)} group-seconds per second and thread, ${cpuSpeed.toFixed(0)} per second of processor time, ` +
       `${speedOfThree.toFixed(0)} in worlds of one group of three`,
   );
-  const uncovered = workload === undefined && platform !== null ? coverageGaps(reports.map(({ counts }) => counts)) : [];
+  const uncovered =
+    workload === undefined && platform !== null ? coverageGaps(reports.map(({ counts }) => counts)) : [];
   if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
     runs,

@@ -4,7 +4,7 @@
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { Profile } from "../../tools/platform/profiles.ts";
-import { COUNTED, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { COUNTED, type Counted, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { IDEAL_PLATFORM, platformOf } from "./platform-worlds.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
@@ -14,8 +14,23 @@ import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./s
 
 /** The same ones in every test run: about half a minute of two cores. */
 const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
-/** What is so rare that the batch may lack it is looked for in worlds of slots that move, a few at a time. */
-const FURTHER = { atOnce: 8, most: 160 };
+/** What is so rare that the batch may lack it is looked for in further seeds, a few at a time. */
+const FURTHER = { atOnce: 8, most: 400 };
+/** The workloads in which the rarest rows occur most often. Other rows are looked for in all worlds. */
+const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
+  "leap of hours": "ages",
+  "leader cut off as it changes the members": "members",
+  "new leader left with half of the voters": "members",
+  "home lost": "lost_home",
+  "lost home returned": "lost_home",
+  "edge killed in a transaction": "transactions",
+  "weight of a shard changed": "reshard",
+  "slots levelled out": "reshard",
+  "chosen slots moved": "reshard",
+  "move refused for want of room": "reshard",
+  "slot moved that was refused before": "reshard",
+  "wiped object sent a router on": "reshard",
+};
 /** A seed stands for the same run only on the platform on which it was found. Absent: the ideal one. */
 const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = seeds;
 
@@ -122,9 +137,13 @@ describe("simulation", () => {
     expect(reports.filter(({ operations }) => operations === 0)).toEqual([]);
     const seen = reports.map(({ counts }) => counts);
     const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
-    for (let seed = 1; missing().length > 0 && seed < FURTHER.most; seed += FURTHER.atOnce) {
-      const further = Array.from({ length: FURTHER.atOnce }, (_, at) => seed + at);
-      seen.push(...(await reportsOf(further, availableParallelism(), "reshard")).map(({ counts }) => counts));
+    for (let done = 0; done < FURTHER.most; done += FURTHER.atOnce) {
+      const [row] = missing();
+      if (row === undefined) break;
+      const further = seedsFrom(BATCH.length + 1 + done, FURTHER.atOnce);
+      seen.push(
+        ...(await reportsOf(further, availableParallelism(), WORKLOAD_OF[row.what])).map(({ counts }) => counts),
+      );
     }
     expect(missing()).toEqual([]);
     expect(COUNTED.length).toBeGreaterThan(40);

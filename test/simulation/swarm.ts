@@ -303,7 +303,8 @@ export function drawSwarm(
 ): SwarmConfig {
   const drawn = drawKind(seed, workload);
   const hasOwnFaults = workload !== undefined || drawn.isFar === true;
-  const world = platform === null ? drawn : onPlatform(drawn, platform, hasOwnFaults, new SeededRandom(seed, "platform"));
+  const world =
+    platform === null ? drawn : onPlatform(drawn, platform, hasOwnFaults, new SeededRandom(seed, "platform"));
   // Benchmarks name their seeds, and decide on the standby themselves.
   return typeof seed === "string" ? world : maybeWithStandby(world, new SeededRandom(seed, "has standby"));
 }

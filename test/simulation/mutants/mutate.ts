@@ -32,7 +32,10 @@ export interface Mutant extends Snippet {
 }
 
 /** Options of a search for the mutant. */
-export function worldsOf({ workload, platform }: Mutant): { workload: WorkloadName | undefined; platform: Profile | null } {
+export function worldsOf({ workload, platform }: Mutant): {
+  workload: WorkloadName | undefined;
+  platform: Profile | null;
+} {
   return { workload, platform: platform === undefined ? null : profileNamed(platform) };
 }
 
