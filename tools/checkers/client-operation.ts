@@ -118,7 +118,8 @@ export function describeOperation(operation: ClientOperation): string {
   const time = `[${milliseconds(call_ns)}, ${return_ns === undefined ? "…" : milliseconds(return_ns)}] ms`;
   const condition = op === "cas" ? ` if ${expected ?? "nothing"}` : "";
   const target = value === undefined ? "" : ` ${value}`;
-  const place = operation.index === undefined ? "" : ` (shard ${operation.shard}, index ${operation.index})`;
+  const shard = operation.shard === undefined ? "" : `shard ${operation.shard}, `;
+  const place = operation.index === undefined ? "" : ` (${shard}index ${operation.index})`;
   return `${time} client ${client} ${level} ${op} ${key}${target}${condition}: ${outcome} ${result ?? "nothing"}${place}`;
 }
 

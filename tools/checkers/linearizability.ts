@@ -2,12 +2,12 @@
 // observed.
 //
 // An operation with an unknown outcome may take effect at any later time, so each one doubles the search. Two steps
-// avoid most of this without changing the result. First, if a read returned a value, its write had taken effect by
-// then, so the write gets an end time. Second, the search at first leaves out writes with an unknown outcome whose
+// avoid most of this without changing the result. First, if a strong read returned a value, its write had taken effect
+// by then, so the write gets an end time. Second, the search at first leaves out writes with an unknown outcome whose
 // values no client saw. If an order exists without them, the history is linearizable.
 
 import { type ClientOperation, describeOperation } from "./client-operation.ts";
-import type { KeyTimeline } from "./key-timeline.ts";
+import { type KeyTimeline, seenValue } from "./key-timeline.ts";
 import { type RegisterOperation, registerModel } from "./register-model.ts";
 import type { Violation } from "./violation.ts";
 import { checkLinearizability, type LinearizabilityResult, type TimedOperation } from "./wing-gong-lowe.ts";
@@ -30,8 +30,9 @@ export function checkKeyLinearizability(
   stepsMax: number,
   likelyAt?: OrderHint,
 ): Violation | "undecided" | undefined {
+  const firstSeenNs = firstSeenStrongly(timeline.operations);
   const items = timeline.operations
-    .flatMap((line) => judgedOf(line, timeline))
+    .flatMap((line) => judgedOf(line, firstSeenNs))
     .map((item) => ({ ...item, likelyAt: likelyAt?.(item.op.line) }));
   const model = registerModel<Judged>(valuesOfVersions(timeline.operations));
   // With hints, the search places unknown outcomes at once, which is faster than trying without them.
@@ -49,14 +50,29 @@ export function checkKeyLinearizability(
   };
 }
 
-function judgedOf(line: ClientOperation, timeline: KeyTimeline): readonly TimedOperation<Judged>[] {
+/**
+ * When a strong operation first returned each value. Race: in a namespace that is read everywhere, a follower shows a
+ * committed write to weaker reads while a read replica still answers strong reads without it. So weaker reads do not count.
+ */
+function firstSeenStrongly(operations: readonly ClientOperation[]): ReadonlyMap<string, number> {
+  const firstNs = new Map<string, number>();
+  for (const operation of operations) {
+    const { met, level, return_ns = Number.POSITIVE_INFINITY } = operation;
+    const seen = seenValue(operation);
+    if (typeof seen !== "string" || (met ?? level) !== "strong") continue;
+    firstNs.set(seen, Math.min(return_ns, firstNs.get(seen) ?? return_ns));
+  }
+  return firstNs;
+}
+
+function judgedOf(line: ClientOperation, firstSeenNs: ReadonlyMap<string, number>): readonly TimedOperation<Judged>[] {
   const operation = registerOperation(line);
   if (operation === undefined) return [];
   const { value, outcome, call_ns, return_ns = Number.POSITIVE_INFINITY } = line;
-  const isKnown = value !== undefined && outcome !== "fail";
-  // The end must not come before the call. `latestNs` is earlier than the call if a client read the value before it was
+  const seenNs = value !== undefined && outcome !== "fail" ? firstSeenNs.get(value) : undefined;
+  // The end must not come before the call. `seenNs` is earlier than the call if a client read the value before it was
   // written. written-values.ts reports that.
-  const endNs = Math.max(call_ns, isKnown ? timeline.latestNs(value) : return_ns);
+  const endNs = Math.max(call_ns, Math.min(return_ns, seenNs ?? return_ns));
   return [{ op: { ...operation, line }, invokedMs: call_ns, returnedMs: endNs }];
 }
 

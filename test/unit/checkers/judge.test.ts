@@ -216,6 +216,13 @@ test("a deletion explains a missing value only if it was called before the read 
   expect(checkersThatObject([...missing, remove(100, 103)])).toEqual([]);
 });
 
+test("a weaker read may show a running write that a later strong read does not show yet", () => {
+  const seenBy = (reader: Partial<ClientOperation>) =>
+    checkersThatObject([write(0, 1, "a"), write(2, 9, "b"), read(3, 4, "b", reader), read(5, 6, "a", { client: 3 })]);
+  expect(seenBy({ ...other, ...lower("eventual") })).toEqual([]);
+  expect(seenBy(other)).toEqual(["linearizability"]);
+});
+
 test("keys are judged apart", () => {
   const history = [write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a"), read(4, 5, null, { key: "other" })];
   expect(
