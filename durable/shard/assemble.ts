@@ -2,43 +2,30 @@
 // uses, and depends only on parts that are created before it. Callbacks carry the few events that go the other way.
 // Platform-free.
 
-import { hash32 } from "../../routing/hash.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { ROUND_TRIP_MARGIN, widestRoundTripMs } from "../../routing/regions/region-distance.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
 import { Replica } from "../raft/replica.ts";
-import { EvictionPolicy } from "../store/eviction/policy.ts";
 import { Store } from "../store/store.ts";
-import { HitCounter } from "../wire/hit-counts.ts";
-import { BackgroundPause } from "./background-pause.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
 import { GroupWaker } from "./leadership/group-waker.ts";
-import { Leadership } from "./leadership/leadership.ts";
 import { MembershipReconciler } from "./leadership/membership-reconciler.ts";
 import { Checkpoints } from "./maintenance/checkpoints.ts";
 import { GarbageCollector } from "./maintenance/garbage-collector.ts";
 import { StateChecks } from "./maintenance/state-checks.ts";
 import { MoveTarget } from "./migration/move-target.ts";
 import { SlotMover } from "./migration/slot-mover.ts";
-import { HeldReplies } from "./read-replicas/held-replies.ts";
 import { StandbySync } from "./read-replicas/standby-sync.ts";
-import { FillLeases } from "./reads/fill-leases.ts";
 import { FillPath } from "./reads/fill-path.ts";
-import { HotKeys } from "./reads/hot-keys.ts";
 import { ReadPath } from "./reads/read-path.ts";
 import { ScanPath } from "./reads/scan-path.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
-import { RequestGuard } from "./request-guard.ts";
-import { ShardClock } from "./shard-clock.ts";
+import { type AllServices, createServices } from "./services.ts";
 import { ActivityMeter } from "./telemetry/activity.ts";
-import { ReplicaTelemetry } from "./telemetry/replica-telemetry.ts";
 import { RequestTracer } from "./telemetry/request-tracer.ts";
-import { LockQueue } from "./transactions/lock-queue.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import { Admission } from "./writes/admission.ts";
 import { BatchPath } from "./writes/batch-path.ts";
-import { ExpiryGuard } from "./writes/expiry-guard.ts";
 import { PurgePath } from "./writes/purge-path.ts";
 import { WritePath } from "./writes/write-path.ts";
 
@@ -95,39 +82,8 @@ function raftConfig(options: ShardReplicaOptions, ports: ShardReplicaPorts): Rep
   };
 }
 
-/** The collaborators that several request paths share. Each owns its state. */
-function createServices(options: ShardReplicaOptions, ports: ShardReplicaPorts, driver: Driver, store: Store) {
-  const { core } = driver;
-  const base = { options, ports, isReadReplica: isReadReplica(options.replica), core, driver, store };
-  const leadership = new Leadership(base);
-  // Clients do not know the start time, so they cannot predict this seed. A random number would change the elections
-  // of a seeded simulation.
-  const seed = hash32(`${options.name} ${ports.timers.now()}`);
-  const eviction = new EvictionPolicy(seed);
-  // Garbage collection runs at the end of turns, and a quiescent leader has none.
-  const onShortage = (): void => {
-    if (core.status.quiescent) driver.turn((nowMs) => core.noteActivity("work", nowMs));
-  };
-  return {
-    ...base,
-    leadership,
-    eviction,
-    guard: new RequestGuard({ ...base, leadership }),
-    clock: new ShardClock(base),
-    admission: new Admission({ options, ports, store, eviction, onShortage }),
-    held: new HeldReplies(base),
-    locks: new LockQueue(base),
-    expiry: new ExpiryGuard(base),
-    fills: new FillLeases(base),
-    hotKeys: new HotKeys(options.settings?.HALO_HOT_KEY_PER_SECOND ?? Number.POSITIVE_INFINITY, seed),
-    hits: new HitCounter(),
-    background: new BackgroundPause(options.pausedUntilMs),
-    telemetry: new ReplicaTelemetry(ports.timers.now(), options.settings?.HALO_SLOW_MS),
-  };
-}
-
 /** Adds the request paths and the background work. */
-function createParts(services: ReturnType<typeof createServices> & { readonly activity: ActivityMeter }) {
+function createParts(services: AllServices & { readonly activity: ActivityMeter }) {
   const writes = new WritePath(services);
   const paths = { ...services, reads: new ReadPath(services), writes };
   const members = new MembershipReconciler(services, writes.limits);

@@ -94,3 +94,8 @@ export interface ShardReplicaPorts {
   /** Absent: the cluster has one shard. */
   readonly shards?: ShardPort | undefined;
 }
+
+/** Declares which options a part uses. */
+export type Options<Name extends keyof ShardReplicaOptions> = { readonly options: Pick<ShardReplicaOptions, Name> };
+/** Declares which ports a part uses. */
+export type Ports<Name extends keyof ShardReplicaPorts> = { readonly ports: Pick<ShardReplicaPorts, Name> };

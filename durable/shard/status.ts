@@ -1,30 +1,18 @@
 // What a replica reports about itself. Platform-free.
 
 import { slotsToHex } from "../../routing/slots.ts";
-import type { Replica } from "../raft/replica.ts";
-import type { Store } from "../store/store.ts";
-import type { HitCounter } from "../wire/hit-counts.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
-import type { Driver } from "./driver.ts";
-import type { Leadership } from "./leadership/leadership.ts";
 import type { MembershipReconciler } from "./leadership/membership-reconciler.ts";
 import type { Checkpoints } from "./maintenance/checkpoints.ts";
 import { replicaOf } from "./ownership.ts";
-import type { HotKeys } from "./reads/hot-keys.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
+import type { Options, Ports } from "./replica-options.ts";
+import type { Services } from "./services.ts";
 import type { ActivityMeter } from "./telemetry/activity.ts";
-import type { ReplicaTelemetry } from "./telemetry/replica-telemetry.ts";
 
-interface StatusDeps {
-  readonly options: Pick<ShardReplicaOptions, "generation" | "name" | "region" | "replica" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly leadership: Leadership;
-  readonly telemetry: ReplicaTelemetry;
-  readonly hotKeys: HotKeys;
-  readonly hits: HitCounter;
+interface StatusDeps
+  extends Options<"generation" | "name" | "region" | "replica" | "shard">,
+    Ports<"ownership" | "storage" | "timers">,
+    Services<"core" | "driver" | "store" | "leadership" | "telemetry" | "hotKeys" | "hits"> {
   readonly activity: ActivityMeter;
 }
 

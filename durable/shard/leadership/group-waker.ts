@@ -2,15 +2,12 @@
 // Platform-free.
 
 import { memberId } from "../../../routing/topology/replica-name.ts";
-import type { Replica } from "../../raft/replica.ts";
-import type { Store } from "../../store/store.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
 import type { Subscribe } from "../log-shipping/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
 import { replicaOf } from "../ownership.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { LeaderProbe } from "./leader-probe.ts";
 import type { MembershipReconciler } from "./membership-reconciler.ts";
 
@@ -23,14 +20,10 @@ const WAKE_INTERVAL_MS = 1_000;
  */
 const LEADER_SILENT_MS = 10_000;
 
-interface GroupWakerDeps {
-  readonly options: Pick<ShardReplicaOptions, "region" | "shard" | "timing">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">;
-  readonly isReadReplica: boolean;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
+interface GroupWakerDeps
+  extends Options<"region" | "shard" | "timing">,
+    Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">,
+    Services<"isReadReplica" | "core" | "driver" | "store" | "guard"> {
   readonly members: Pick<MembershipReconciler, "hasList" | "isSettled">;
   readonly mover: Pick<SlotMover, "isSettled">;
 }

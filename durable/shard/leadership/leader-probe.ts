@@ -5,9 +5,9 @@ import { inTime } from "../../../common/time/in-time.ts";
 import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /**
  * The shortest time to wait for a leader's answer. It is longer than a pause for garbage collection, and than the start
@@ -27,11 +27,9 @@ interface Probe {
   isMissing: Promise<boolean> | undefined;
 }
 
-interface LeaderProbeDeps {
-  readonly options: Pick<ShardReplicaOptions, "region" | "shard" | "timing">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "transport">;
-  readonly core: Replica;
-}
+type LeaderProbeDeps = Options<"region" | "shard" | "timing"> &
+  Ports<"ownership" | "timers" | "transport"> &
+  Services<"core">;
 
 export class LeaderProbe {
   readonly #deps: LeaderProbeDeps;

@@ -9,9 +9,8 @@ import {
   memberHealth,
   nextMembershipStep,
 } from "../../raft/membership/membership-plan.ts";
-import type { Replica } from "../../raft/replica.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { LimitPath } from "../writes/limit-path.ts";
 import { CatchUp } from "./catch-up.ts";
 
@@ -24,12 +23,9 @@ const CHECK_INTERVAL_MS = 20;
  */
 const TRANSFER_INTERVAL_MS = 3_000;
 
-interface MembershipReconcilerDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard" | "storage" | "timing">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership">;
-  readonly core: Replica;
-  readonly driver: Driver;
-}
+type MembershipReconcilerDeps = Options<"shard" | "storage" | "timing"> &
+  Ports<"ownership"> &
+  Services<"core" | "driver">;
 
 export class MembershipReconciler {
   readonly #deps: MembershipReconcilerDeps;

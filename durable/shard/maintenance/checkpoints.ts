@@ -4,16 +4,13 @@
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
-import type { Replica } from "../../raft/replica.ts";
 import { wantsSnapshot } from "../../raft/replica.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
-import type { Store } from "../../store/store.ts";
-import type { Driver } from "../driver.ts";
 import type { PendingWork } from "../pending-work.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { StandbySync } from "../read-replicas/standby-sync.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import {
   CHECKPOINT_PAUSE_MS,
   CHECKPOINT_STAGGER,
@@ -43,15 +40,9 @@ const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
  */
 const NEWLY_QUIESCENT_SHARE = 1 / 3;
 
-interface CheckpointsDeps {
-  readonly options: Pick<ShardReplicaOptions, "checkpoints" | "replica" | "storage">;
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "storage" | "timers" | "transport">;
-  readonly isReadReplica: boolean;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly telemetry: ReplicaTelemetry;
-}
+type CheckpointsDeps = Options<"checkpoints" | "replica" | "storage"> &
+  Ports<"restart" | "storage" | "timers" | "transport"> &
+  Services<"isReadReplica" | "core" | "driver" | "store" | "telemetry">;
 
 export class Checkpoints {
   readonly #deps: CheckpointsDeps;

@@ -14,21 +14,15 @@ import {
   parsePartKey,
   partKey,
 } from "../../../common/keys/keyspace.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { EvictionScan } from "../../store/eviction/eviction-scan.ts";
-import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { exists } from "../../store/lifetime.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots/slots.ts";
-import type { Store } from "../../store/store.ts";
-import type { BackgroundPause } from "../background-pause.ts";
-import type { FillLeases } from "../reads/fill-leases.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
-import type { LockQueue } from "../transactions/lock-queue.ts";
-import type { Admission, Excess } from "../writes/admission.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
+import type { Excess } from "../writes/admission.ts";
 import { nameOf, Removals } from "./removals.ts";
 import { deadOfSample, isSampleDue } from "./sample.ts";
 
@@ -98,17 +92,8 @@ interface PassResult {
   readonly hasOrphans: boolean;
 }
 
-interface GarbageCollectorDeps {
-  readonly ports: Pick<ShardReplicaPorts, "storage">;
-  readonly core: Replica;
-  readonly store: Store;
-  readonly telemetry: ReplicaTelemetry;
-  readonly admission: Admission;
-  readonly eviction: EvictionPolicy;
-  readonly fills: FillLeases;
-  readonly locks: LockQueue;
-  readonly background: BackgroundPause;
-}
+type GarbageCollectorDeps = Ports<"storage"> &
+  Services<"core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
 
 export class GarbageCollector {
   readonly #deps: GarbageCollectorDeps;

@@ -2,21 +2,17 @@
 // write, so that both share a log row and a call. Expired rows count as absent meanwhile. Platform-free.
 
 import { invariant } from "../../raft/invariant.ts";
-import type { Replica } from "../../raft/replica.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { EntryHead } from "../../store/entry.ts";
-import type { Store } from "../../store/store.ts";
+import type { Services } from "../services.ts";
 
 /** Maximum number of rows that are held back. More are worth a log entry of their own. */
 const HELD_ROWS_MAX = 64;
 
 type RowName = Pick<EntryHead, "slot" | "key" | "version">;
 
-interface RemovalsDeps {
-  readonly core: Replica;
-  readonly store: Store;
-}
+type RemovalsDeps = Services<"core" | "store">;
 
 export class Removals {
   readonly #deps: RemovalsDeps;

@@ -3,11 +3,10 @@
 // has a new term, and the term chooses the sample, so no position has to be stored. Platform-free.
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { exists } from "../../store/lifetime.ts";
-import type { Store } from "../../store/store.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /** Number of rows in a sample. */
 const SAMPLE_ROWS = 128;
@@ -16,11 +15,7 @@ const SAMPLE_EVERY_TERMS = 8;
 /** The multiples of this number, modulo 1, are spread evenly. So are those of every second or eighth term. */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
-interface SampleDeps {
-  readonly ports: Pick<ShardReplicaPorts, "storage">;
-  readonly core: Replica;
-  readonly store: Store;
-}
+type SampleDeps = Ports<"storage"> & Services<"core" | "store">;
 
 /** Whether a sample could find dead rows, and costs little in this turn. */
 export function isSampleDue({ core, store }: SampleDeps): boolean {

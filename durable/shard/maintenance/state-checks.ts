@@ -4,14 +4,11 @@
 // state is right, so there is only an alarm. The checks cost no calls and keep no group awake. Platform-free.
 
 import { quorumSize } from "../../../routing/topology/quorum.ts";
-import type { Replica } from "../../raft/replica.ts";
-import type { Store } from "../../store/store.ts";
 import type { StateSummary } from "../../wire/protocol.ts";
 import { DamagedStorageError } from "../damage.ts";
-import type { Driver } from "../driver.ts";
 import type { PeerMessage, StateCheck } from "../peer-message.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /**
  * Number of log entries between two comparisons. A comparison takes some ten microseconds, and more if there is much
@@ -41,14 +38,9 @@ interface Follower {
   mustRepair: boolean;
 }
 
-interface StateChecksDeps {
-  readonly options: Pick<ShardReplicaOptions, "checkEntries">;
-  readonly ports: Pick<ShardReplicaPorts, "diverged" | "storage">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly telemetry: ReplicaTelemetry;
-}
+type StateChecksDeps = Options<"checkEntries"> &
+  Ports<"diverged" | "storage"> &
+  Services<"core" | "driver" | "store" | "telemetry">;
 
 export class StateChecks {
   readonly #deps: StateChecksDeps;

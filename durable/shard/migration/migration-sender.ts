@@ -3,7 +3,7 @@
 
 import { invariant } from "../../raft/invariant.ts";
 import type { ImportMutation, MoveId, MoveMutation } from "../../store/slots/slot-mutation.ts";
-import type { Admission } from "../writes/admission.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { MoveInterrupted, NoCapacity, type Steps } from "./move-steps.ts";
 import type { SlotMigration, Total } from "./slot-migration.ts";
@@ -14,8 +14,7 @@ import type { SlotMigration, Total } from "./slot-migration.ts";
  */
 const ROUNDS_MAX = 8;
 
-interface MigrationSenderDeps {
-  readonly admission: Admission;
+interface MigrationSenderDeps extends Services<"admission"> {
   readonly writes: Pick<WritePath, "mayChange">;
 }
 

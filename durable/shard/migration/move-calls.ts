@@ -15,7 +15,7 @@ import {
   type TargetStep,
 } from "../../wire/protocol.ts";
 import type { MovePort } from "../ports.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
 
 /**
  * How long a replica of the target may take to answer a step for which writers wait. After that, the next replica is
@@ -42,9 +42,7 @@ interface Lane {
   isCalling: boolean;
 }
 
-interface MoveCallsDeps {
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "restart" | "timers">;
-}
+type MoveCallsDeps = Ports<"ownership" | "restart" | "timers">;
 
 /** Sends the steps of all moves during one leadership. The next leadership uses a new object. */
 export class MoveCalls {

@@ -3,13 +3,11 @@
 
 import { pause } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { Outcome } from "../../store/command.ts";
 import type { MoveMutation, MoveStep } from "../../store/slots/slot-mutation.ts";
 import type { StepReply, TargetStep } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import type { MoveCalls } from "./move-calls.ts";
 
@@ -28,11 +26,7 @@ export class NoCapacity extends MoveInterrupted {}
 
 export type MoveOutcome = Extract<Outcome, { kind: "move" }>;
 
-interface StepsDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly guard: RequestGuard;
+interface StepsDeps extends Ports<"timers">, Services<"core" | "driver" | "guard"> {
   readonly writes: Pick<WritePath, "submit">;
 }
 

@@ -4,10 +4,8 @@
 // Capacity is checked once, before the import starts. If there is none, only the source's log mentions the move, and
 // the source cancels it there. Space that is reserved for other imports counts as used.
 
-import type { Replica } from "../../raft/replica.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../../store/slots/slot-mutation.ts";
-import type { Store } from "../../store/store.ts";
 import {
   type ArrivalSize,
   MORE_STEPS_MAX,
@@ -17,11 +15,8 @@ import {
   type StepReply,
   type TargetStep,
 } from "../../wire/protocol.ts";
-import type { Leadership } from "../leadership/leadership.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
-import type { Admission } from "../writes/admission.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 
 /** The steps that go into the target's log. All others go into the source's log. */
@@ -40,15 +35,10 @@ function isAwaited(mutation: ImportMutation | MoveMutation): boolean {
   return mutation.kind === "move" && (mutation.step === "seal" || mutation.step === "own");
 }
 
-interface MoveTargetDeps {
-  readonly options: Pick<ShardReplicaOptions, "name">;
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly telemetry: ReplicaTelemetry;
-  readonly admission: Admission;
+interface MoveTargetDeps
+  extends Options<"name">,
+    Ports<"timers">,
+    Services<"core" | "store" | "guard" | "leadership" | "telemetry" | "admission"> {
   readonly writes: Pick<WritePath, "submit">;
 }
 

@@ -22,19 +22,12 @@
 import { inTime } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
 import { invariant } from "../../raft/invariant.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { MoveId } from "../../store/slots/slot-mutation.ts";
-import type { Store } from "../../store/store.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
-import type { BackgroundPause } from "../background-pause.ts";
-import type { Driver } from "../driver.ts";
 import type { PendingWork } from "../pending-work.ts";
 import type { MovePort, MovesReply } from "../ports.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
-import type { Admission } from "../writes/admission.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { MigrationSender } from "./migration-sender.ts";
 import { MoveCalls } from "./move-calls.ts";
@@ -88,17 +81,10 @@ interface Report {
   readonly move: SlotMove;
 }
 
-interface SlotMoverDeps {
-  readonly options: Pick<ShardReplicaOptions, "migration" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "moves" | "ownership" | "restart" | "storage" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly telemetry: ReplicaTelemetry;
-  readonly admission: Admission;
-  readonly held: HeldReplies;
-  readonly background: BackgroundPause;
+interface SlotMoverDeps
+  extends Options<"migration" | "shard">,
+    Ports<"moves" | "ownership" | "restart" | "storage" | "timers">,
+    Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "held" | "background"> {
   readonly writes: Pick<WritePath, "hasWaitingPurge" | "limits" | "mayChange" | "onApplied" | "submit">;
 }
 

@@ -5,9 +5,8 @@ import { readReplicaPlacedIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
-import type { Store } from "../../store/store.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /** Time over which reads are counted. */
 export const EARNING_MS = 10 * 60_000;
@@ -27,12 +26,7 @@ interface Count {
   untilMs: number;
 }
 
-interface RegionReadsDeps {
-  readonly options: Pick<ShardReplicaOptions, "settings">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership">;
-  readonly driver: Driver;
-  readonly store: Store;
-}
+type RegionReadsDeps = Options<"settings"> & Ports<"ownership"> & Services<"driver" | "store">;
 
 export class RegionReads {
   readonly #deps: RegionReadsDeps;

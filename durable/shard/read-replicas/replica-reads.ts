@@ -3,14 +3,12 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { Refusal } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import { SUBSCRIPTION_MS } from "../log-shipping/protocol.ts";
 import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "../reads/answer.ts";
 import { WAITING_READS_MAX } from "../reads/read-queue.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /**
  * Greatest age of the data in any answer, `eventual` ones included. At most SUBSCRIPTION_MS: a replica that is read then
@@ -49,13 +47,7 @@ interface WaitingRead {
   readonly settle: (isFresh: boolean) => void;
 }
 
-interface ReplicaReadsDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly leadership: Leadership;
-}
+type ReplicaReadsDeps = Options<"shard"> & Ports<"ownership" | "timers"> & Services<"core" | "driver" | "leadership">;
 
 export class ReplicaReads {
   readonly #deps: ReplicaReadsDeps;

@@ -5,11 +5,10 @@
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { StandbyStatus } from "../../wire/status.ts";
-import type { Driver } from "../driver.ts";
 import type { StandbyBacklog } from "../ports.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /**
  * Share of HALO_STANDBY_SECONDS after which the alarm comes. The rest is for the way to the standby, and for a late
@@ -23,13 +22,9 @@ const SYNC_MS_MAX = 20_000;
 /** The same share for another attempt after a sync that has failed. */
 const RETRY_AT = 0.1;
 
-interface StandbySyncDeps {
-  readonly options: Pick<ShardReplicaOptions, "settings" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "scheduleStandbySync" | "timers">;
-  readonly isReadReplica: boolean;
-  readonly core: Replica;
-  readonly driver: Driver;
-}
+type StandbySyncDeps = Options<"settings" | "shard"> &
+  Ports<"ownership" | "scheduleStandbySync" | "timers"> &
+  Services<"isReadReplica" | "core" | "driver">;
 
 export class StandbySync {
   readonly #deps: StandbySyncDeps;

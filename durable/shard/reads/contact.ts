@@ -2,9 +2,9 @@
 // replica could miss the newest write forever, and its clock could fall behind. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
-import type { Replica } from "../../raft/replica.ts";
 import { voterOrder } from "../../raft/rounds.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /** How long after the last contact a replica answers `eventual` reads without asking another replica. */
 export const EVENTUAL_AGE_MS_MAX = 60_000;
@@ -18,10 +18,7 @@ export const TIME_KNOWN_MS = 10_000;
 /** How long an `eventual` read waits for the other replica. Without an answer, it reads the local state. */
 const ANSWER_MS_MAX = 250;
 
-interface ContactDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers" | "transport">;
-  readonly core: Replica;
-}
+type ContactDeps = Ports<"timers" | "transport"> & Services<"core">;
 
 export class Contact {
   readonly #deps: ContactDeps;

@@ -5,17 +5,12 @@ import { parseKey } from "../../../common/keys/keyspace.ts";
 import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import { count, Row } from "../../store/codec/fields.ts";
 import { requestId, storedKeyField } from "../../store/codec/header.ts";
-import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { isStale } from "../../store/lifetime.ts";
-import type { Store } from "../../store/store.ts";
-import type { HitCounter } from "../../wire/hit-counts.ts";
 import type { FillOk, FillReply, FillRequest, ReadOk, Refusal } from "../../wire/protocol.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import type { FillLease, FillLeases } from "./fill-leases.ts";
-import type { HotKeys } from "./hot-keys.ts";
+import type { FillLease } from "./fill-leases.ts";
 import { type ReadPath, shown } from "./read-path.ts";
 
 /** Longest time that a caller may wait for another caller's value. */
@@ -43,15 +38,9 @@ interface FillLookup {
   readonly watched: number;
 }
 
-interface FillPathDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly clock: ShardClock;
-  readonly eviction: EvictionPolicy;
-  readonly hotKeys: HotKeys;
-  readonly hits: HitCounter;
-  readonly fills: FillLeases;
+interface FillPathDeps
+  extends Ports<"timers">,
+    Services<"store" | "guard" | "clock" | "eviction" | "hotKeys" | "hits" | "fills"> {
   readonly reads: Pick<ReadPath, "serve" | "unlocked">;
   readonly writes: Pick<WritePath, "watch">;
 }

@@ -8,10 +8,7 @@ import type { Replica } from "../../raft/replica.ts";
 import { encodeBatch } from "../../store/codec/codec.ts";
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/entry.ts";
-import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { isAccessDue } from "../../store/lifetime.ts";
-import type { Store } from "../../store/store.ts";
-import type { HitCounter } from "../../wire/hit-counts.ts";
 import type {
   Freshness,
   HotHint,
@@ -23,22 +20,14 @@ import type {
   ReadRequest,
   Refusal,
 } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
 import { RegionReads } from "../read-replicas/region-reads.ts";
 import { ReplicaReads } from "../read-replicas/replica-reads.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
-import type { LockQueue } from "../transactions/lock-queue.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { type Claim, LOCKED_REASON, readClaim } from "../transactions/lock-queue.ts";
-import type { ExpiryGuard } from "../writes/expiry-guard.ts";
 import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "./answer.ts";
 import { Contact } from "./contact.ts";
-import type { HotKeys } from "./hot-keys.ts";
 import { ReadQueue } from "./read-queue.ts";
 
 /** How long a session read waits for its bookmark. After that, the client is sent to the leader. */
@@ -54,24 +43,10 @@ const READ_INDEX_WAIT_MS = 1_000;
 const LOCK_WAIT_MS = 800;
 const NEVER = Number.POSITIVE_INFINITY;
 
-interface ReadPathDeps {
-  readonly options: Pick<ShardReplicaOptions, "settings" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "transport">;
-  readonly isReadReplica: boolean;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly clock: ShardClock;
-  readonly telemetry: ReplicaTelemetry;
-  readonly eviction: EvictionPolicy;
-  readonly hotKeys: HotKeys;
-  readonly hits: HitCounter;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
-  readonly expiry: ExpiryGuard;
-}
+type ReadPathDeps = Options<"settings" | "shard"> &
+  Ports<"ownership" | "timers" | "transport"> &
+  Services<"isReadReplica" | "core" | "driver" | "store" | "guard" | "leadership" | "clock"> &
+  Services<"telemetry" | "eviction" | "hotKeys" | "hits" | "held" | "locks" | "expiry">;
 
 export class ReadPath {
   readonly #deps: ReadPathDeps;

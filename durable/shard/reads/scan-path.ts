@@ -11,12 +11,9 @@ import { scanRows } from "../../store/rows.ts";
 import { mayConcern } from "../../store/shard-metadata.ts";
 import { shownBytes } from "../../store/sizes.ts";
 import { hasSlot, isSlotBitmap } from "../../store/slots/slots.ts";
-import type { Store } from "../../store/store.ts";
 import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { ExpiryGuard } from "../writes/expiry-guard.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { Answer } from "./answer.ts";
 import type { ReadPath } from "./read-path.ts";
 
@@ -29,12 +26,7 @@ export const SCAN_ROWS_MAX = 10_000;
 
 const BEFORE_ALL: RowPosition = { slot: -1, key: "" };
 
-interface ScanPathDeps {
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage">;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly clock: ShardClock;
-  readonly expiry: ExpiryGuard;
+interface ScanPathDeps extends Ports<"ownership" | "storage">, Services<"store" | "guard" | "clock" | "expiry"> {
   readonly reads: Pick<ReadPath, "afterOpenEntries" | "serve" | "unlocked">;
 }
 

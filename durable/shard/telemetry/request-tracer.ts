@@ -4,9 +4,8 @@
 import { parseKey } from "../../../common/keys/keyspace.ts";
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
 import { newId, parseTraceparent, traceparent } from "../../../common/telemetry/trace-context.ts";
-import type { Leadership } from "../leadership/leadership.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { ReplicaTelemetry } from "./replica-telemetry.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 export interface Watched {
   readonly operation: string;
@@ -26,12 +25,9 @@ export interface ReplicaTrace {
   readonly traceparent: string;
 }
 
-interface RequestTracerDeps {
-  readonly options: Pick<ShardReplicaOptions, "name" | "random" | "settings" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "onSpan" | "timers">;
-  readonly leadership: Leadership;
-  readonly telemetry: ReplicaTelemetry;
-}
+type RequestTracerDeps = Options<"name" | "random" | "settings" | "shard"> &
+  Ports<"onSpan" | "timers"> &
+  Services<"leadership" | "telemetry">;
 
 export class RequestTracer {
   readonly #deps: RequestTracerDeps;

@@ -9,16 +9,14 @@ import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import { bytesReturned } from "../../store/sizes.ts";
-import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../store/transactions/records.ts";
 import type { DecideMutation, Votes } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { type Latch, latchPart } from "./claims.ts";
-import type { LockQueue } from "./lock-queue.ts";
 import { type Ballot, type Part, votesOf } from "./parts.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
@@ -40,11 +38,7 @@ export const TOO_LARGE: Refusal = {
     "the transaction writes and returns too many bytes; expected at most 1 MiB in both branches together; nothing was changed",
 };
 
-interface CommitAttemptDeps {
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly locks: LockQueue;
+interface CommitAttemptDeps extends Ports<"restart" | "timers">, Services<"driver" | "store" | "locks"> {
   readonly writes: Pick<WritePath, "logStep">;
 }
 

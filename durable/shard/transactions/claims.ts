@@ -6,8 +6,8 @@ import { keysOf } from "../../store/commands/transaction.ts";
 import { conditionsHold } from "../../store/conditions.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import { mayConcern } from "../../store/shard-metadata.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { PendingWrite, WriteResult } from "../writes/write-queue.ts";
 import { LOCKED_REASON, type LockQueue, type Waiter } from "./lock-queue.ts";
 
@@ -55,11 +55,7 @@ export interface Latch {
   release(): void;
 }
 
-interface ClaimsDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly driver: Driver;
-  readonly locks: LockQueue;
-}
+type ClaimsDeps = Ports<"timers"> & Services<"driver" | "locks">;
 
 /** Latches the keys of a part. Undefined: they were not free by `untilMs`, or the leadership has ended. */
 export function latchPart(

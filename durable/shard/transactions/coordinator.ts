@@ -5,23 +5,17 @@ import { COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX, TRANSACTION_SHARDS_MAX } from "
 import { pause } from "../../../common/time/in-time.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { isReadOnly, keysOf, placeOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { Shares } from "../../store/shares.ts";
-import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { Admission } from "../writes/admission.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { CommitAttempt, type Plan } from "./attempt.ts";
-import type { LockQueue } from "./lock-queue.ts";
 import type { PartReader } from "./part-reader.ts";
 import { type Part, partsOf } from "./parts.ts";
 import { ReadAttempt, replyOf } from "./read-attempt.ts";
@@ -46,16 +40,10 @@ interface Tried {
   readonly hasConflict?: boolean;
 }
 
-interface CoordinatorDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly admission: Admission;
-  readonly locks: LockQueue;
+export interface CoordinatorDeps
+  extends Options<"shard">,
+    Ports<"restart" | "timers">,
+    Services<"core" | "driver" | "store" | "guard" | "leadership" | "admission" | "locks"> {
   readonly writes: Pick<WritePath, "firstAnswer" | "leadFor" | "logStep" | "write">;
 }
 

@@ -6,24 +6,15 @@ import type { Outcome, TransactionMutation } from "../../store/command.ts";
 import { returnedValue } from "../../store/commands/target.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import type { RowPosition } from "../../store/entry.ts";
-import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import type { ReadStep } from "../../wire/transaction-step.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
 import type { ReadPath } from "../reads/read-path.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
+import type { Services } from "../services.ts";
 import { failsNow } from "./claims.ts";
-import type { LockQueue } from "./lock-queue.ts";
 
 export type PartReply = Extract<WriteReply, { status: "ok" }> | Refusal;
 
-interface PartReaderDeps {
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly clock: ShardClock;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
+export interface PartReaderDeps extends Services<"store" | "guard" | "clock" | "held" | "locks"> {
   readonly reads: Pick<ReadPath, "serve" | "unlocked">;
 }
 

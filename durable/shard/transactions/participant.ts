@@ -1,26 +1,18 @@
 // Takes the steps that the leaders of other shards send, and writes them into this shard's log. Platform-free.
 
-import type { Replica } from "../../raft/replica.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import type { Outcome } from "../../store/outcomes.ts";
 import { bytesReturned } from "../../store/sizes.ts";
-import type { Store } from "../../store/store.ts";
 import { CONFLICT, VOTE_NO } from "../../store/transactions/apply.ts";
 import type { PrepareMutation } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
-import type { Driver } from "../driver.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import type { ReadPath } from "../reads/read-path.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { Admission } from "../writes/admission.ts";
-import type { ExpiryGuard } from "../writes/expiry-guard.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { failsNow, latchPart } from "./claims.ts";
-import type { LockQueue } from "./lock-queue.ts";
 import type { PartReader } from "./part-reader.ts";
 import type { Resolver } from "./resolver.ts";
 
@@ -30,17 +22,9 @@ interface Preparing {
   isCancelled: boolean;
 }
 
-interface ParticipantDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly clock: ShardClock;
-  readonly admission: Admission;
-  readonly locks: LockQueue;
-  readonly expiry: ExpiryGuard;
+export interface ParticipantDeps
+  extends Ports<"timers">,
+    Services<"core" | "driver" | "store" | "guard" | "leadership" | "clock" | "admission" | "locks" | "expiry"> {
   readonly reads: Pick<ReadPath, "serve">;
   readonly writes: Pick<WritePath, "leadFor" | "logStep">;
 }

@@ -11,7 +11,8 @@ import { commitBranch } from "../../store/commands/transaction.ts";
 import { bytesReturned } from "../../store/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { type Plan, TOO_LARGE } from "./attempt.ts";
 import type { PartReader } from "./part-reader.ts";
@@ -20,10 +21,7 @@ import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
 type Answered = Extract<WriteReply, { status: "ok" }>;
 
-interface ReadAttemptDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly store: Store;
-}
+type ReadAttemptDeps = Ports<"timers"> & Services<"store">;
 
 export class ReadAttempt {
   readonly #deps: ReadAttemptDeps;

@@ -4,17 +4,13 @@
 
 import { COMMIT_RECORDS_MAX, INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
-import type { Replica } from "../../raft/replica.ts";
-import type { Store } from "../../store/store.ts";
 import { changesOf } from "../../store/transactions/apply.ts";
 import type { CommitRecord, Intent } from "../../store/transactions/records.ts";
 import type { FinishMutation } from "../../store/transactions/steps.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
-import type { LockQueue } from "./lock-queue.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 
 /** How long finished records wait for others, so that one log entry deletes them all. */
@@ -26,13 +22,9 @@ const TIMEOUT_ROUND_TRIPS = 6;
 
 type Open = Intent | CommitRecord;
 
-interface ResolverDeps {
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
+export interface ResolverDeps
+  extends Ports<"restart" | "timers">,
+    Services<"core" | "driver" | "store" | "held" | "locks"> {
   readonly writes: Pick<WritePath, "logStep">;
 }
 

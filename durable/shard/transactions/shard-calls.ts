@@ -2,13 +2,11 @@
 
 import { inTime, pause } from "../../../common/time/in-time.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
-import type { Replica } from "../../raft/replica.ts";
 import { type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
-import type { Driver } from "../driver.ts";
 import { ANSWER_MS_MIN } from "../leadership/leader-probe.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /** Longest time for one step. It may have to wait for an abandoned intent, or for the lease of a read replica. */
 export const STEP_MS_MAX = 2_500;
@@ -28,13 +26,9 @@ interface Heard {
   readonly reply: WriteReply | undefined;
 }
 
-interface ShardCallsDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "shards" | "timers" | "topologySuspected">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly guard: RequestGuard;
-}
+export type ShardCallsDeps = Options<"shard"> &
+  Ports<"ownership" | "shards" | "timers" | "topologySuspected"> &
+  Services<"core" | "driver" | "guard">;
 
 export class ShardCalls {
   readonly #deps: ShardCallsDeps;

@@ -1,46 +1,18 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
-import type { Replica } from "../../raft/replica.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
-import type { Store } from "../../store/store.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
-import type { Driver } from "../driver.ts";
 import type { GroupWaker } from "../leadership/group-waker.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import type { PendingWork } from "../pending-work.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
-import type { ReadPath } from "../reads/read-path.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { Admission } from "../writes/admission.ts";
-import type { ExpiryGuard } from "../writes/expiry-guard.ts";
-import type { WritePath } from "../writes/write-path.ts";
-import { Coordinator } from "./coordinator.ts";
-import type { LockQueue } from "./lock-queue.ts";
-import { PartReader } from "./part-reader.ts";
-import { Participant } from "./participant.ts";
-import { Resolver } from "./resolver.ts";
-import { ShardCalls } from "./shard-calls.ts";
+import { Coordinator, type CoordinatorDeps } from "./coordinator.ts";
+import { PartReader, type PartReaderDeps } from "./part-reader.ts";
+import { Participant, type ParticipantDeps } from "./participant.ts";
+import { Resolver, type ResolverDeps } from "./resolver.ts";
+import { ShardCalls, type ShardCallsDeps } from "./shard-calls.ts";
 
-interface TransactionsDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "restart" | "shards" | "timers" | "topologySuspected">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly clock: ShardClock;
-  readonly admission: Admission;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
-  readonly expiry: ExpiryGuard;
-  readonly reads: Pick<ReadPath, "serve" | "unlocked">;
-  readonly writes: Pick<WritePath, "firstAnswer" | "leadFor" | "logStep" | "write">;
-  readonly waker: Pick<GroupWaker, "askForLeader" | "checkLeader" | "suspect">;
-}
+type PartsDeps = CoordinatorDeps & ParticipantDeps & PartReaderDeps & ResolverDeps & ShardCallsDeps;
+type TransactionsDeps = PartsDeps & { readonly waker: Pick<GroupWaker, "askForLeader" | "checkLeader" | "suspect"> };
 
 export class Transactions {
   readonly coordinator: Coordinator;

@@ -2,13 +2,9 @@
 // after them. Platform-free.
 
 import { invariant } from "../../raft/invariant.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { GetOperation, KeyMutation } from "../../store/command.ts";
-import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { bytesReturned, shownBytes } from "../../store/sizes.ts";
-import type { Store } from "../../store/store.ts";
-import type { HitCounter } from "../../wire/hit-counts.ts";
 import {
   BATCH_OPERATIONS_MAX,
   type BatchItem,
@@ -18,17 +14,10 @@ import {
   type BatchRequest,
   type Refusal,
 } from "../../wire/protocol.ts";
-import type { Leadership } from "../leadership/leadership.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
-import type { FillLeases } from "../reads/fill-leases.ts";
-import type { HotKeys } from "../reads/hot-keys.ts";
 import { type ReadPath, shown } from "../reads/read-path.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { LockQueue } from "../transactions/lock-queue.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { readClaim } from "../transactions/lock-queue.ts";
-import type { Admission } from "./admission.ts";
 import { mayReturnValues } from "./read-estimates.ts";
 import type { WritePath } from "./write-path.ts";
 import type { WriteResult } from "./write-queue.ts";
@@ -52,20 +41,10 @@ type Indexed<M = BatchMutation> = { readonly mutation: M; readonly at: number };
 /** The results by position. Undefined: not known yet. */
 type Items = (BatchItem | undefined)[];
 
-interface BatchPathDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly clock: ShardClock;
-  readonly admission: Admission;
-  readonly eviction: EvictionPolicy;
-  readonly hotKeys: HotKeys;
-  readonly hits: HitCounter;
-  readonly fills: FillLeases;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
+interface BatchPathDeps
+  extends Ports<"timers">,
+    Services<"core" | "store" | "guard" | "leadership" | "clock">,
+    Services<"admission" | "eviction" | "hotKeys" | "hits" | "fills" | "held" | "locks"> {
   readonly reads: Pick<ReadPath, "serve" | "unlocked">;
   readonly writes: Pick<WritePath, "estimates" | "evictionWait" | "leadFor" | "movedReply" | "submit">;
 }

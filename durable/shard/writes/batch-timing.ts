@@ -1,12 +1,10 @@
 // Says when the writes in the queue may leave as a batch, and sets the timer for that. CommitPace has the rules for
 // clients' writes. Platform-free.
 
-import type { Replica } from "../../raft/replica.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import type { TransactionStep } from "../../store/transactions/steps.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { CommitPace } from "./commit-pace.ts";
 import type { WriteQueue } from "./write-queue.ts";
 
@@ -16,13 +14,7 @@ const BATCHES_IN_FLIGHT_MAX = 8;
 /** How long the end of a transaction waits for a log entry to share. An entry of its own would delay the next write. */
 const LAZY_MS = 20;
 
-interface BatchTimingDeps {
-  readonly options: Pick<ShardReplicaOptions, "gathersWrites">;
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly telemetry: ReplicaTelemetry;
-}
+type BatchTimingDeps = Options<"gathersWrites"> & Ports<"timers"> & Services<"core" | "driver" | "telemetry">;
 
 export class BatchTiming {
   readonly #deps: BatchTimingDeps;

@@ -4,11 +4,9 @@
 
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { KeyMutation } from "../../store/command.ts";
-import type { Driver } from "../driver.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { Admission } from "./admission.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 
 /** Longest wait. An edge would take a longer silence (250 ms) for a dead replica. */
 const EVICTION_WAIT_MS = 150;
@@ -18,12 +16,7 @@ const CHECK_INTERVAL_MS = 25;
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 
-interface EvictionWaitDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly admission: Admission;
-}
+type EvictionWaitDeps = Ports<"timers"> & Services<"core" | "driver" | "admission">;
 
 export class EvictionWait {
   readonly #deps: EvictionWaitDeps;

@@ -10,15 +10,12 @@
 
 import { LRUCache } from "lru-cache";
 import { limitKey } from "../../../common/keys/keyspace.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { LimitMutation, Outcome } from "../../store/command.ts";
 import { ALLOWANCE_MS, add, decideLimit, encodeTakes, hasAllowance, type Take } from "../../store/commands/limit.ts";
-import type { Store } from "../../store/store.ts";
 import type { Refusal } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { ShardReplicaPorts } from "../replica-options.ts";
-import type { ShardClock } from "../shard-clock.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WriteResult } from "./write-queue.ts";
 
 /**
@@ -66,13 +63,7 @@ export interface Known {
 /** Queues a mutation for the log. `isBackground`: no client waits for it, and the call runs no turn. */
 type Submit = (mutation: LimitMutation, deadlineMs: number, isBackground: boolean) => Promise<WriteResult>;
 
-interface LimitPathDeps {
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly clock: ShardClock;
-}
+type LimitPathDeps = Ports<"restart" | "timers"> & Services<"core" | "driver" | "store" | "clock">;
 
 export class LimitPath {
   readonly #deps: LimitPathDeps;

@@ -2,16 +2,11 @@
 
 import { PURGE_SCOPES_MAX } from "../../../common/keys/limits.ts";
 import { invariant } from "../../raft/invariant.ts";
-import type { Replica } from "../../raft/replica.ts";
 import type { Mutation, Outcome } from "../../store/command.ts";
 import { mutationProblem } from "../../store/mutations.ts";
-import type { Store } from "../../store/store.ts";
 import type { PurgeReply, PurgeRequest, Refusal } from "../../wire/protocol.ts";
-import type { Leadership } from "../leadership/leadership.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
-import type { Admission } from "./admission.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import type { WritePath } from "./write-path.ts";
 
 const NO_MORE_PURGES: Refusal = {
@@ -20,15 +15,10 @@ const NO_MORE_PURGES: Refusal = {
   isTable: true,
 };
 
-interface PurgePathDeps {
-  readonly options: Pick<ShardReplicaOptions, "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers">;
-  readonly core: Replica;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly telemetry: ReplicaTelemetry;
-  readonly admission: Admission;
+interface PurgePathDeps
+  extends Options<"shard">,
+    Ports<"ownership" | "timers">,
+    Services<"core" | "store" | "guard" | "leadership" | "telemetry" | "admission"> {
   readonly writes: Pick<WritePath, "leadFor" | "submit">;
 }
 

@@ -3,37 +3,25 @@
 
 import { invariant } from "../../raft/invariant.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
-import type { Replica } from "../../raft/replica.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
-import type { Store } from "../../store/store.ts";
 import { isTransactionStep, type TransactionStep } from "../../store/transactions/steps.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
-import type { Leadership } from "../leadership/leadership.ts";
 import { MoveWaiters } from "../migration/move-waiters.ts";
 import { replicaOf } from "../ownership.ts";
 import type { PendingWork } from "../pending-work.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
-import type { HeldReplies } from "../read-replicas/held-replies.ts";
-import type { FillLeases } from "../reads/fill-leases.ts";
-import type { HotKeys } from "../reads/hot-keys.ts";
 import { KeyWatch } from "../reads/key-watch.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
-import type { ShardClock } from "../shard-clock.ts";
-import type { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
-import type { LockQueue } from "../transactions/lock-queue.ts";
 import { withIntentPositions } from "../transactions/parts.ts";
-import type { Admission } from "./admission.ts";
 import { BatchTiming, isUrgent } from "./batch-timing.ts";
 import { EvictionWait } from "./eviction-wait.ts";
-import type { ExpiryGuard } from "./expiry-guard.ts";
 import { type Known, LimitPath } from "./limit-path.ts";
 import { shedAt } from "./load-gate.ts";
 import { mayReturnValues, ReadEstimates } from "./read-estimates.ts";
@@ -65,23 +53,10 @@ export interface SubmitOptions {
   readonly step?: "bulk" | "urgent" | undefined;
 }
 
-interface WritePathDeps {
-  readonly options: Pick<ShardReplicaOptions, "gathersWrites" | "queue">;
-  readonly ports: Pick<ShardReplicaPorts, "restart" | "timers">;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
-  readonly leadership: Leadership;
-  readonly clock: ShardClock;
-  readonly telemetry: ReplicaTelemetry;
-  readonly admission: Admission;
-  readonly hotKeys: HotKeys;
-  readonly fills: FillLeases;
-  readonly held: HeldReplies;
-  readonly locks: LockQueue;
-  readonly expiry: ExpiryGuard;
-}
+type WritePathDeps = Options<"gathersWrites" | "queue"> &
+  Ports<"restart" | "timers"> &
+  Services<"core" | "driver" | "store" | "guard" | "leadership" | "clock"> &
+  Services<"telemetry" | "admission" | "hotKeys" | "fills" | "held" | "locks" | "expiry">;
 
 export class WritePath {
   readonly #deps: WritePathDeps;
