@@ -40,7 +40,7 @@ const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 const BEGUN_KEY = "begun";
 
 /**
- * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would standby the bindings over
+ * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would copy the bindings over
  * these fields.
  */
 interface IttyState {

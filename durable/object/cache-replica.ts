@@ -312,21 +312,16 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * The replica for an edge's request, or a stand-in that refuses the request. While the Directory is asked for the
    * variables with which the cluster was bootstrapped, this waits for the answer.
    */
-  #routed(name: string, epoch: number): RoutedReplica | Promise<RoutedReplica> {
+  async #routed(name: string, epoch: number): Promise<RoutedReplica> {
     this.#timers.noteArrival();
     if (this.#open?.isReadReplica === true) this.#noteRead();
-    const routed = this.#placed(name, epoch);
-    return routed instanceof Promise
-      ? routed.then((replica) => this.#bootstrapped(replica))
-      : this.#bootstrapped(routed);
+    const placed = await this.#placed(name, epoch);
+    await this.#bootstrapConfig.asking;
+    return this.#refusingOnBootstrapMismatch() ?? placed;
   }
 
   #noteRead(): void {
     this.ctx.waitUntil(this.#idleExpiry.noteRead(this.#timers.now()));
-  }
-
-  #bootstrapped(routed: RoutedReplica): RoutedReplica | Promise<RoutedReplica> {
-    return this.#bootstrapConfig.asking?.then(() => this.#refusingOnBootstrapMismatch() ?? routed) ?? routed;
   }
 
   #refusingOnBootstrapMismatch(): RoutedReplica | undefined {
@@ -338,22 +333,21 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * The replica for an edge's request. If the newest topology that this object can get lists no replica here, this is a
    * stand-in that answers with that topology.
    */
-  #placed(name: string, epoch: number): RoutedReplica | Promise<RoutedReplica> {
+  async #placed(name: string, epoch: number): Promise<RoutedReplica> {
     const refusing = this.#refusingOnBootstrapMismatch();
     if (refusing !== undefined) return refusing;
     if (this.#retirement.isRetired) return refusingReplica(this.#ownership.wrongOwner());
     if (this.#open !== undefined || this.#placementOf(name) !== undefined) return this.#replica(name, epoch);
-    return this.#topology.refresh().then(() => {
-      const isRemoved = this.#placementOf(name) === undefined && epoch <= this.#ownership.epoch;
-      return isRemoved ? refusingReplica(this.#ownership.wrongOwner()) : this.#opened(name);
-    });
+    await this.#topology.refresh();
+    const isRemoved = this.#placementOf(name) === undefined && epoch <= this.#ownership.epoch;
+    return isRemoved ? refusingReplica(this.#ownership.wrongOwner()) : this.#opened(name);
   }
 
   /**
    * This object's replica, once it has a topology of `epoch` or later. Callers pass the object's name, because an
-   * object of a local cluster cannot read its own. Returns a promise only if the Directory must be asked first.
+   * object of a local cluster cannot read its own.
    */
-  #replica(name: string, epoch = 0): ShardReplica | Promise<ShardReplica> {
+  async #replica(name: string, epoch = 0): Promise<ShardReplica> {
     // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
     this.#timers.noteArrival();
     if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
@@ -365,10 +359,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       return takingOver.then(() => this.#topology.refresh()).then(() => this.#replica(name, epoch));
     }
     const isUnplaced = this.#open === undefined && this.#placementOf(name) === undefined;
-    if (epoch <= this.#ownership.epoch && !isUnplaced) return this.#opened(name);
+
     // The topology with which an object starts does not list replicas that were added later. So the object asks the
     // Directory first.
-    return this.#topology.refresh().then(() => this.#opened(name));
+    if (epoch > this.#ownership.epoch || isUnplaced) await this.#topology.refresh();
+    return this.#opened(name);
   }
 
   #opened(name: string): ShardReplica {

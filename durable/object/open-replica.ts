@@ -17,10 +17,10 @@ import { ShardReplica } from "../shard/shard-replica.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
-import { type HaloEnv, replicaNamespace } from "../wire/stubs/namespaces.ts";
+import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
 import { tellOn } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
-import { type Peer, RpcTransport, stubOf } from "./rpc-transport.ts";
+import { RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
 /** The parts of the object that its replica uses. */
@@ -50,10 +50,7 @@ export interface OpenReplica {
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
   const { env, settings, ownership, topology, timers, pausedUntilMs, restart, scheduleStandbySync } = host;
   const telemetry = telemetryOf(settings);
-  const transport = new RpcTransport(
-    (member) => peerOf(host, identity.shard, member),
-    () => ownership.epoch,
-  );
+  const transport = new RpcTransport(env, ownership, identity.shard);
   const storage = openStorage(host, name, identity.shard);
   const replica = new ShardReplica(
     { ...identity, name, region, ...replicaSettings(settings), pausedUntilMs, random: Math.random },
@@ -73,26 +70,14 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
       moves: movePort(host),
       shards: {
-        send: async (to, request) => unpack(await stubOf(replicaNamespace(env, to), to).transact(pack(request))),
+        send: async (to, request) => unpack(await stubOf(env, to).transact(pack(request))),
         learned: (newer) => topology.take(newer),
       },
       scheduleStandbySync,
     },
   );
-  return {
-    name,
-    replica,
-    transport,
-    storage,
-    isReadReplica: isReadReplica(identity.replica),
-    hasServerTiming: telemetry.hasServerTiming,
-  };
-}
-
-function peerOf({ env, ownership }: ReplicaHost, shard: number, member: string): Peer | undefined {
-  const peer = ownership.peer(shard, member);
-  if (peer === undefined) return undefined;
-  return { name: peer.name, region: peer.region, namespace: replicaNamespace(env, peer) };
+  const { hasServerTiming } = telemetry;
+  return { name, replica, transport, storage, isReadReplica: isReadReplica(identity.replica), hasServerTiming };
 }
 
 function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
@@ -116,7 +101,7 @@ function movePort({ env, ownership, topology }: ReplicaHost): MovePort {
   return {
     completeMoves,
     settleCancelled,
-    send: (to, request) => stubOf(replicaNamespace(env, to), to).move(request),
+    send: (to, request) => stubOf(env, to).move(request),
     learned: (newer) => topology.take(newer),
   };
 }

@@ -21,8 +21,6 @@ export class Ownership {
   #view: TopologyView;
   /** Number of slots, by shard. Computed on first use. */
   #slotsOf: ReadonlyMap<number, number> | undefined;
-  /** By shard: its listed replicas. Computed on first use. */
-  #listed = new Map<number, ListedMembers>();
 
   constructor(topology: Topology) {
     this.#view = new TopologyView(topology);
@@ -41,7 +39,7 @@ export class Ownership {
     if (topology.epoch <= this.epoch) return false;
     this.#view = new TopologyView(topology);
     this.#slotsOf = undefined;
-    this.#listed = new Map();
+
     return true;
   }
 
@@ -65,13 +63,8 @@ export class Ownership {
   }
 
   listed(shard: number): ListedMembers {
-    let listed = this.#listed.get(shard);
-    if (listed === undefined) {
-      const view = this.#view.shard(shard);
-      listed = { members: (view?.replicas ?? []).map(memberId), since: view?.since ?? 0 };
-      this.#listed.set(shard, listed);
-    }
-    return listed;
+    const { replicas = [], since = 0 } = this.#view.shard(shard) ?? {};
+    return { members: replicas.map(memberId), since };
   }
 
   /**

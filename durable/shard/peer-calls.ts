@@ -22,9 +22,7 @@ export class PeerCalls {
 
   /** Number of calls that have not settled, lost ones included. */
   get size(): number {
-    let size = 0;
-    for (const calls of this.#open.values()) size += calls.size;
-    return size;
+    return [...this.#open.values()].reduce((sum, calls) => sum + calls.size, 0);
   }
 
   /**
@@ -56,7 +54,7 @@ export class PeerCalls {
   expire(nowMs: number): readonly string[] {
     const lost: string[] = [];
     for (const [to, calls] of this.#open) {
-      if (!isOneOverdue(calls, nowMs)) continue;
+      if (![...calls].some(({ givenUp, sinceMs }) => !givenUp && nowMs - sinceMs >= CALL_DEADLINE_MS)) continue;
       // All calls to the peer count as lost. Otherwise each would expire by itself, and the leader would try the peer
       // again each time.
       for (const call of calls) call.givenUp = true;
@@ -64,10 +62,4 @@ export class PeerCalls {
     }
     return lost;
   }
-}
-
-/** Whether one of the calls has passed its deadline. Runs at every tick, so it allocates nothing. */
-function isOneOverdue(calls: Iterable<OpenCall>, nowMs: number): boolean {
-  for (const { givenUp, sinceMs } of calls) if (!givenUp && nowMs - sinceMs >= CALL_DEADLINE_MS) return true;
-  return false;
 }

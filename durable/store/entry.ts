@@ -189,6 +189,9 @@ export type MetadataRecord =
       readonly revision: number;
     };
 
+/** Identifies a metadata record. */
+export type MetadataName = Pick<MetadataRecord, "kind" | "name">;
+
 /** A position in the order of slots and, within a slot, of keys. */
 export interface RowPosition {
   readonly slot: number;
@@ -216,7 +219,7 @@ export interface CheckpointReader {
  */
 export interface CheckpointRows {
   readonly metadataUpserts: readonly MetadataRecord[];
-  readonly metadataRemovals: readonly Pick<MetadataRecord, "kind" | "name">[];
+  readonly metadataRemovals: readonly MetadataName[];
   readonly upserts: readonly Entry[];
   readonly removals: readonly RowPosition[];
   readonly idempotencyUpserts: readonly IdempotencyRecord[];

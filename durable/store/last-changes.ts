@@ -18,17 +18,15 @@ const CELL_BITS = 12;
 export class LastChanges {
   /** Undefined: no key has changed. */
   #cells: number[] | undefined;
-  #hash = 0;
 
   /** `cells`: as `all` returned them. */
   constructor(cells: readonly number[] = []) {
     if (cells.length > 0) this.#cells = cells.slice();
-    this.#hash = cells.reduce((hash, revision, cell) => hash ^ hashOf(cell, revision), 0);
   }
 
-  /** Hash of all cells. Each change updates it, because hashing thousands of cells would slow every state check. */
+  /** Hash of all cells. */
   get hash(): number {
-    return this.#hash;
+    return (this.#cells ?? []).reduce((hash, revision, cell) => hash ^ hashOf(cell, revision), 0);
   }
 
   /** Notes a change. `revision`: at least that of every earlier change. */
@@ -36,7 +34,7 @@ export class LastChanges {
     this.#cells ??= new Array<number>(CHANGE_CELLS).fill(0);
     for (const cell of cellsOf(key)) {
       invariant(revision >= (this.#cells[cell] ?? 0), "changes are recorded in the order of their revisions");
-      this.#hash ^= hashOf(cell, this.#cells[cell] ?? 0) ^ hashOf(cell, revision);
+
       this.#cells[cell] = revision;
     }
   }

@@ -15,13 +15,8 @@ import type { Entry, EntryExtras } from "./entry.ts";
  */
 export const SLIDING_STEPS = 10;
 
-export interface EntryTimes {
-  readonly expiresMs?: number | undefined;
-  readonly staleMs?: number | undefined;
-  readonly staleWhileRevalidateMs?: number | undefined;
-  readonly staleIfErrorMs?: number | undefined;
-  readonly slidingMs?: number | undefined;
-}
+export type EntryTimes = Pick<Entry, "expiresMs"> &
+  Pick<EntryExtras, "staleMs" | "staleWhileRevalidateMs" | "staleIfErrorMs" | "slidingMs">;
 
 /** The times of an entry that is written or touched at `nowMs`. */
 export function timesFrom(lifetime: Lifetime, nowMs: number): EntryTimes {
@@ -74,25 +69,13 @@ export function softened(extras: EntryExtras | undefined, purgedMs: number): Ent
 /** Replaces the times in `extras`. A softly purged entry stays stale. Returns undefined if no field is left. */
 export function withTimes(extras: EntryExtras | undefined, times: EntryTimes): EntryExtras | undefined {
   const { staleMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = times;
-  const { metadata, tags, sourceVersion, parts, purgedMs, purgeRevision } = extras ?? {};
-  const changed = extrasOf({
-    staleMs,
-    staleWhileRevalidateMs,
-    staleIfErrorMs,
-    slidingMs,
-    metadata,
-    tags,
-    sourceVersion,
-    parts,
-    purgeRevision,
-  });
-  return purgedMs === undefined ? changed : softened(changed, purgedMs);
+  const changed = extrasOf({ ...extras, staleMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs });
+  return extras?.purgedMs === undefined ? changed : softened(changed, extras.purgedMs);
 }
 
 /** Makes the extras of an entry. Returns undefined if all fields are undefined, because a plain entry has no extras. */
 export function extrasOf(fields: EntryExtras): EntryExtras | undefined {
-  for (const field of Object.values(fields)) if (field !== undefined) return fields;
-  return undefined;
+  return Object.values(fields).some((field) => field !== undefined) ? fields : undefined;
 }
 
 /** Removes `purgeRevision`, for a row that gets a version of this shard. */

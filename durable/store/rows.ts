@@ -11,6 +11,9 @@ import type { Store } from "./store.ts";
  */
 const FETCH_ROWS = 256;
 
+/** A position before all rows. */
+export const BEFORE_ALL: RowPosition = { slot: -1, key: "" };
+
 export interface RowScan {
   readonly store: Store;
   readonly reader: CheckpointReader;
@@ -44,7 +47,7 @@ function unwrittenRows({ store, slots, namespace, prefix, start }: RowScan): Ent
   const owned = new Set(slots);
   const ranges = rangesOf(namespace, prefix);
   const rows: EntryHead[] = [];
-  for (const entry of store.unwritten.upserts) {
+  for (const entry of store.unwritten) {
     if (!owned.has(entry.slot) || !isInRanges(entry.key, ranges) || compareRows(entry, start) <= 0) continue;
     rows.push(headOf(entry));
   }
@@ -92,6 +95,6 @@ function isInRanges(key: string, ranges: readonly KeyRange[]): boolean {
   return ranges.some(({ from, to }) => compareKeys(key, from) >= 0 && (to === undefined || compareKeys(key, to) < 0));
 }
 
-function headOf({ value, ...rest }: Entry): EntryHead {
+export function headOf({ value, ...rest }: Entry): EntryHead {
   return { ...rest, size: value.byteLength };
 }

@@ -15,7 +15,15 @@ import {
   userKey,
 } from "../../common/keys/keyspace.ts";
 import { invariant } from "../raft/invariant.ts";
-import type { CheckpointDelta, Entry, MetadataRecord, PurgeKind, RowPosition, StoreState } from "./entry.ts";
+import type {
+  CheckpointRows,
+  Entry,
+  MetadataName,
+  MetadataRecord,
+  PurgeKind,
+  RowPosition,
+  StoreState,
+} from "./entry.ts";
 import { LastChanges } from "./last-changes.ts";
 import { softened } from "./lifetime.ts";
 import type { PurgeScope } from "./mutation.ts";
@@ -214,13 +222,10 @@ export class ShardMetadata {
     return [...this.#tombstones(), ...this.slots.all(), ...this.transactions.all()];
   }
 
-  delta(): {
-    readonly upserts: readonly MetadataRecord[];
-    readonly removals: readonly Pick<MetadataRecord, "kind" | "name">[];
-  } {
+  delta(): { readonly upserts: readonly MetadataRecord[]; readonly removals: readonly MetadataName[] } {
     const open = this.transactions.delta();
     const upserts: MetadataRecord[] = [...this.slots.delta(), ...open.upserts];
-    const removals: Pick<MetadataRecord, "kind" | "name">[] = [...open.removals];
+    const removals: MetadataName[] = [...open.removals];
     for (const { kind, name } of this.#dirty.values()) {
       const record = this.#find({ kind, name });
       if (record === undefined) removals.push({ kind, name });
@@ -230,10 +235,7 @@ export class ShardMetadata {
   }
 
   /** Called when the records of `delta()` are in the table. Records that have changed since then stay dirty. */
-  markClean({
-    metadataUpserts,
-    metadataRemovals,
-  }: Pick<CheckpointDelta, "metadataUpserts" | "metadataRemovals">): void {
+  markClean({ metadataUpserts, metadataRemovals }: Pick<CheckpointRows, "metadataUpserts" | "metadataRemovals">): void {
     const written = new Set(metadataUpserts);
     const removed = new Set(metadataRemovals.map(({ kind, name }) => `${kind} ${name}`));
     for (const [id, name] of this.#dirty) {

@@ -36,7 +36,6 @@ import { isRetryable } from "./outcomes.ts";
 import { mayConcern, ShardMetadata } from "./shard-metadata.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
-import type { ImportMutation } from "./slots/slot-mutation.ts";
 import { revisionOf } from "./slots/slots.ts";
 import { abort, CONFLICT, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
@@ -199,12 +198,10 @@ export class Store implements MoveWorkspace {
     this.#changedRows = [];
     this.outcomeQueues.expire(this.#clockMs);
     this.#readBytes = 0;
-    const outcomes: Outcome[] = [];
-    for (const mutation of batch.mutations) {
+    return batch.mutations.map((mutation) => {
       this.#owner = callerOf(this.shardMetadata, mutation);
-      outcomes.push(this.#applyMutation(mutation));
-    }
-    return outcomes;
+      return this.#applyMutation(mutation);
+    });
   }
 
   /**
@@ -219,9 +216,9 @@ export class Store implements MoveWorkspace {
 
   // --- rows in order, for scans and garbage collection ---
 
-  /** Entries written, and positions of keys removed, since the last checkpoint. */
-  get unwritten(): { readonly upserts: Iterable<Entry>; readonly removals: Iterable<RowPosition> } {
-    return { upserts: this.#upserts.values(), removals: this.#removalPositions() };
+  /** Entries written since the last checkpoint. */
+  get unwritten(): Iterable<Entry> {
+    return this.#upserts.values();
   }
 
   /** Outcomes remembered since the last checkpoint. */
@@ -324,7 +321,7 @@ export class Store implements MoveWorkspace {
     return {
       state: this.state,
       upserts: [...this.#upserts.values()],
-      removals: [...this.#removalPositions()],
+      removals: Array.from(this.#removals, ([key, slot]) => ({ slot, key })),
       idempotencyUpserts: [...this.#outcomes.unwritten],
       metadataUpserts: shardMetadata.upserts,
       metadataRemovals: shardMetadata.removals,
@@ -377,7 +374,8 @@ export class Store implements MoveWorkspace {
       case "move":
         return move(this, mutation);
       case "import":
-        return this.#import(mutation);
+        // Remembered outcomes are valid even if this import is abandoned, because the source did apply these mutations.
+        return importRows(this, mutation, (record) => this.#outcomes.keep(record));
       case "prepare":
       case "decide":
         return this.#applyOnce(mutation.transaction, mutation);
@@ -444,11 +442,6 @@ export class Store implements MoveWorkspace {
     return { kind: "purged", revision };
   }
 
-  #import(mutation: ImportMutation): Outcome {
-    // Remembered outcomes are valid even if this import is abandoned, because the source did apply these mutations.
-    return importRows(this, mutation, (record) => this.#outcomes.keep(record));
-  }
-
   #remember(
     { slot, key, owner }: Pick<KeyMutation, "slot" | "key" | "owner">,
     { id, fingerprint }: Idempotency,
@@ -493,10 +486,6 @@ export class Store implements MoveWorkspace {
     const stored = this.#reader.entry(slot, key);
     if (stored !== undefined && keepInCache) this.#cache.set(key, stored);
     return stored;
-  }
-
-  *#removalPositions(): Iterable<RowPosition> {
-    for (const [key, slot] of this.#removals) yield { slot, key };
   }
 }
 

@@ -20,16 +20,18 @@ interface ByteSpan {
   readonly $: readonly [at: number, length: number];
 }
 
-/** The values found so far, and the sum of their lengths. */
-interface Values {
-  readonly parts: Uint8Array[];
-  byteLength: number;
-}
-
 export function pack(message: object): Packed {
-  const values: Values = { parts: [], byteLength: 0 };
-  const text = JSON.stringify(withoutBytes(message, values));
-  return { text, bytes: values.parts.length === 0 ? null : joined(values) };
+  const values: Uint8Array[] = [];
+  let byteLength = 0;
+  const text = JSON.stringify(message, function (this: Record<string, unknown>, name, converted) {
+    // Not `converted`, because a Node Buffer has its own `toJSON`.
+    const field = this[name];
+    if (!(field instanceof Uint8Array)) return converted;
+    values.push(field);
+    byteLength += field.byteLength;
+    return { $: [byteLength - field.byteLength, field.byteLength] } satisfies ByteSpan;
+  });
+  return { text, bytes: values.length === 0 ? null : joined(values, byteLength) };
 }
 
 /**
@@ -37,50 +39,18 @@ export function pack(message: object): Packed {
  * release, or compare `v` first.
  */
 export function unpack<Message>({ text, bytes }: Packed): Message {
-  const message: unknown = JSON.parse(text);
-  return (bytes === null ? message : withBytes(message, bytes)) as Message;
-}
-
-/** Replaces bytes by their places. Returns the same object if it has no bytes, otherwise a copy. */
-function withoutBytes(part: unknown, values: Values): unknown {
-  if (typeof part !== "object" || part === null) return part;
-  if (part instanceof Uint8Array) {
-    const at = values.byteLength;
-    values.parts.push(part);
-    values.byteLength += part.byteLength;
-    return { $: [at, part.byteLength] } satisfies ByteSpan;
-  }
-  if (Array.isArray(part)) return part.map((item) => withoutBytes(item, values));
-  const fields = part as Readonly<Record<string, unknown>>;
-  let copy: Record<string, unknown> | undefined;
-  for (const name in fields) {
-    const field = fields[name];
-    const without = withoutBytes(field, values);
-    if (without === field) continue;
-    copy ??= { ...fields };
-    copy[name] = without;
-  }
-  return copy ?? part;
-}
-
-function withBytes(part: unknown, bytes: Uint8Array): unknown {
-  if (typeof part !== "object" || part === null) return part;
-  if ("$" in part) {
-    const [at, length] = (part as ByteSpan).$;
+  if (bytes === null) return JSON.parse(text);
+  return JSON.parse(text, (_, field: Partial<ByteSpan> | null) => {
+    if (field?.$ === undefined) return field;
+    const [at, length] = field.$;
     // Copies the value, because a store or an edge may keep only this one. A view would keep the bytes of all values in
     // memory, uncounted.
     return length === bytes.byteLength ? bytes : new Uint8Array(bytes.subarray(at, at + length));
-  }
-  const fields = part as Record<string, unknown>;
-  for (const name in fields) {
-    const field = fields[name];
-    if (typeof field === "object" && field !== null) fields[name] = withBytes(field, bytes);
-  }
-  return part;
+  });
 }
 
 /** Joins the values in one buffer. A single value that fills its own buffer is not copied. */
-function joined({ parts, byteLength }: Values): Uint8Array {
+function joined(parts: readonly Uint8Array[], byteLength: number): Uint8Array {
   const [first] = parts;
   if (parts.length === 1 && first !== undefined && first.byteLength === first.buffer.byteLength) return first;
   const whole = new Uint8Array(byteLength);

@@ -4,13 +4,8 @@ import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import { createDirectoryClient } from "../../durable/wire/stubs/directory-client.ts";
 import type { HaloEnv } from "../../durable/wire/stubs/namespaces.ts";
-import {
-  ANSWER_DEADLINE_MS,
-  changeTopology,
-  statusOn,
-  stubOf,
-  wakeSources,
-} from "../../durable/wire/stubs/topology-admin.ts";
+import { stubOf } from "../../durable/wire/stubs/namespaces.ts";
+import { ANSWER_DEADLINE_MS, changeTopology, statusOn, wakeSources } from "../../durable/wire/stubs/topology-admin.ts";
 import type { HealthCheckPorts } from "./health-check.ts";
 
 export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPorts {

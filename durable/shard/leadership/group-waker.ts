@@ -82,10 +82,8 @@ export class GroupWaker {
     // A read replica learns of newer topologies from its leader.
     if (core.status.role === "leader" || isReadReplica) return;
     const nowMs = ports.timers.now();
-    const silentMs =
-      core.status.leader === undefined || core.status.quiescent
-        ? Number.POSITIVE_INFINITY
-        : nowMs - core.status.heardMs;
+    const { heardMs, leader, quiescent } = core.status;
+    const silentMs = leader === undefined || quiescent ? Number.POSITIVE_INFINITY : nowMs - heardMs;
     if (silentMs < core.status.config.electionMaxMs) return;
     if (silentMs >= LEADER_SILENT_MS) ports.topologySuspected?.();
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
@@ -114,16 +112,11 @@ export class GroupWaker {
   askForLeader(): void {
     const { core, ports } = this.#deps;
     const nowMs = ports.timers.now();
-    const { leader } = core.status;
-    if (
-      leader === undefined ||
-      leader === core.status.id ||
-      nowMs - core.status.heardMs < core.status.config.electionMinMs
-    )
-      return;
+    const { config, heardMs, id, leader } = core.status;
+    if (leader === undefined || leader === id || nowMs - heardMs < config.electionMinMs) return;
     if (nowMs - this.#lastAskedMs < WAKE_INTERVAL_MS) return;
     this.#lastAskedMs = nowMs;
-    this.#probe.misses(leader, "refused").then((isMissing) => isMissing && this.#suspectLeader(leader));
+    void this.#check(leader, "refused");
   }
 
   /**
@@ -151,10 +144,7 @@ export class GroupWaker {
   }
 
   async #check(leader: string, evidence: SuspectRequest["evidence"]): Promise<void> {
-    if (await this.#probe.misses(leader, evidence)) this.#suspectLeader(leader);
-  }
-
-  #suspectLeader(leader: string): void {
+    if (!(await this.#probe.misses(leader, evidence))) return;
     const { core, driver } = this.#deps;
     driver.turn((nowMs) => {
       core.suspect(leader, nowMs);

@@ -20,7 +20,8 @@ interface LeadershipDeps {
 
 export class Leadership {
   readonly #deps: LeadershipDeps;
-  #led: { readonly term: number } | undefined;
+  /** The term in which this replica led at the last call of `changed`. Undefined: it did not lead. */
+  #ledTerm: number | undefined;
   #awaiting: { readonly deadlineMs: number; readonly settle: (known: boolean) => void }[] = [];
 
   constructor(deps: LeadershipDeps) {
@@ -41,10 +42,9 @@ export class Leadership {
   /** Whether this replica has begun or ceased to lead since the last call. A new term counts as a new leadership. */
   changed(): boolean {
     const { role, term } = this.#deps.core.status;
-    const leads = role === "leader";
-    if (leads === (this.#led !== undefined) && (!leads || this.#led?.term === term)) return false;
-    this.#led = leads ? { term } : undefined;
-    return true;
+    const before = this.#ledTerm;
+    this.#ledTerm = role === "leader" ? term : undefined;
+    return this.#ledTerm !== before;
   }
 
   /** Resolves true once a leader is known and not suspected, and false at the deadline. */
@@ -54,17 +54,12 @@ export class Leadership {
   }
 
   settle(): void {
-    if (
-      this.#awaiting.length === 0 ||
-      this.#deps.core.status.leader === undefined ||
-      this.#deps.core.status.suspectsLeader
-    )
-      return;
+    const { leader, suspectsLeader } = this.#deps.core.status;
+    if (leader === undefined || suspectsLeader) return;
     for (const { settle } of this.#awaiting.splice(0)) settle(true);
   }
 
   expire(nowMs: number): void {
-    if (this.#awaiting.length === 0) return;
     const late = this.#awaiting.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     this.#awaiting = this.#awaiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
     for (const { settle } of late) settle(false);

@@ -78,7 +78,7 @@ export class Checkpoints {
     const { dirtyKeys, unwritten, unwrittenRecords } = this.#deps.store;
     const { blobBytes, pageBytes } = DEFAULT_TREE_LIMITS;
     let [blobs, bytes] = [0, dirtyKeys * CHANGE_BYTES];
-    for (const { key, value } of unwritten.upserts) {
+    for (const { key, value } of unwritten) {
       if (value.byteLength >= blobBytes) blobs += 1;
       else bytes += key.length + value.byteLength;
     }

@@ -155,12 +155,8 @@ export class GarbageCollector {
     // A quiescent leader does this work in the turn of a client's request.
     if (core.status.quiescent && core.status.lastActivityMs < nowMs) return;
     // Waits until the last removal is applied, so that the next slice does not find the same rows again.
-    if (
-      core.status.role !== "leader" ||
-      core.status.appliedIndex < this.#removals.proposedIndex ||
-      !core.status.canPropose
-    )
-      return;
+    const { appliedIndex, canPropose, role } = core.status;
+    if (role !== "leader" || appliedIndex < this.#removals.proposedIndex || !canPropose) return;
     const forgetting = this.#deps.admission.outcomeExcesses();
     if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
     if (!core.status.canPropose) return;

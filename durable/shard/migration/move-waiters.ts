@@ -36,14 +36,9 @@ export class MoveWaiters {
 
   /** Removes and returns the writes that no longer need to wait, in order of arrival. */
   take(isOver: (write: PendingWrite) => boolean): readonly PendingWrite[] {
-    if (this.#waiting.length === 0) return this.#waiting;
-    const taken: PendingWrite[] = [];
-    this.#waiting = this.#waiting.filter((write) => {
-      if (!isOver(write)) return true;
-      taken.push(write);
-      this.bytes -= write.bytes;
-      return false;
-    });
+    const { taken = [], kept = [] } = Object.groupBy(this.#waiting, (write) => (isOver(write) ? "taken" : "kept"));
+    this.#waiting = kept;
+    for (const write of taken) this.bytes -= write.bytes;
     invariant(this.bytes >= 0 && (this.size > 0 || this.bytes === 0), "bytes match the writes that wait for a move");
     return taken;
   }

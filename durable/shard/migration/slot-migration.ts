@@ -51,7 +51,7 @@ export class SlotMigration {
     this.slot = slot;
     // Rows that are not in the table yet count as changed. Reading the table skips them, even if a checkpoint writes
     // them meanwhile.
-    for (const entry of store.unwritten.upserts) if (entry.slot === slot) this.#changed.add(entry.key);
+    for (const entry of store.unwritten) if (entry.slot === slot) this.#changed.add(entry.key);
     for (const record of store.unwrittenRecords) if (record.slot === slot) this.#changeRecord(record);
   }
 
@@ -97,7 +97,7 @@ export class SlotMigration {
 
   #recheckAll(): void {
     this.#recheckKey = "";
-    for (const entry of this.#store.unwritten.upserts) if (entry.slot === this.slot) this.#recheck(entry);
+    for (const entry of this.#store.unwritten) if (entry.slot === this.slot) this.#recheck(entry);
   }
 
   #changeRecord({ key, id }: RecordName): void {
@@ -217,7 +217,7 @@ export class SlotMigration {
   /** All rows as clients see them. Yields undefined between steps. */
   *#shownHeads(): Generator<Entry | EntryHead | undefined> {
     const { shardMetadata } = this.#store;
-    const unwritten = [...this.#store.unwritten.upserts].filter(({ slot }) => slot === this.slot);
+    const unwritten = [...this.#store.unwritten].filter(({ slot }) => slot === this.slot);
     // Remembers the keys of the unwritten rows. A checkpoint may write these rows to the table meanwhile, and reading
     // the table would find them again.
     const seen = new Set(unwritten.map(({ key }) => key));

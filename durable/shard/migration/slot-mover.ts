@@ -147,15 +147,8 @@ export class SlotMover {
 
   leadershipChanged(): void {
     this.#leadership++;
-    for (const clear of [
-      this.#running,
-      this.#migrations,
-      this.#reports,
-      this.#notBeforeMs,
-      this.#noCapacity,
-      this.#failedFreezes,
-    ])
-      clear.clear();
+    const bySlot = [this.#running, this.#migrations, this.#reports, this.#notBeforeMs, this.#noCapacity];
+    for (const map of [...bySlot, this.#failedFreezes]) map.clear();
     this.#calls = undefined;
     this.#isReporting = false;
     this.#lastCheckMs = Number.NEGATIVE_INFINITY;
@@ -173,11 +166,7 @@ export class SlotMover {
 
   #tasks(): readonly MoveTask[] {
     const { options, ports, store } = this.#deps;
-    const { view } = ports.ownership;
-    const { moves, cancelled } = view.topology;
-    const isIdle =
-      (moves?.length ?? 0) === 0 && (cancelled?.length ?? 0) === 0 && !store.shardMetadata.slots.isBootstrapped;
-    return isIdle ? [] : moveTasks(options.shard, view, store.shardMetadata.slots);
+    return moveTasks(options.shard, ports.ownership.view, store.shardMetadata.slots);
   }
 
   #startTasks(port: MovePort, nowMs: number): void {

@@ -71,15 +71,11 @@ export class ReadPath {
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
     const refusal = this.#deps.guard.headerRefusal(request, request.key);
     if (refusal !== undefined) return refusal;
-    const { held, locks, store } = this.#deps;
-    const answer = (level: ConsistencyLevel, nowMs: number) =>
-      locks.isIdle && !this.#isUndecided([request.key], level, nowMs, request.maxStaleMs)
-        ? this.#answer(request, level, nowMs)
-        : this.#amongLocks(request, level, nowMs);
+    const { held, store } = this.#deps;
+    const answer: Answer<ReadReply> = (level, nowMs) => this.#amongLocks(request, level, nowMs);
     const isEverywhere = () => held.isServedEverywhere(request.key);
-    return this.serve<ReadReply>(request, answer, isEverywhere, () =>
-      isWithoutLifetime(store.find(request.slot, request.key)),
-    );
+    const isTimeless = () => isWithoutLifetime(store.find(request.slot, request.key));
+    return this.serve(request, answer, isEverywhere, isTimeless);
   }
 
   /**
@@ -299,8 +295,7 @@ export class ReadPath {
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
     hits.note(request.key, found !== undefined, nowMs, request.nearCacheHits);
-    if (found === undefined) telemetry.count("reads_missed");
-    else telemetry.count("reads_hit");
+    telemetry.count(found === undefined ? "reads_missed" : "reads_hit");
     if (request.nearCacheHits !== undefined) telemetry.count("reads_copied", request.nearCacheHits);
     const from = this.#deps.guard.provenance(request.epoch);
     let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from };

@@ -1,7 +1,8 @@
 // Reads that wait for a log index to be applied, up to a deadline. Platform-free.
 
 interface WaitingRead {
-  readonly index: number;
+  /** Infinite: the read has requested a read index, and has not received it yet. */
+  index: number;
   readonly deadlineMs: number;
   /** `true`: the index is applied. `false`: the wait has ended, but the index is not applied. */
   readonly settle: (applied: boolean) => void;
@@ -12,14 +13,14 @@ interface WaitingRead {
  */
 export const WAITING_READS_MAX = 8_192;
 
+const UNCONFIRMED = Number.POSITIVE_INFINITY;
+
 export class ReadQueue {
-  #waiting: WaitingRead[] = [];
-  /** By id: reads that have requested a read index and have not received it yet. */
-  readonly #unconfirmed = new Map<number, Omit<WaitingRead, "index">>();
+  readonly #waiting = new Map<number, WaitingRead>();
   #nextId = 1;
 
   get size(): number {
-    return this.#waiting.length + this.#unconfirmed.size;
+    return this.#waiting.size;
   }
 
   get isFull(): boolean {
@@ -28,7 +29,7 @@ export class ReadQueue {
 
   /** Waits for `index` to be applied. Resolves with false at the deadline. */
   waitFor(index: number, deadlineMs: number): Promise<boolean> {
-    return new Promise((settle) => this.#waiting.push({ index, deadlineMs, settle }));
+    return new Promise((settle) => this.#waiting.set(this.#nextId++, { index, deadlineMs, settle }));
   }
 
   /**
@@ -36,24 +37,17 @@ export class ReadQueue {
    * returned `id`.
    */
   waitForReadIndex(deadlineMs: number): { readonly id: number; readonly applied: Promise<boolean> } {
-    const id = this.#nextId++;
-    const applied = new Promise<boolean>((settle) => this.#unconfirmed.set(id, { deadlineMs, settle }));
-    return { id, applied };
+    const id = this.#nextId;
+    return { id, applied: this.waitFor(UNCONFIRMED, deadlineMs) };
   }
 
   confirmReadIndex(id: number, index: number): void {
-    const read = this.#unconfirmed.get(id);
-    if (read === undefined) return;
-    this.#unconfirmed.delete(id);
-    this.#waiting.push({ index, ...read });
+    const read = this.#waiting.get(id);
+    if (read?.index === UNCONFIRMED) read.index = index;
   }
 
   settleApplied(appliedIndex: number): void {
-    if (this.#waiting.length === 0) return;
-    const ready = this.#waiting.filter((read) => read.index <= appliedIndex);
-    if (ready.length === 0) return;
-    this.#waiting = this.#waiting.filter((read) => read.index > appliedIndex);
-    for (const read of ready) read.settle(true);
+    this.#settle(true, ({ index }) => index <= appliedIndex);
   }
 
   /**
@@ -61,20 +55,18 @@ export class ReadQueue {
    * indexes will never come.
    */
   refuseUnconfirmed(): void {
-    const refused = [...this.#unconfirmed.values()];
-    this.#unconfirmed.clear();
-    for (const read of refused) read.settle(false);
+    this.#settle(false, ({ index }) => index === UNCONFIRMED);
   }
 
   expire(nowMs: number): void {
-    for (const [id, read] of this.#unconfirmed) {
-      if (read.deadlineMs > nowMs) continue;
-      this.#unconfirmed.delete(id);
-      read.settle(false);
+    this.#settle(false, ({ deadlineMs }) => deadlineMs <= nowMs);
+  }
+
+  #settle(isApplied: boolean, isDue: (read: WaitingRead) => boolean): void {
+    for (const [id, read] of this.#waiting) {
+      if (!isDue(read)) continue;
+      this.#waiting.delete(id);
+      read.settle(isApplied);
     }
-    const expired = this.#waiting.filter((read) => read.deadlineMs <= nowMs);
-    if (expired.length === 0) return;
-    this.#waiting = this.#waiting.filter((read) => read.deadlineMs > nowMs);
-    for (const read of expired) read.settle(false);
   }
 }

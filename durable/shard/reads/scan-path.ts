@@ -7,7 +7,7 @@ import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import type { EntryHead, RowPosition } from "../../store/entry.ts";
 import { scopeProblem } from "../../store/mutations.ts";
-import { scanRows } from "../../store/rows.ts";
+import { BEFORE_ALL, scanRows } from "../../store/rows.ts";
 import { mayConcern } from "../../store/shard-metadata.ts";
 import { shownBytes } from "../../store/sizes.ts";
 import { hasSlot, isSlotBitmap } from "../../store/slots/slots.ts";
@@ -23,8 +23,6 @@ export const SCAN_LIMIT_MAX = 1_000;
 export const SCAN_VALUE_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum number of rows read for one page, dead ones included. This limits how long a page keeps the object busy. */
 export const SCAN_ROWS_MAX = 10_000;
-
-const BEFORE_ALL: RowPosition = { slot: -1, key: "" };
 
 interface ScanPathDeps extends Ports<"ownership" | "storage">, Services<"store" | "guard" | "clock" | "expiry"> {
   readonly reads: Pick<ReadPath, "afterOpenEntries" | "serve" | "unlocked">;
@@ -109,17 +107,8 @@ export class ScanPath {
 
 function itemOf(head: EntryHead, value: Uint8Array | undefined): ScanItem {
   const { slot, key, version, contentType, modifiedMs, expiresMs, extras } = head;
-  return {
-    slot,
-    key,
-    version,
-    contentType,
-    size: extras?.parts?.bytes ?? head.size,
-    modifiedMs,
-    expiresMs,
-    extras,
-    value,
-  };
+  const size = extras?.parts?.bytes ?? head.size;
+  return { slot, key, version, contentType, size, modifiedMs, expiresMs, extras, value };
 }
 
 function problemOf({ namespace, prefix, limit, start, slots }: ScanRequest): string | undefined {

@@ -9,8 +9,7 @@
 //
 // Every key that makes up more than 1/capacity of the stream has a counter.
 //
-// The paper finds the smallest counter by a list of buckets. This code scans a few dozen numbers, which is as fast and
-// a tenth of the code. A key that has a counter, as most have in a skewed stream, costs one look-up.
+// The paper finds the smallest counter by a list of buckets. This code scans the counters, which are few.
 
 export interface Counted {
   readonly key: string;
@@ -25,85 +24,40 @@ const COUNT_MIN = 0.5;
 
 export class TopK {
   readonly #capacity: number;
-  /** Index of each key's counter. Used counters come first. */
-  readonly #at = new Map<string, number>();
-  readonly #keys: string[] = [];
-  readonly #counts: Float64Array;
-  readonly #errors: Float64Array;
+  readonly #counters = new Map<string, { count: number; error: number }>();
 
   constructor(capacity: number) {
     this.#capacity = capacity;
-    this.#counts = new Float64Array(capacity);
-    this.#errors = new Float64Array(capacity);
   }
 
   /** Returns the minimum number of occurrences of the key so far. */
   note(key: string, times = 1): number {
-    const at = this.#at.get(key) ?? this.#take(key);
-    const count = (this.#counts[at] ?? 0) + times;
-    this.#counts[at] = count;
-    return count - (this.#errors[at] ?? 0);
+    const counter = this.#counters.get(key) ?? this.#freeCounter();
+    this.#counters.set(key, counter);
+    counter.count += times;
+    return counter.count - counter.error;
   }
 
   /** Multiplies all counts by `factor`, from 0 to 1. */
   decay(factor: number): void {
-    for (let at = this.#keys.length - 1; at >= 0; at--) {
-      const count = (this.#counts[at] ?? 0) * factor;
-      this.#counts[at] = count;
-      this.#errors[at] = (this.#errors[at] ?? 0) * factor;
-      if (count < COUNT_MIN) this.#free(at);
+    for (const [key, counter] of this.#counters) {
+      counter.count *= factor;
+      counter.error *= factor;
+      if (counter.count < COUNT_MIN) this.#counters.delete(key);
     }
   }
 
   /** All counted keys, the most frequent first. */
   list(): readonly Counted[] {
-    return this.#keys
-      .map((key, at) => {
-        const count = this.#counts[at] ?? 0;
-        return { key, count, atLeast: count - (this.#errors[at] ?? 0) };
-      })
-      .sort((left, right) => right.count - left.count);
+    const counted = Array.from(this.#counters, ([key, { count, error }]) => ({ key, count, atLeast: count - error }));
+    return counted.sort((left, right) => right.count - left.count);
   }
 
-  #take(key: string): number {
-    let at = this.#keys.length;
-    if (at < this.#capacity) {
-      this.#counts[at] = 0;
-      this.#errors[at] = 0;
-    } else {
-      at = this.#smallest();
-      this.#at.delete(this.#keys[at] ?? "");
-      this.#errors[at] = this.#counts[at] ?? 0;
-    }
-    this.#keys[at] = key;
-    this.#at.set(key, at);
-    return at;
-  }
-
-  #smallest(): number {
-    const counts = this.#counts;
-    let smallest = 0;
-    let least = Number.POSITIVE_INFINITY;
-    for (let at = 0; at < counts.length; at++) {
-      const count = counts[at] ?? 0;
-      if (count >= least) continue;
-      least = count;
-      smallest = at;
-    }
-    return smallest;
-  }
-
-  /** Frees a counter by moving the last one to its place. */
-  #free(at: number): void {
-    const last = this.#keys.length - 1;
-    this.#at.delete(this.#keys[at] ?? "");
-    if (at !== last) {
-      const key = this.#keys[last] ?? "";
-      this.#keys[at] = key;
-      this.#counts[at] = this.#counts[last] ?? 0;
-      this.#errors[at] = this.#errors[last] ?? 0;
-      this.#at.set(key, at);
-    }
-    this.#keys.pop();
+  /** An unused counter, or else the smallest one, which its key loses. */
+  #freeCounter() {
+    if (this.#counters.size < this.#capacity) return { count: 0, error: 0 };
+    const [key, { count }] = [...this.#counters].reduce((least, one) => (one[1].count < least[1].count ? one : least));
+    this.#counters.delete(key);
+    return { count, error: count };
   }
 }

@@ -44,6 +44,9 @@ export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   namespaces: NO_NAMESPACES,
 };
 
+/** The refusal while eviction frees space: the client should repeat the write a little later. */
+const EVICTION_IS_BEHIND: Refusal = { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
+
 export type Admitted<M = KeyMutation> = { readonly status: "admitted"; readonly mutation: M } | Refusal;
 
 /** A namespace above its quota, and the bytes to evict from it. */
@@ -205,7 +208,6 @@ export class Admission {
 
   /** The namespaces above their quota that allow eviction. `isUnderWay`: whether eviction has started. */
   excesses(isUnderWay: boolean): readonly Excess[] {
-    if (this.#namespaces.size === 0) return [];
     const found: Excess[] = [];
     for (const [namespace, settings] of this.#namespaces) {
       const quota = this.#rowQuota(namespace);
@@ -303,7 +305,6 @@ export class Admission {
   }
 
   #limitRefusal(mutation: KeyMutation): Refusal | undefined {
-    if (this.#namespaces.size === 0) return undefined;
     if (mutation.kind !== "transaction") return this.#valueRefusal(growthsOf(mutation));
     const { onSuccess, onFailure } = mutation;
     // Only one branch of a transaction is applied, so the appends of both branches do not add up.
@@ -347,12 +348,12 @@ export class Admission {
       if (bytes === 0 || used.bytes <= freeBytes) continue;
       if (used.pinnedBytes <= freeBytes && isEvictableNamespace(this.#namespaces, namespace)) {
         this.#refusedBytes.set(namespace, Math.max(bytes, this.#refusedBytes.get(namespace) ?? 0));
-        return this.#evictionIsBehind();
+        return EVICTION_IS_BEHIND;
       }
       return { status: "full", reason: `the quota of the namespace "${namespace}" is used up in this shard` };
     }
     if (this.#usedBytes + addedInAll <= this.#bytesMax) return undefined;
-    if (!this.isExhausted) return this.#evictionIsBehind();
+    if (!this.isExhausted) return EVICTION_IS_BEHIND;
     return { status: "full", reason: "the shard's storage budget is used up, and nothing in it may be evicted" };
   }
 
@@ -365,11 +366,6 @@ export class Admission {
       status: "full",
       reason: `the namespace "${namespace}" has used up its share of this shard's space for locks and rate limits`,
     };
-  }
-
-  /** The refusal while eviction frees space: the client should repeat the write a little later. */
-  #evictionIsBehind(): Refusal {
-    return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
   }
 
   /** Size of the value that an append would extend. */

@@ -106,7 +106,7 @@ export class BatchPath {
         request,
         this.#deps.reads.unlocked(readClaim(read, request.level), (level, nowMs) => {
           // Race: a slot may have moved while the reads waited for their consistency level.
-          const refusal = this.#ownerRefusal(operations);
+          const refusal = operations.map(({ slot }) => this.#deps.guard.ownerRefusal(slot)).find(Boolean);
           if (refusal !== undefined) return refusal;
           const isForLeader = ({ slot, key }: Operation) =>
             this.#deps.clock.mayHaveChanged(store.find(slot, key), nowMs);
@@ -139,24 +139,10 @@ export class BatchPath {
     const refusal = this.#deps.guard.shardRefusal(request);
     if (refusal !== undefined) return refusal;
     if (operations.length === 0 || operations.length > BATCH_OPERATIONS_MAX) {
-      return {
-        status: "invalid",
-        reason: `operations: expected 1 to ${BATCH_OPERATIONS_MAX}, got ${operations.length}`,
-      };
+      const reason = `operations: expected 1 to ${BATCH_OPERATIONS_MAX}, got ${operations.length}`;
+      return { status: "invalid", reason };
     }
-    for (const { slot, key } of operations) {
-      const elsewhere = this.#deps.guard.slotRefusal(slot, key);
-      if (elsewhere !== undefined) return elsewhere;
-    }
-    return undefined;
-  }
-
-  #ownerRefusal(operations: readonly Operation[]): Refusal | undefined {
-    for (const { slot } of operations) {
-      const elsewhere = this.#deps.guard.ownerRefusal(slot);
-      if (elsewhere !== undefined) return elsewhere;
-    }
-    return undefined;
+    return operations.map(({ slot, key }) => this.#deps.guard.slotRefusal(slot, key)).find(Boolean);
   }
 
   /** Returns the valid mutations. For each invalid one, writes into `items` what is wrong. */

@@ -175,12 +175,8 @@ export class WritePath {
     const { guard, store } = this.#deps;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    return {
-      status: "ok",
-      outcome,
-      from: withIntentPositions(guard.provenance(epoch), outcome),
-      clockMs: store.clockMs,
-    };
+    const from = withIntentPositions(guard.provenance(epoch), outcome);
+    return { status: "ok", outcome, from, clockMs: store.clockMs };
   }
 
   /**
@@ -219,12 +215,7 @@ export class WritePath {
         return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
-        return {
-          status: "unknown",
-          reason: result.reason,
-          term: core.status.term,
-          leader: replicaOf(core.status.leader),
-        };
+        return { ...result, term: core.status.term, leader: replicaOf(core.status.leader) };
       case "not_applied":
         return this.#deps.leadership.notApplied(result.reason);
       case "moved":

@@ -4,6 +4,9 @@
 //   │ count │ start of each row │ rows: length of the key and flags,  key,  value │
 //   └───────┴───────────────────┴────────────────────────────────────────────┘
 
+import { hashBytes } from "../../../routing/hash.ts";
+import { compareBytes } from "./row.ts";
+
 /** A row as a block stores it. `hasSeparateBody`: the value begins with the location of the row's body. */
 export interface BlockRow {
   readonly key: Uint8Array;
@@ -31,11 +34,8 @@ export function encodeBlock(rows: readonly BlockRow[]): Uint8Array {
   for (const [at, { key, value, hasSeparateBody }] of rows.entries()) {
     if (key.length > KEY_BYTES_MAX) throw new RangeError(`halo: a key of ${key.length} bytes is too long for a block`);
     view.setUint32(COUNT_BYTES + START_BYTES * at, end, true);
-    view.setUint16(
-      end,
-      key.length | (value === undefined ? REMOVED : 0) | (hasSeparateBody === true ? APART : 0),
-      true,
-    );
+    const flags = (value === undefined ? REMOVED : 0) | (hasSeparateBody === true ? APART : 0);
+    view.setUint16(end, key.length | flags, true);
     bytes.set(key, end + LENGTH_BYTES);
     end += LENGTH_BYTES + key.length;
     if (value === undefined) continue;
@@ -49,7 +49,6 @@ export class Block {
   readonly count: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  #last: BlockRow | undefined;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -59,15 +58,6 @@ export class Block {
 
   get bytes(): number {
     return this.#bytes.byteLength;
-  }
-
-  /**
-   * The last row. In an index block this is the Bloom filter, which is cached because every read checks it for each
-   * run.
-   */
-  get last(): BlockRow {
-    this.#last ??= this.row(this.count - 1);
-    return this.#last;
   }
 
   /** The row at this position. Its key and value are views of the block. */
@@ -88,23 +78,10 @@ export class Block {
     let [low, high] = [0, this.count];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#compare(middle, key) < 0) low = middle + 1;
+      if (compareBytes(this.row(middle).key, key) < 0) low = middle + 1;
       else high = middle;
     }
     return low;
-  }
-
-  /** Compares the key of a row with `key`, without allocating a view, because a binary search compares many rows. */
-  #compare(at: number, key: Uint8Array): number {
-    const start = this.#start(at);
-    const from = start + LENGTH_BYTES;
-    const length = this.#view.getUint16(start, true) & KEY_BYTES_MAX;
-    const common = Math.min(length, key.length);
-    for (let byte = 0; byte < common; byte++) {
-      const difference = (this.#bytes[from + byte] ?? 0) - (key[byte] ?? 0);
-      if (difference !== 0) return difference;
-    }
-    return length - key.length;
   }
 
   #start(at: number): number {
@@ -112,25 +89,7 @@ export class Block {
   }
 }
 
-const PRIME = 0x85eb_ca77;
-
-/**
- * Signed 32-bit checksum of a block. It detects every change of a single word.
- * For whole blocks it is several times faster than the routing hash.
- */
+/** Signed 32-bit checksum of a block. */
 export function blockChecksum(bytes: Uint8Array): number {
-  const isAligned = bytes.byteOffset % Uint32Array.BYTES_PER_ELEMENT === 0;
-  const { buffer, byteOffset, length } = isAligned ? bytes : new Uint8Array(bytes);
-  const words = new Int32Array(buffer, byteOffset, length >>> 2);
-  let [one, two] = [length, PRIME];
-  let at = 0;
-  for (; at + 1 < words.length; at += 2) {
-    one = Math.imul(one ^ (words[at] ?? 0), PRIME);
-    one ^= one >>> 15;
-    two = Math.imul(two ^ (words[at + 1] ?? 0), PRIME);
-    two ^= two >>> 15;
-  }
-  if (at < words.length) one = Math.imul(one ^ (words[at] ?? 0), PRIME);
-  for (let rest = words.length << 2; rest < length; rest++) two = Math.imul(two ^ (bytes[rest] ?? 0), PRIME);
-  return Math.imul(one ^ (one >>> 13), PRIME) ^ two;
+  return hashBytes(bytes) | 0;
 }

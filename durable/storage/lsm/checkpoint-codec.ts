@@ -20,11 +20,12 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  MetadataName,
   MetadataRecord,
   StoredRow,
 } from "../../store/entry.ts";
 import { compareBytes, type Row } from "./row.ts";
-import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "./utf8.ts";
+import { readUtf8, toUtf8 } from "./utf8.ts";
 
 export const METADATA = 0;
 export const ENTRIES = 1;
@@ -69,14 +70,8 @@ const STORED_ENTRY = layoutOf({
 
 const POSITION_BYTES = 3;
 
-/** A reusable buffer for encoding keys. Allocating one for each key would cost more than the encoding. */
-const scratch = new Uint8Array(1_024);
-
 export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, key: string): Uint8Array {
-  const bytesMax = POSITION_BYTES + BYTES_PER_UNIT_MAX * key.length;
-  const bytes = bytesMax <= scratch.length ? scratch : new Uint8Array(bytesMax);
-  writePosition(bytes, table, slot);
-  return bytes.slice(0, writeUtf8(key, bytes, POSITION_BYTES));
+  return toUtf8(key, [table, slot >> 8, slot & 0xff]);
 }
 
 /**
@@ -87,27 +82,15 @@ export function recordKey(slot: number, key: string, id: string): Uint8Array {
   return slotKey(RECORDS, slot, `${key.replaceAll("\u0000", "\u0000\u{10ffff}")}\u0000${id}`);
 }
 
-export function metadataKey({ kind, name }: Pick<MetadataRecord, "kind" | "name">): Uint8Array {
-  const bytes = new Uint8Array(2 + BYTES_PER_UNIT_MAX * name.length);
-  bytes[0] = METADATA;
-  bytes[1] = METADATA_RECORD.numberOf(kind);
-  return bytes.slice(0, writeUtf8(name, bytes, 2));
+export function metadataKey({ kind, name }: MetadataName): Uint8Array {
+  return toUtf8(name, [METADATA, METADATA_RECORD.numberOf(kind)]);
 }
 
 /** Compares metadata records in the order of the tree. */
-export function compareRecords(
-  left: Pick<MetadataRecord, "kind" | "name">,
-  right: Pick<MetadataRecord, "kind" | "name">,
-): number {
+export function compareRecords(left: MetadataName, right: MetadataName): number {
   return (
     METADATA_RECORD.numberOf(left.kind) - METADATA_RECORD.numberOf(right.kind) || compareKeys(left.name, right.name)
   );
-}
-
-function writePosition(bytes: Uint8Array, table: number, slot: number): void {
-  bytes[0] = table;
-  bytes[1] = slot >> 8;
-  bytes[2] = slot & 0xff;
 }
 
 export function tableOf({ key }: Row): number {
@@ -122,10 +105,7 @@ export function slotOfRow({ key }: Row): number {
 export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): readonly Row[] {
   const { upserts, removals, idempotencyUpserts, metadataUpserts, metadataRemovals } = rows;
   return [
-    ...metadataUpserts.map((metadataRecord) => ({
-      key: metadataKey(metadataRecord),
-      value: encodeMetadataRecord(metadataRecord),
-    })),
+    ...metadataUpserts.map((record) => ({ key: metadataKey(record), value: encodeMetadataRecord(record) })),
     ...metadataRemovals.map((metadataRecord) => ({ key: metadataKey(metadataRecord), value: undefined })),
     ...upserts.map((entry) => entryToRow(entry, bodyBytes)),
     ...removals.map(({ slot, key }) => ({ key: slotKey(ENTRIES, slot, key), value: undefined })),
@@ -189,10 +169,8 @@ function recordToRow(record: IdempotencyRecord): Row {
 }
 
 export function recordFromRow({ value }: Row): IdempotencyRecord {
-  return IDEMPOTENCY_RECORD.fromWire(
-    "idempotency record",
-    decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING),
-  );
+  const wire = decodeFrame("idempotency record", VALUE_CODEC_VERSION, value ?? NOTHING);
+  return IDEMPOTENCY_RECORD.fromWire("idempotency record", wire);
 }
 
 export function metadataFromRow({ value }: Row): MetadataRecord {

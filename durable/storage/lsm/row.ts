@@ -58,11 +58,6 @@ interface Head {
 
 /** Searches from the end, because most rows come from one large run. */
 function insert(heads: Head[], head: Head): void {
-  let at = heads.length;
-  for (; at > 0; at--) {
-    const other = heads[at - 1];
-    if (other === undefined || (compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0) break;
-    heads[at] = other;
-  }
-  heads[at] = head;
+  const later = heads.findLastIndex((other) => (compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0);
+  heads.splice(later + 1, 0, head);
 }

@@ -161,7 +161,8 @@ export class Tree {
       const segment = run.segments[segmentsBefore(run, next) - 1];
       if (segment === undefined) continue;
       const index = this.#index(segment);
-      if (!mayContain(index.last.value ?? FIRST_KEY, hash)) continue;
+      const filter = index.row(index.count - 1);
+      if (!mayContain(filter.value ?? FIRST_KEY, hash)) continue;
       const block = this.#block(placeIn(index.row(index.countBefore(next) - 1)));
       const at = block.countBefore(key);
       const row = at < block.count ? block.row(at) : undefined;

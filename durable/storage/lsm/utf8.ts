@@ -1,35 +1,21 @@
 // Pure. UTF-8 for the keys of the tree, so that the order of their bytes is that of `compareKeys`. The pure code has no
 // TextEncoder. An unpaired surrogate is encoded like any other character, and comes back unchanged.
 
-/** Maximum number of bytes for one UTF-16 unit. */
-export const BYTES_PER_UNIT_MAX = 3;
-
-/** Writes `text` into `bytes` from `at` on. Returns the position after it. */
-export function writeUtf8(text: string, bytes: Uint8Array, at: number): number {
-  let end = at;
-  for (let from = 0; from < text.length; from++) {
-    const unit = text.charCodeAt(from);
-    if (unit < 0x80) {
-      bytes[end++] = unit;
-      continue;
-    }
-    const point = text.codePointAt(from) ?? unit;
-    if (point < 0x800) bytes[end++] = 0xc0 | (point >> 6);
-    else {
-      if (point < 0x1_0000) bytes[end++] = 0xe0 | (point >> 12);
-      else {
-        bytes[end++] = 0xf0 | (point >> 18);
-        bytes[end++] = 0x80 | ((point >> 12) & 0x3f);
-        from++;
-      }
-      bytes[end++] = 0x80 | ((point >> 6) & 0x3f);
-    }
-    bytes[end++] = 0x80 | (point & 0x3f);
+/** Encodes `text` after the bytes of `prefix`. */
+export function toUtf8(text: string, prefix: readonly number[] = []): Uint8Array {
+  const bytes = [...prefix];
+  for (const char of text) {
+    const point = char.codePointAt(0) ?? 0;
+    const tail = (shift: number) => 0x80 | ((point >> shift) & 0x3f);
+    if (point < 0x80) bytes.push(point);
+    else if (point < 0x800) bytes.push(0xc0 | (point >> 6), tail(0));
+    else if (point < 0x1_0000) bytes.push(0xe0 | (point >> 12), tail(6), tail(0));
+    else bytes.push(0xf0 | (point >> 18), tail(12), tail(6), tail(0));
   }
-  return end;
+  return new Uint8Array(bytes);
 }
 
-/** Reads the text that `writeUtf8` has written. */
+/** Reads the text that `toUtf8` has encoded. */
 export function readUtf8(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < bytes.length; ) {

@@ -10,7 +10,7 @@
 // A replica that cannot read its log must stop. So decoding errors are thrown, and never returned as values.
 
 import { Decoder, Encoder, ExtData, ExtensionCodec } from "@msgpack/msgpack";
-import { BYTES_PER_UNIT_MAX, readUtf8, writeUtf8 } from "../../storage/lsm/utf8.ts";
+import { readUtf8, toUtf8 } from "../../storage/lsm/utf8.ts";
 
 /**
  * Maximum number of items of an encoded array. A real batch has far fewer. Damaged bytes with this number still cannot
@@ -50,23 +50,12 @@ let decoder = new Decoder(DECODER_OPTIONS);
 
 /**
  * Replaces the strings that the library would alter. It passes long strings through TextEncoder, which replaces lone
- * surrogates, and TextDecoder, which removes a leading U+FEFF. Returns `wire` itself if it has no such string.
+ * surrogates, and TextDecoder, which removes a leading U+FEFF.
  */
 function withExactStrings(wire: unknown): unknown {
-  if (typeof wire === "string") {
-    if (wire.charCodeAt(0) !== BYTE_ORDER_MARK && wire.isWellFormed()) return wire;
-    const bytes = new Uint8Array(wire.length * BYTES_PER_UNIT_MAX);
-    return new ExtData(EXACT_STRING_TYPE, bytes.subarray(0, writeUtf8(wire, bytes, 0)));
-  }
-  if (!Array.isArray(wire)) return wire;
-  let items: unknown[] = wire;
-  for (let at = 0; at < wire.length; at++) {
-    const item = withExactStrings(wire[at]);
-    if (Object.is(item, wire[at])) continue;
-    if (items === wire) items = wire.slice();
-    items[at] = item;
-  }
-  return items;
+  if (Array.isArray(wire)) return wire.map(withExactStrings);
+  const isAltered = typeof wire === "string" && (wire.charCodeAt(0) === BYTE_ORDER_MARK || !wire.isWellFormed());
+  return isAltered ? new ExtData(EXACT_STRING_TYPE, toUtf8(wire)) : wire;
 }
 
 /** Encodes `version` and `wire` into a new buffer. */
@@ -98,9 +87,7 @@ export function decodeFrame(what: string, version: number, frame: Uint8Array): r
 
 /** Removes absent fields at the end. */
 export function trimmed(fields: Wire): Wire {
-  let length = fields.length;
-  while (length > 0 && fields[length - 1] === undefined) length--;
-  return length === fields.length ? fields : fields.slice(0, length);
+  return fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1);
 }
 
 export function asArray(what: string, wire: unknown): readonly unknown[] {

@@ -16,6 +16,8 @@ export interface MoveWorkspace extends Workspace {
   raiseTo(revision: number): void;
 }
 
+/** The slot's new state. `done`: the step was applied before. */
+type Transition = SlotRecord | "refused" | "done";
 type OwnStep = Extract<MoveStep, { step: "own" }>;
 
 export function move(work: MoveWorkspace, mutation: MoveMutation): Outcome {
@@ -25,8 +27,7 @@ export function move(work: MoveWorkspace, mutation: MoveMutation): Outcome {
   return outcomeOf(work, mutation.slot, true);
 }
 
-/** Returns the slot's new state. `done`: the step was applied before. */
-function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotRecord | "refused" | "done" {
+function stepFrom(work: MoveWorkspace, mutation: MoveMutation): Transition {
   switch (mutation.step) {
     case "begin":
       return begin(work, mutation.slot, mutation.move, mutation.to);
@@ -49,7 +50,7 @@ function stepFrom(work: MoveWorkspace, mutation: MoveMutation): SlotRecord | "re
       return isWhole ? advance(work, mutation, ["importing"], "sealed") : "refused";
     }
     case "own":
-      return own(work, mutation, mutation);
+      return own(work, mutation);
     case "drop":
       return drop(work, mutation.slot, mutation.move);
   }
@@ -66,7 +67,7 @@ function advance(
   id: MoveId,
   from: readonly SlotRecord["state"][],
   to: SlotRecord["state"],
-): SlotRecord | "refused" | "done" {
+): Transition {
   const known = shardMetadata.slots.record(id.slot);
   if (known === undefined || !isOf(known, id)) return "refused";
   if (known.state === to) return "done";
@@ -93,14 +94,14 @@ function thaw({ shardMetadata }: Workspace, id: MoveId): SlotRecord | "refused" 
   return mayThaw ? { ...known, state: "owned", move: known.since } : "refused";
 }
 
-function out(work: MoveWorkspace, id: MoveId): SlotRecord | "refused" | "done" {
+function out(work: MoveWorkspace, id: MoveId): Transition {
   const moved = advance(work, id, ["frozen"], "moved");
   if (typeof moved === "string") return moved;
   invariant(!hasIntents(work, id.slot), "a slot leaves its shard without intents");
   return { ...moved, revision: work.revision };
 }
 
-function cancel({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
+function cancel({ shardMetadata }: Workspace, slot: number, move: number): Transition {
   const { slots } = shardMetadata;
   const known = slots.record(slot);
   if (known?.state === "moved" && known.move === move) return "refused";
@@ -113,11 +114,7 @@ function cancel({ shardMetadata }: Workspace, slot: number, move: number): SlotR
 
 // --- target ---
 
-function importBegin(
-  work: MoveWorkspace,
-  { slot, move, attempt }: MoveId,
-  from: number,
-): SlotRecord | "refused" | "done" {
+function importBegin(work: MoveWorkspace, { slot, move, attempt }: MoveId, from: number): Transition {
   const { slots } = work.shardMetadata;
   if (slots.owns(slot)) return "refused";
   const known = slots.record(slot);
@@ -168,11 +165,7 @@ export function importRows(
   return outcomeOf(work, slot, true);
 }
 
-function own(
-  work: MoveWorkspace,
-  id: MoveId,
-  { revision, past, records = [] }: OwnStep,
-): SlotRecord | "refused" | "done" {
+function own(work: MoveWorkspace, { revision, past, records = [], ...id }: OwnStep): Transition {
   const known = work.shardMetadata.slots.record(id.slot);
   // The step was applied before. The slot may have moved on since.
   if (known !== undefined && (known.since >= id.move || known.move > id.move)) return "done";
@@ -186,16 +179,12 @@ function own(
   return { ...owned, since: id.move, revision: work.nextVersion() };
 }
 
-function drop({ shardMetadata }: Workspace, slot: number, move: number): SlotRecord | "refused" | "done" {
+function drop({ shardMetadata }: Workspace, slot: number, move: number): Transition {
   const { slots } = shardMetadata;
   if (!slots.isBootstrapped || slots.owns(slot)) return "refused";
   const known = slots.record(slot);
-  if (
-    known !== undefined &&
-    (known.move > move || (known.move === move && known.state !== "importing" && known.state !== "sealed"))
-  ) {
-    return known.state === "dropped" || known.move > move ? "done" : "refused";
-  }
+  if (known !== undefined && known.move > move) return "done";
+  if (known?.move === move && !slots.isArriving(slot)) return known.state === "dropped" ? "done" : "refused";
   const { base = 0, peer = 0 } = known ?? {};
   return { ...blankSlot(slot), state: "dropped", move, base, peer };
 }

@@ -7,11 +7,9 @@
 // checkpoint moves a row before the pass has seen it, the pass finds it later in the table. If a row of the table has a
 // newer form in memory, the pass returns that form.
 
-import type { CheckpointReader, Entry, EntryHead, RowPosition } from "../entry.ts";
+import type { CheckpointReader, Entry, EntryHead } from "../entry.ts";
+import { BEFORE_ALL, headOf } from "../rows.ts";
 import type { Store } from "../store.ts";
-
-/** A position before all rows. */
-const START: RowPosition = { slot: -1, key: "" };
 
 export class EvictionScan {
   readonly #store: Store;
@@ -21,12 +19,12 @@ export class EvictionScan {
    * pass has reached the table.
    */
   #unwritten: Iterator<Entry> | undefined;
-  #after = START;
+  #after = BEFORE_ALL;
 
   constructor(store: Store, reader: Pick<CheckpointReader, "headsAfter">) {
     this.#store = store;
     this.#reader = reader;
-    this.#unwritten = store.unwritten.upserts[Symbol.iterator]();
+    this.#unwritten = store.unwritten[Symbol.iterator]();
   }
 
   /**
@@ -55,20 +53,11 @@ export class EvictionScan {
     const last = stored.at(-1);
     if (last === undefined) return undefined;
     this.#after = { slot: last.slot, key: last.key };
-    const heads: EntryHead[] = [];
-    for (const head of stored) {
-      const current = this.#store.isUnwritten(head.key) ? this.#changed(head) : head;
-      if (current !== undefined) heads.push(current);
-    }
-    return heads;
+    return stored.flatMap((head) => (this.#store.isUnwritten(head.key) ? (this.#changed(head) ?? []) : head));
   }
 
   #changed({ slot, key }: EntryHead): EntryHead | undefined {
     const entry = this.#store.find(slot, key);
     return entry === undefined ? undefined : headOf(entry);
   }
-}
-
-function headOf({ value, ...rest }: Entry): EntryHead {
-  return { ...rest, size: value.byteLength };
 }

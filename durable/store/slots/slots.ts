@@ -29,7 +29,6 @@ export type SlotHistoryRecord = Extract<MetadataRecord, { kind: "past" }>;
  * of the oldest moves are forgotten.
  */
 export const PAST_SHARDS_MAX = 64;
-const NO_PAST: readonly ShardPosition[] = [];
 
 const BITMAP_BYTES = SLOT_COUNT / 8;
 
@@ -57,16 +56,15 @@ export class SlotTable {
   readonly #records = new Map<number, SlotRecord>();
   /** Positions in other shards' logs, by name of the record. */
   readonly #past = new Map<string, SlotHistoryRecord>();
-  #pastPositions = NO_PAST;
+  #pastPositions: readonly ShardPosition[];
   readonly #dirty = new Map<string, BootstrapRecord | SlotRecord | SlotHistoryRecord>();
-  #frozen = 0;
   /** Number of changed records since this table was created. */
   changes = 0;
 
   constructor(shardMetadata: readonly MetadataRecord[]) {
     for (const record of shardMetadata) {
       if (record.kind === "bootstrap") this.#bootstrap = record.slots;
-      if (record.kind === "slot") this.#keep(record);
+      if (record.kind === "slot") this.#records.set(record.slot, record);
       if (record.kind === "past") this.#past.set(record.name, record);
     }
     this.#pastPositions = [...this.#past.values()];
@@ -89,7 +87,7 @@ export class SlotTable {
    * because the migrated rows would not reflect them.
    */
   get hasFrozen(): boolean {
-    return this.#frozen > 0;
+    return [...this.#records.values()].some(({ state }) => state === "frozen");
   }
 
   /** Records the slots that the shard owned before its first move. Only the first call has an effect. */
@@ -161,7 +159,6 @@ export class SlotTable {
    * from an abandoned import.
    */
   isCurrentRow(row: Pick<Entry, "slot" | "version" | "extras">): boolean {
-    if (this.#records.size === 0) return true;
     const base = this.#records.get(row.slot)?.base;
     return base === undefined || revisionOf(row) >= base;
   }
@@ -216,7 +213,7 @@ export class SlotTable {
     invariant(base >= (this.record(slot)?.base ?? 0), "obsolete rows of a slot never become visible again");
     invariant(rows >= 0, "the number of imported rows is never negative");
     this.changes += 1;
-    this.#keep(record);
+    this.#records.set(record.slot, record);
     this.#dirty.set(record.name, record);
   }
 
@@ -239,12 +236,6 @@ export class SlotTable {
 
   markClean(written: ReadonlySet<MetadataRecord>): void {
     for (const [id, record] of this.#dirty) if (written.has(record)) this.#dirty.delete(id);
-  }
-
-  #keep(record: SlotRecord): void {
-    if (this.#records.get(record.slot)?.state === "frozen") this.#frozen -= 1;
-    if (record.state === "frozen") this.#frozen += 1;
-    this.#records.set(record.slot, record);
   }
 
   #isBootstrap(slot: number): boolean {

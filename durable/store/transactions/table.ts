@@ -2,12 +2,10 @@
 
 import { INTENTS_BYTES_MAX, INTENTS_MAX } from "../../../common/keys/limits.ts";
 import { invariant } from "../../raft/invariant.ts";
-import type { MetadataRecord } from "../entry.ts";
+import type { MetadataName, MetadataRecord } from "../entry.ts";
 import { Shares } from "../shares.ts";
 import { intentBytes } from "../sizes.ts";
 import type { AbortRecord, CommitRecord, Intent, TransactionRecord } from "./records.ts";
-
-type RecordName = Pick<TransactionRecord, "kind" | "name">;
 
 export class TransactionTable {
   readonly #intents = new Map<string, Intent>();
@@ -103,7 +101,7 @@ export class TransactionTable {
     return [...this.#intents.values(), ...this.#records.values(), ...(this.#aborts ? [this.#aborts] : [])];
   }
 
-  delta(): { readonly upserts: readonly MetadataRecord[]; readonly removals: readonly RecordName[] } {
+  delta(): { readonly upserts: readonly MetadataRecord[]; readonly removals: readonly MetadataName[] } {
     const all = this.all();
     const present = new Set(all.map(idOf));
     const gone = [...this.#written.values()].filter((record) => !present.has(idOf(record)));
@@ -114,7 +112,7 @@ export class TransactionTable {
   }
 
   /** Called when a checkpoint has written these changes. */
-  markWritten(upserts: readonly MetadataRecord[], removals: readonly Pick<MetadataRecord, "kind" | "name">[]): void {
+  markWritten(upserts: readonly MetadataRecord[], removals: readonly MetadataName[]): void {
     for (const record of removals) this.#written.delete(idOf(record));
     for (const record of upserts.filter(isTransactionMetadata)) this.#written.set(idOf(record), record);
   }
@@ -124,6 +122,6 @@ export function isTransactionMetadata(record: MetadataRecord): record is Transac
   return record.kind === "intent" || record.kind === "record" || record.kind === "aborts";
 }
 
-function idOf({ kind, name }: Pick<MetadataRecord, "kind" | "name">): string {
+function idOf({ kind, name }: MetadataName): string {
   return `${kind} ${name}`;
 }

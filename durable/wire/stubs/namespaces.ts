@@ -6,6 +6,7 @@
 import { exports } from "cloudflare:workers";
 import { DIRECTORY_BINDING, replicaBindingName } from "../../../routing/regions/region.ts";
 import type { ReplicaPlacement } from "../../../routing/topology/topology.ts";
+import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
@@ -27,6 +28,17 @@ export function replicaNamespace(
   const ofMachine = replicaBindingName(region, replica);
   const binding = ofMachine in env ? ofMachine : replicaBindingName(region);
   return namespaceOf(env, binding, REPLICA_CLASS) as ReplicaNamespace;
+}
+
+/**
+ * Returns a new stub of a replica. Its failed calls are not repeated: the runtime's retries would hide a dead replica
+ * for seconds, and callers retry by themselves.
+ */
+export function stubOf(env: HaloEnv, replica: Pick<ReplicaView, "name" | "region" | "replica">): ReplicaRpc {
+  const namespace = replicaNamespace(env, replica);
+  const options = { locationHint: replica.region, retry: { maxRetries: 0 } };
+  // The cast restores plain data: the platform's own type wraps every field of a reply in promises.
+  return namespace.get(namespace.idFromName(replica.name), options) as unknown as ReplicaRpc;
 }
 
 export function directoryNamespace(env: HaloEnv): DirectoryNamespace {

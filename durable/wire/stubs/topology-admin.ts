@@ -10,7 +10,7 @@ import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../protocol.ts";
 import type { ChangeReply } from "../topology-replies.ts";
 import { createDirectoryClient } from "./directory-client.ts";
-import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
+import { type HaloEnv, stubOf } from "./namespaces.ts";
 import { type ChangeConditions, publishChange, tellSources } from "./topology-changes.ts";
 
 /**
@@ -46,11 +46,8 @@ export function wakeSources(env: HaloEnv, topology: Topology, others?: readonly 
 
 export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaView, epoch: number) => Promise<boolean> {
   return async (replica, epoch) => {
-    const { name } = replica;
-    const told = stubOf(env, replica)
-      .topologyChanged(name, epoch)
-      .then(() => true);
-    return (await inTime(told, TELL_DEADLINE_MS, timers)) ?? false;
+    const told = stubOf(env, replica).topologyChanged(replica.name, epoch);
+    return (await inTime(told, TELL_DEADLINE_MS, timers, () => "silent")) !== "silent";
   };
 }
 
@@ -64,18 +61,7 @@ export function statusOn(
   wanted: Pick<StatusRequest, "wantsStates"> = {},
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
-    const status = stubOf(env, replica).status({
-      v: PROTOCOL_VERSION,
-      to: replica.name,
-      isolate: isolateId(),
-      ...wanted,
-    });
-    // The cast restores plain data: the platform's own type wraps every field in promises.
-    return inTime<ReplicaStatus>(status as unknown as Promise<ReplicaStatus>, ANSWER_DEADLINE_MS, timers);
+    const request = { v: PROTOCOL_VERSION, to: replica.name, isolate: isolateId(), ...wanted };
+    return inTime(stubOf(env, replica).status(request), ANSWER_DEADLINE_MS, timers);
   };
-}
-
-export function stubOf(env: HaloEnv, replica: ReplicaView) {
-  const namespace = replicaNamespace(env, replica);
-  return namespace.get(namespace.idFromName(replica.name), { locationHint: replica.region, retry: { maxRetries: 0 } });
 }

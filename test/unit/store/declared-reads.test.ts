@@ -44,7 +44,7 @@ it("every command reads and copies no more stored bytes than it declares", () =>
           const allowed = declared + mutationBytes(mutation);
           table.valueBytesRead = 0;
           store.apply({ stampMs, mutations: [mutation] });
-          const copied = [...store.unwritten.upserts].reduce((sum, entry) => sum + entry.value.byteLength, 0);
+          const copied = [...store.unwritten].reduce((sum, entry) => sum + entry.value.byteLength, 0);
           expect(table.valueBytesRead).toBeLessThanOrEqual(store.readBytes);
           expect(store.readBytes).toBeLessThanOrEqual(allowed);
           expect(copied).toBeLessThanOrEqual(allowed);
