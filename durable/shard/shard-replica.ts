@@ -3,7 +3,7 @@
 
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
 import type { KeyMutation } from "../store/command.ts";
-import { commandOf } from "../store/commands/table.ts";
+import { commandOf, isKeyMutation } from "../store/commands/table.ts";
 import { targetsOf } from "../store/commands/transaction.ts";
 import {
   type BatchReply,
@@ -119,11 +119,10 @@ export class ShardReplica {
     return tracer.timed({ operation, level: null, key, trace }, held.hold(reply, shown));
   }
 
-  /**
-   * Whether the write counts as a write to a hot key.
-   */
+  /** Whether the write counts as a write to a hot key. Its mutation is not validated yet, and may be of any kind. */
   #isHotWrite({ mutation }: WriteRequest): boolean {
-    return commandOf(mutation).allowsHotKeys !== true && this.#parts.hotKeys.isWriteHot(mutation.key, this.#nowMs);
+    if (!isKeyMutation(mutation) || commandOf(mutation).allowsHotKeys === true) return false;
+    return this.#parts.hotKeys.isWriteHot(mutation.key, this.#nowMs);
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {

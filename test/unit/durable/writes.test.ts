@@ -395,3 +395,14 @@ describe("limits and refusals", () => {
     expect(batches(leader)).toBe(0);
   });
 });
+
+test.each(["purge", "of_a_newer_release"])("a write of the kind %s is refused as invalid", async (kind) => {
+  const group = new ShardGroup(3);
+  const leader = await group.lead(0);
+  const request = leader.putRequest("key", "value");
+  const mutation = { ...request.mutation, kind } as typeof request.mutation;
+  expect(await group.clock.until(leader.replica.write({ ...request, mutation }))).toEqual({
+    status: "invalid",
+    reason: "kind: expected a client's command",
+  });
+});
