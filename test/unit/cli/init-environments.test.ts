@@ -11,8 +11,8 @@ import { createProject, HEAD, type Project, refusalOf } from "./init-project.ts"
 import { halo } from "./support.ts";
 
 const OBJECT = { type: "durable-object", storage: "sqlite" };
-const MIGRATIONS = { migrations: [{ tag: "v1", new_sqlite_classes: ["Capacity"] }] };
-const EXPORTS = { exports: { Capacity: OBJECT } };
+const MIGRATIONS = { migrations: [{ tag: "v1", new_sqlite_classes: ["Room"] }] };
+const EXPORTS = { exports: { Room: OBJECT } };
 const DAILY = { triggers: { crons: ["0 0 * * *"] } };
 const ENVIRONMENTS = ["", "staging", "live"];
 

@@ -189,8 +189,10 @@ export class ShardCall<Result extends CallResult> {
         return;
       case "invalid":
       case "full":
-        // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied.
-        this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reply.reason) : reply);
+        // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied. After
+        // a cold start it is only late, so the call waits for it.
+        if (this.#mayBeApplied && !this.#isOutcomeUnknown) this.#hedgeAtMs = NEVER;
+        else this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reply.reason) : reply);
         return;
       default:
         this.#finish(this.#mayBeApplied ? (this.#plan.afterRetry?.(reply) ?? reply) : reply);

@@ -3,7 +3,7 @@ import { Halo } from "halo-cache";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
 
-export class Capacity extends DurableObject<Env> {
+export class Room extends DurableObject<Env> {
   /** Uses the cache from inside an object of the application. */
   async visit(page: string): Promise<number> {
     const halo = new Halo({ binding: this.ctx.exports.HaloEntrypoint });
@@ -14,6 +14,6 @@ export class Capacity extends DurableObject<Env> {
 export default {
   async fetch(request, env) {
     const { pathname } = new URL(request.url);
-    return Response.json({ visits: await env.CAPACITY.getByName(pathname).visit(pathname) });
+    return Response.json({ visits: await env.ROOM.getByName(pathname).visit(pathname) });
   },
 } satisfies ExportedHandler<Env>;
