@@ -18,9 +18,8 @@ import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
 import { KeptStubs } from "../wire/kept-stubs.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
-import type { HaloEnv } from "../wire/stubs/namespaces.ts";
-import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
-import { stubOf } from "../wire/stubs/topology-admin.ts";
+import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
+import { tellOn } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
@@ -52,8 +51,7 @@ export interface OpenReplica {
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
   const { env, settings, ownership, topology, timers, pausedUntilMs, restart, scheduleStandbySync } = host;
   const telemetry = telemetryOf(settings);
-  // The cast restores plain data: the platform's own type wraps every field of a reply in promises.
-  const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to) as unknown as ReplicaRpc);
+  const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to));
   const transport = new RpcTransport(
     stubs,
     (member) => ownership.peer(identity.shard, member),
@@ -84,14 +82,8 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       scheduleStandbySync,
     },
   );
-  return {
-    name,
-    replica,
-    transport,
-    storage,
-    isReadReplica: isReadReplica(identity.replica),
-    hasServerTiming: telemetry.hasServerTiming,
-  };
+  const { hasServerTiming } = telemetry;
+  return { name, replica, transport, storage, isReadReplica: isReadReplica(identity.replica), hasServerTiming };
 }
 
 function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {

@@ -2,15 +2,12 @@
 // Platform-free.
 
 import { memberId } from "../../../routing/topology/replica-name.ts";
-import type { Replica } from "../../raft/replica.ts";
-import type { Store } from "../../store/store.ts";
 import type { SuspectRequest } from "../../wire/protocol.ts";
-import type { Driver } from "../driver.ts";
 import type { Subscribe } from "../log-shipping/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
 import { replicaOf } from "../ownership.ts";
-import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
-import type { RequestGuard } from "../request-guard.ts";
+import type { Options, Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
 import { LeaderProbe } from "./leader-probe.ts";
 import type { MembershipReconciler } from "./membership-reconciler.ts";
 
@@ -23,14 +20,10 @@ const WAKE_INTERVAL_MS = 1_000;
  */
 const LEADER_SILENT_MS = 10_000;
 
-interface GroupWakerDeps {
-  readonly options: Pick<ShardReplicaOptions, "region" | "shard" | "timing">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">;
-  readonly isReadReplica: boolean;
-  readonly core: Replica;
-  readonly driver: Driver;
-  readonly store: Store;
-  readonly guard: RequestGuard;
+interface GroupWakerDeps
+  extends Options<"region" | "shard" | "timing">,
+    Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">,
+    Services<"isReadReplica" | "core" | "driver" | "store" | "guard"> {
   readonly members: Pick<MembershipReconciler, "hasList" | "isSettled">;
   readonly mover: Pick<SlotMover, "isSettled">;
 }
@@ -89,10 +82,8 @@ export class GroupWaker {
     // A read replica learns of newer topologies from its leader.
     if (core.status.role === "leader" || isReadReplica) return;
     const nowMs = ports.timers.now();
-    const silentMs =
-      core.status.leader === undefined || core.status.quiescent
-        ? Number.POSITIVE_INFINITY
-        : nowMs - core.status.heardMs;
+    const { heardMs, leader, quiescent } = core.status;
+    const silentMs = leader === undefined || quiescent ? Number.POSITIVE_INFINITY : nowMs - heardMs;
     if (silentMs < core.status.config.electionMaxMs) return;
     if (silentMs >= LEADER_SILENT_MS) ports.topologySuspected?.();
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
@@ -121,16 +112,11 @@ export class GroupWaker {
   askForLeader(): void {
     const { core, ports } = this.#deps;
     const nowMs = ports.timers.now();
-    const { leader } = core.status;
-    if (
-      leader === undefined ||
-      leader === core.status.id ||
-      nowMs - core.status.heardMs < core.status.config.electionMinMs
-    )
-      return;
+    const { config, heardMs, id, leader } = core.status;
+    if (leader === undefined || leader === id || nowMs - heardMs < config.electionMinMs) return;
     if (nowMs - this.#lastAskedMs < WAKE_INTERVAL_MS) return;
     this.#lastAskedMs = nowMs;
-    this.#probe.misses(leader, "refused").then((isMissing) => isMissing && this.#suspectLeader(leader));
+    void this.#check(leader, "refused");
   }
 
   /**
@@ -158,10 +144,7 @@ export class GroupWaker {
   }
 
   async #check(leader: string, evidence: SuspectRequest["evidence"]): Promise<void> {
-    if (await this.#probe.misses(leader, evidence)) this.#suspectLeader(leader);
-  }
-
-  #suspectLeader(leader: string): void {
+    if (!(await this.#probe.misses(leader, evidence))) return;
     const { core, driver } = this.#deps;
     driver.turn((nowMs) => {
       core.suspect(leader, nowMs);
