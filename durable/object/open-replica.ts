@@ -19,7 +19,6 @@ import { pack, unpack } from "../wire/codec.ts";
 import { KeptStubs } from "../wire/kept-stubs.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
-import { tellOn } from "../wire/stubs/topology-admin.ts";
 import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
