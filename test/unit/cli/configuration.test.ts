@@ -141,13 +141,17 @@ name = "other"
   });
 });
 
+test("a TOML table of dotted keys gets one more of them", () => {
+  const after = edited("wrangler.toml", 'vars.A = "dotted"\n', [{ path: ["vars", "HALO_SHARDS"], value: "1" }]);
+  expect(after).toBe('vars.A = "dotted"\nvars.HALO_SHARDS = "1"\n');
+});
+
 describe("a file that cannot be changed safely", () => {
   test.each([
     ["wrangler.jsonc", "{ broken"],
     ["wrangler.toml", "= ="],
     ["wrangler.json", '{ "vars": "text" }'],
     ["wrangler.toml", 'vars = "text"\n'],
-    ["wrangler.toml", 'vars.A = "dotted"\n'],
   ])("%s with %s is left alone", (file, text) => {
     expect(edited(file, text, [{ path: ["vars", "HALO_SHARDS"], value: "1" }])).toBeUndefined();
   });

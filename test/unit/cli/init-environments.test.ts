@@ -18,7 +18,11 @@ const ENVIRONMENTS = ["", "staging", "live"];
 
 /** What Wrangler would deploy, by environment. */
 async function deployments({ file }: Project): Promise<Record<string, Config>> {
-  const all = ENVIRONMENTS.map(async (name) => [name, JSON.parse(JSON.stringify(await readWithWrangler(file, name)))]);
+  const all = ENVIRONMENTS.map(async (name) => {
+    const config = JSON.parse(JSON.stringify(await readWithWrangler(file, name)));
+    // Wrangler deploys a configuration without `observability` with this value.
+    return [name, { observability: { enabled: false }, ...config }];
+  });
   return Object.fromEntries(await Promise.all(all));
 }
 

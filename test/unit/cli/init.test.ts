@@ -59,6 +59,7 @@ describe("an existing Worker", () => {
       compatibility_date: "2026-11-01",
       exports: { HaloReplica: declared, HaloDirectory: declared },
       triggers: { crons: ["*/10 * * * *"] },
+      observability: { enabled: false, logs: { invocation_logs: false } },
       vars: { MINE: "1", HALO_SHARDS: "1", HALO_REPLICAS: "1" },
     });
     expect(await read("wrangler.jsonc")).toContain("  // My Worker.\n");

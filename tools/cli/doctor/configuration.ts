@@ -13,6 +13,7 @@ import {
   CLASSES,
   ENTRYPOINT,
   HEALTH_CHECK_CRON,
+  hasLogs,
   listAt,
   missingParts,
   problemsOf,
@@ -21,7 +22,7 @@ import {
   variablesOf,
 } from "../init/requirements.ts";
 import { developmentFiles, secretsFileIn } from "../init/secrets.ts";
-import type { Config } from "../project/change.ts";
+import { type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, lineFor } from "../project/configuration.ts";
 import { type Entry, readEntry } from "../project/entry.ts";
 import { hideFromAssets } from "../project/exposure.ts";
@@ -61,6 +62,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
       declared(config, found.file),
       exported(entry),
       scheduled(config, entry, found.file),
+      ...invocationLogs(config, found.file, environment),
       ...secrets,
     ];
     const hasHealthCheck = cronsOf(config).length > 0;
@@ -102,7 +104,9 @@ function declared(config: Config, file: string): Check {
   const missing = undeclaredClasses(config, undefined);
   if (missing.length === 0) return pass("classes", `${CLASSES.join(" and ")} are declared`);
   const wanted = { environment: undefined, variables: {}, knowsExports: true };
-  const lines = missingParts(config, wanted).filter(({ path: [field] }) => field !== "triggers");
+  const lines = missingParts(config, wanted).filter(
+    ({ path: [field] }) => field === "exports" || field === "migrations",
+  );
   return fail(
     "classes",
     `${path.basename(file)} does not declare ${missing.join(" and ")}`,
@@ -132,6 +136,14 @@ function scheduled(config: Config, { scheduled: handler, main }: Entry, file: st
   if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
   return warn("health check", `the \`scheduled\` handler in ${main} does not call Halo`, advice);
+}
+
+function invocationLogs(config: Config, file: string, environment: string | undefined): Check[] {
+  const field = ["logs", "invocation_logs"];
+  if (!hasLogs(config, undefined) || fieldAt(config.observability, field) === false) return [];
+  const line = lineFor(file, [{ path: ["observability", ...field], value: false }]);
+  const text = "each call to an object writes an invocation log, which can cost more than the cache";
+  return [warn("invocation logs", text, `set ${line}${environment === undefined ? "" : ` for ${environment}`}`)];
 }
 
 function cronsOf(config: Config): readonly unknown[] {

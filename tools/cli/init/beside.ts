@@ -93,7 +93,7 @@ async function workerConfiguration(app: Configuration | undefined, options: Init
     ["compatibility_date", DATE_TESTED],
   ];
   const lines = fields.map(([key, value]) => `  ${JSON.stringify(key)}: ${JSON.stringify(value)}`);
-  const text = `{\n${lines.join(",\n")},\n  "observability": { "enabled": true }\n}\n`;
+  const text = `{\n${lines.join(",\n")},\n  "observability": { "enabled": true, "logs": { "invocation_logs": false } }\n}\n`;
   return { file, text, config: parseJsonc(text), isNew: true };
 }
 

@@ -15,7 +15,17 @@ import { planBeside } from "./beside.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
 import { applyPlan, type Plan, planConfiguration } from "./plan.ts";
-import { CLASSES, ENTRYPOINT, listAt, missingParts, problemsOf, requiredSecret, settingsOf } from "./requirements.ts";
+import {
+  CLASSES,
+  ENTRYPOINT,
+  hasLogs,
+  listAt,
+  missingParts,
+  problemsOf,
+  requiredSecret,
+  settingsOf,
+  withoutInvocationLogs,
+} from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
 
 const SIZE = ["HALO_CLUSTER", "HALO_SHARDS", "HALO_REPLICAS"];
@@ -60,10 +70,13 @@ async function planInside(
   const after = changed(config, changes) ?? config;
   const isResized = SIZE.some((each) => current[each] !== undefined && current[each] !== variables[each]);
   const hasOtherTriggers = entry.scheduled === "own" && crons.length === 0 && /\bscheduled\b/.test(entry.code);
+  const losesLogs = hasLogs(config, environment) && withoutInvocationLogs(config, environment).length > 0;
   return {
     edits: [...edits, ...(secrets?.edits ?? [])],
     advice: { place: entry.main, lines: entryLines(entry, crons, isOpen) },
     notes: [
+      ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
+      ...(losesLogs ? [LOGS_NOTE] : []),
       ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),
       ...(isResized ? [SIZE_NOTE] : []),
@@ -73,6 +86,12 @@ async function planInside(
   };
 }
 
+const OBJECTS_NOTE =
+  "A Worker with Durable Objects gets no version preview URLs, and each of its deployments restarts the cache " +
+  `(the data stays). ${BESIDE} avoids both.`;
+const LOGS_NOTE =
+  "Invocation logs are now off: each call to an object writes one, which can cost more than the cache. " +
+  "To keep them, set invocation_logs to true.";
 const TRIGGERS_NOTE =
   "The next deployment replaces the cron triggers that were set in the dashboard: add those to the configuration.";
 const SIZE_NOTE =

@@ -52,10 +52,35 @@ export function missingParts(config: Config, wanted: InitOptions): readonly Chan
   return [
     ...missingClasses(config, wanted),
     ...(hasCron ? [] : [...copyOfInherited(config, environment, "triggers"), trigger]),
+    ...withoutInvocationLogs(config, environment),
     ...Object.entries(variables)
       .filter(([name, value]) => String(vars[name] ?? "") !== value)
       .map(([name, value]) => ({ path: [...ownPlaceOf(environment, "vars"), name], value })),
   ];
+}
+
+/**
+ * Returns the changes that turn off invocation logs, unless the user has set them on or off. Each call to an object
+ * writes one, so they can cost more than the cache. Other logs stay as they are: off without `observability`.
+ */
+export function withoutInvocationLogs(config: Config, environment: string | undefined): readonly Change[] {
+  const observability = valueIn(config, environment, "observability");
+  const logs = fieldAt(observability, ["logs"]);
+  if (fieldAt(logs, ["invocation_logs"]) !== undefined) return [];
+  const path = ownPlaceOf(environment, "observability");
+  return [
+    ...copyOfInherited(config, environment, "observability"),
+    ...(observability === undefined ? [{ path, value: { enabled: false } }] : []),
+    logs === undefined
+      ? { path: [...path, "logs"], value: { invocation_logs: false } }
+      : { path: [...path, "logs", "invocation_logs"], value: false },
+  ];
+}
+
+/** Whether the Worker keeps logs. */
+export function hasLogs(config: Config, environment: string | undefined): boolean {
+  const observability = valueIn(config, environment, "observability");
+  return (fieldAt(observability, ["logs", "enabled"]) ?? fieldAt(observability, ["enabled"])) === true;
 }
 
 export function variablesOf(config: Config, environment: string | undefined): Config {

@@ -47,19 +47,37 @@ function changedValue(text: string, found: AST.TOMLContentNode, change: Change):
 /** Adds the field at the end of its table. */
 function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: readonly string[], value: Json): string {
   const above = path.slice(0, -1);
-  const line = assignment(path.at(-1), value);
   const inline = valueAt(top, above);
-  if (inline?.type === "TOMLInlineTable") return added(text, inline, line);
-  const table = tablesOf(top).find((each) => each.kind === "standard" && isSamePath(each.resolvedKey, above));
+  if (inline?.type === "TOMLInlineTable") return added(text, inline, assignment(path.at(-1), value));
+  const dotted = withDottedKeys(top, above);
+  const line = `${nameOf(path.slice(dotted === undefined ? -1 : headerOf(dotted).length))} = ${printToml(value)}`;
+  const table = dotted ?? tablesOf(top).find((each) => each.kind === "standard" && isSamePath(each.resolvedKey, above));
   if (above.length > 0 && table === undefined)
     return withTable(text, `[${nameOf(above)}]`, { [path.at(-1) ?? ""]: value });
   const last = assignmentsOf(table ?? top).at(-1);
-  const end = last?.range[1] ?? table?.key.range[1];
+  const end = last?.range[1] ?? (table?.type === "TOMLTable" ? table.key.range[1] : undefined);
   const newLine = endOfLine(text);
   if (end === undefined) return `${line}${newLine}${text}`;
   const lineEnd = text.indexOf("\n", end);
   if (lineEnd === -1) return `${text}${newLine}${line}${newLine}`;
   return `${text.slice(0, lineEnd + 1)}${line}${newLine}${text.slice(lineEnd + 1)}`;
+}
+
+/** Returns the table whose dotted keys define the table at `path`. TOML allows no header for that one. */
+function withDottedKeys(top: AST.TOMLTopLevelTable, path: readonly string[]): Table | undefined {
+  return [top, ...tablesOf(top)].find(
+    (table) =>
+      headerOf(table).length < path.length &&
+      assignmentsOf(table).some((each) => isSamePath([...headerOf(table), ...keysOf(each)].slice(0, -1), path)),
+  );
+}
+
+function headerOf(table: Table): readonly (string | number)[] {
+  return table.type === "TOMLTable" ? table.resolvedKey : [];
+}
+
+function keysOf({ key }: AST.TOMLKeyValue): readonly string[] {
+  return key.keys.map((part) => (part.type === "TOMLBare" ? part.name : part.value));
 }
 
 /** Adds a table at the end of the file. */
@@ -80,7 +98,7 @@ function added(text: string, { type, range, ...node }: Container, item: string):
 /** Returns the value of the field at `path`. Undefined: the field is missing, or is a table with its own header. */
 function valueAt(top: AST.TOMLTopLevelTable, path: readonly string[]): AST.TOMLContentNode | undefined {
   for (const table of [top, ...tablesOf(top)]) {
-    const prefix = table.type === "TOMLTable" ? table.resolvedKey : [];
+    const prefix = headerOf(table);
     if (!isSamePath(prefix, path.slice(0, prefix.length))) continue;
     const found = valueIn(assignmentsOf(table), path.slice(prefix.length));
     if (found !== undefined) return found;
@@ -89,8 +107,8 @@ function valueAt(top: AST.TOMLTopLevelTable, path: readonly string[]): AST.TOMLC
 }
 
 function valueIn(assignments: readonly AST.TOMLKeyValue[], path: readonly string[]): AST.TOMLContentNode | undefined {
-  for (const { key, value } of assignments) {
-    const keys = key.keys.map((part) => (part.type === "TOMLBare" ? part.name : part.value));
+  for (const each of assignments) {
+    const [keys, { value }] = [keysOf(each), each];
     if (!isSamePath(keys, path.slice(0, keys.length))) continue;
     if (keys.length === path.length) return value;
     return value.type === "TOMLInlineTable" ? valueIn(value.body, path.slice(keys.length)) : undefined;
