@@ -24,7 +24,8 @@ interface Elsewhere {
   readonly objectRows?: number;
   /** Price of the operation on Workers KV. Absent: it has no such operation. */
   readonly kv?: number;
-  readonly upstashCommands?: number;
+  /** Commands that Upstash bills. A pair: the fewest and the most. */
+  readonly upstashCommands?: number | readonly [number, number];
 }
 
 const COMPARED: readonly Elsewhere[] = [
@@ -43,7 +44,8 @@ const COMPARED: readonly Elsewhere[] = [
     title: "rate limit, 50 calls a second",
     command: "rate limit, 50 calls a second",
     objectRows: 1,
-    upstashCommands: 1,
+    // The sliding window of @upstash/ratelimit is a script, and each of its commands is billed.
+    upstashCommands: [4, 5],
   },
 ];
 
@@ -63,7 +65,10 @@ export function comparisonOf(costs: readonly Cost[]): string {
       shown(requests * request + (calls ?? 0) * objectRequests + (rows ?? 0) * rowsWritten),
       shown(objectRows === undefined ? undefined : request + objectRows * rowsWritten),
       shown(kv === undefined ? undefined : workerRequests + kv),
-      shown(commands === undefined ? undefined : workerRequests + commands * upstashCommands),
+      [commands]
+        .flat()
+        .map((count) => shown(count && workerRequests + count * upstashCommands))
+        .join("–"),
     ];
   });
   return align([["dollars per million", "Halo", "plain object", "Workers KV", "Upstash"], ...lines], "right");

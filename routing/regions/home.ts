@@ -1,5 +1,5 @@
 // Pure. Where the replicas of a shard belong. By default all of them live in one region, the home: a majority is then
-// one to three milliseconds away. A cluster that must outlive a whole region spreads them over regions instead.
+// near, though often in another data centre. A cluster that must outlive a whole region spreads them over regions instead.
 
 import { type Region, startRegionOf } from "./region.ts";
 import { regionsByDistance } from "./region-distance.ts";
