@@ -30,6 +30,8 @@ export interface ReplicaAddress {
   readonly region: Region;
   /** Name of the Durable Object, from `replicaName()`. */
   readonly name: string;
+  /** Whether the shard has no other voter that a failed call could go to. Default: false. */
+  readonly isOnlyVoter?: boolean | undefined;
 }
 
 /**

@@ -1,19 +1,23 @@
 // A typed client of the Directory, the object that stores the cluster's topology document. It serves operators'
 // requests, and edges and replicas that need a newer topology. Reads and writes of values never use it.
 
-import type { Incarnation } from "../../../routing/topology/incarnation.ts";
-import { readSetting, type Variables } from "../../../settings/read.ts";
+import { readSetting, type Settings, type Variables } from "../../../settings/read.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import { directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
 /** Its methods reject if the Directory does not answer. */
 export type DirectoryClient = Omit<DirectoryRpc, keyof Rpc.DurableObjectBranded>;
 
-/** Makes a new stub for each call, because a stub belongs to the request that created it. */
+/**
+ * Makes a new stub for each call, because a stub belongs to the request that created it. The runtime retries failed
+ * calls, since there is no second Directory. Without the location hint, it would live near its first caller for ever.
+ */
 export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryClient {
   const stub = () =>
     // The cast restores plain data: the platform's own type wraps every field in promises.
-    directoryNamespace(env).getByName(directoryName(cluster, incarnationIn(env))) as unknown as DirectoryRpc;
+    directoryNamespace(env).getByName(directoryName(cluster, settingOf(env, "HALO_INCARNATION")?.number), {
+      locationHint: settingOf(env, "HALO_REGIONS")?.[0] ?? settingOf(env, "HALO_HOME"),
+    }) as unknown as DirectoryRpc;
   return {
     read: async () => stub().read(),
     publish: async (topology, expectedEpoch) => stub().publish(topology, expectedEpoch),
@@ -34,8 +38,8 @@ export function directoryName(cluster: string, incarnation = 1): string {
   return `halo:${cluster}:directory${incarnation === 1 ? "" : `:${incarnation}`}`;
 }
 
-/** Number of the incarnation in the Worker's variables, which are checked elsewhere. */
-function incarnationIn(env: HaloEnv): number {
-  const read = readSetting("HALO_INCARNATION", (env as Variables).HALO_INCARNATION);
-  return read.ok ? (read.value as Incarnation).number : 1;
+/** A setting of the Worker. Undefined: it is invalid, which is reported elsewhere. */
+function settingOf<Name extends keyof Settings>(env: HaloEnv, name: Name): Settings[Name] | undefined {
+  const read = readSetting(name, (env as Variables)[name]);
+  return read.ok ? (read.value as Settings[Name]) : undefined;
 }

@@ -23,6 +23,8 @@ export interface ObjectCall {
   readonly to: string;
   readonly method: string;
   readonly args: readonly unknown[];
+  /** Whether the stub lets the runtime retry the call. */
+  readonly isRetried: boolean;
 }
 
 export class Deployment {
@@ -115,12 +117,12 @@ export class Deployment {
 
   #exportsFor(caller: Caller): ScopePorts["exports"] {
     const namespace = (className: ClassName) => {
-      const get = (name: string, options?: { locationHint?: Region }) => {
+      const get = (name: string, options?: { locationHint?: Region; retry?: { maxRetries?: number } }) => {
         const object = () => this.#object(className, name, options?.locationHint ?? caller.region);
         const method =
           (name: string) =>
           (...args: unknown[]) =>
-            this.#call(caller, object(), name, args);
+            this.#call(caller, object(), name, args, options?.retry?.maxRetries !== 0);
         return new Proxy({}, { get: (_, name: string) => (name === "then" ? undefined : method(name)) });
       };
       return { idFromName: (name: string) => name, get, getByName: get };
@@ -142,13 +144,19 @@ export class Deployment {
     return object;
   }
 
-  #call(caller: Caller, object: ObjectHost, method: string, sent: readonly unknown[]): Promise<unknown> {
+  #call(
+    caller: Caller,
+    object: ObjectHost,
+    method: string,
+    sent: readonly unknown[],
+    isRetried: boolean,
+  ): Promise<unknown> {
     const args = structuredClone(sent);
     const oneWayMs = Math.max(CALL_MS, regionRoundTripMs(caller.region, object.region)) / 2;
     const travel = () => new Promise<void>((resolve) => this.time.after(oneWayMs, resolve));
     const reply = new Promise<void>((resolve) => caller.whenGateOpens(resolve))
       .then(travel)
-      .then(() => this.onCall({ from: caller.name, to: object.name, method, args }))
+      .then(() => this.onCall({ from: caller.name, to: object.name, method, args, isRetried }))
       .then(() => object.call(method, args))
       .finally(travel);
     return caller.waitFor(reply);

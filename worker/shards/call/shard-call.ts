@@ -264,6 +264,7 @@ export class ShardCall<Result extends CallResult> {
       this.#noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
     } else this.#onFailure(attempt, "refused", nowMs);
     if (!this.#settle(attempt)) return;
+    if (failure.maybeDelivered && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
     if (failure.kind === "overloaded") this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
     else if (failure.maybeDelivered) this.#onUnknownOutcome("the connection to the replica broke");
     else this.#retry(nowMs);

@@ -80,7 +80,7 @@ export class ShardGroup {
     this.view = view;
     this.epoch = epoch;
     this.members = view.replicas.map((placed) => {
-      const address = addressOf(shard, placed);
+      const address = addressOf(shard, placed, regions.length === 1);
       const known = previous?.memberNamed(placed.name);
       return known === undefined ? createMember(address, regions, edge) : { ...known, address };
     });
@@ -231,8 +231,12 @@ export class ShardGroup {
   }
 }
 
-function addressOf(shard: number, { replica, generation, region, name }: ReplicaView): ReplicaAddress {
-  return { shard, replica, generation, region, name };
+function addressOf(
+  shard: number,
+  { replica, generation, region, name }: ReplicaView,
+  isOnlyVoter = false,
+): ReplicaAddress {
+  return { shard, replica, generation, region, name, ...(isOnlyVoter ? { isOnlyVoter } : {}) };
 }
 
 /** A lost report is harmless, because the next failing request sends another. */

@@ -14,8 +14,6 @@ export interface TransportFailure {
   readonly maybeDelivered: boolean;
 }
 
-const OVERLOADED: TransportFailure = { kind: "overloaded", maybeDelivered: false };
-const NEVER_SENT: TransportFailure = { kind: "refused", maybeDelivered: false };
 const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: true };
 const FAILED: TransportFailure = { kind: "failed", maybeDelivered: true };
 
@@ -30,11 +28,20 @@ const NEVER_CONNECTED = /Worker ".*" not found|connection refused|ECONNREFUSED/i
  */
 const CONNECTION_LOST = /network connection lost|disconnected|connection reset/i;
 
+/**
+ * Marks the error of a call that the runtime may have retried. Race: an earlier attempt was applied and its reply lost.
+ * The error describes only the last attempt, so it cannot show that nothing was changed.
+ */
+export function afterRetries(error: unknown): unknown {
+  return Object.assign(Object(error), { isAfterRetries: true });
+}
+
 export function classifyTransportError(error: unknown): TransportFailure {
   if (typeof error !== "object" || error === null) return BROKEN;
-  if (has(error, "overloaded")) return OVERLOADED;
+  const maybeDelivered = has(error, "isAfterRetries");
+  if (has(error, "overloaded")) return { kind: "overloaded", maybeDelivered };
   const message = "message" in error && typeof error.message === "string" ? error.message : "";
-  if (NEVER_CONNECTED.test(message)) return NEVER_SENT;
+  if (NEVER_CONNECTED.test(message)) return { kind: "refused", maybeDelivered };
   if (has(error, "retryable") || has(error, "durableObjectReset") || CONNECTION_LOST.test(message)) return BROKEN;
   return has(error, "remote") ? FAILED : BROKEN;
 }

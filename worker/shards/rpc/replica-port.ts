@@ -17,14 +17,16 @@ import { type HaloEnv, replicaNamespace } from "../../../durable/wire/stubs/name
 import type { ReplicaRpc } from "../../../durable/wire/stubs/replica-rpc.ts";
 import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import type { HealthPorts } from "../call/health-pings.ts";
+import { afterRetries } from "../call/transport-errors.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../ports.ts";
 import type { RegionCheck } from "./region-check.ts";
 import type { BatcherPlatform } from "./request-batcher.ts";
 import { RequestBatcher } from "./request-batcher.ts";
 
 /**
- * Turns off the runtime's own retries, because the shard client repeats calls itself. The runtime would try for up to
- * ten seconds, and hide a dead leader for that time.
+ * Turns off the runtime's own retries, because the shard client can ask another replica. The runtime would try for up
+ * to ten seconds, and hide a dead leader for that time. With one voter its retries stay on: there is no other replica,
+ * and only the runtime can repeat any write without applying it twice.
  */
 const NO_RETRIES = { maxRetries: 0 } as const;
 
@@ -52,16 +54,20 @@ export function createReplicaPort(
 
   const stubOf = (address: ReplicaAddress): DurableObjectStub<ReplicaRpc> => {
     const namespace = replicaNamespace(env, address);
-    return namespace.get(namespace.idFromName(address.name), { locationHint: address.region, retry: NO_RETRIES });
+    const retry = address.isOnlyVoter === true ? {} : { retry: NO_RETRIES };
+    return namespace.get(namespace.idFromName(address.name), { locationHint: address.region, ...retry });
   };
 
   const ask = async <Reply>(address: ReplicaAddress, call: EdgeCall, request: ShardHeader): Promise<Reply> => {
     const assumedRegions = isReadReplica(address.replica)
       ? undefined
       : regionCheck?.maybeBegin(request.epoch, Date.now());
-    const reply = unpack<Reply & RegionCorrection>(
-      await stubOf(address).ask(call, pack({ ...request, assumedRegions })),
-    );
+    let reply: Reply & RegionCorrection;
+    try {
+      reply = unpack(await stubOf(address).ask(call, pack({ ...request, assumedRegions })));
+    } catch (error) {
+      throw address.isOnlyVoter === true ? afterRetries(error) : error;
+    }
     if (assumedRegions !== undefined) regionCheck?.onReply(reply);
     return reply;
   };
