@@ -13,7 +13,7 @@ import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
 import type { StoredStandby } from "../wire/status.ts";
 import type { HaloEnv } from "../wire/stubs/namespaces.ts";
-import { copyIn } from "../wire/stubs/standbys.ts";
+import { standbyIn } from "../wire/stubs/standbys.ts";
 import type { OpenReplica } from "./open-replica.ts";
 
 /** Key in the object's key-value storage: present once this object has taken over a standby. */
@@ -90,7 +90,7 @@ export class StandbyHolder {
     const successor = { member: memberId(identity), shard, topology: await readTopology() };
     await takeOver(this.#stored(name), successor, async (after) => {
       for (let tries = 1; ; tries++) {
-        const standby = copyIn(env, from, source);
+        const standby = standbyIn(env, from, source);
         const reply = await standby.stub.handOver(standby.name, after).catch((error: unknown) => {
           if (tries >= PART_TRIES_MAX) throw error;
         });

@@ -9,7 +9,7 @@ export interface StateCheck {
   readonly index: number;
   readonly hash: number;
   /** Version of the hash function. Hashes of different versions cannot be compared. */
-  readonly way: number;
+  readonly hashVersion: number;
 }
 
 export type PeerMessage = (Message | ShippingMessage) & {

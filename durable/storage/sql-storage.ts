@@ -266,13 +266,13 @@ export class SqlReplicaStorage implements ReplicaStorage {
     if (recovery === undefined) return undefined;
     this.#storage.transactionSync(() => {
       if (recovery.kind === "cut") this.#log.deleteFrom(recovery.from);
-      else this.#beginAnew();
+      else this.#reset();
       this.saveHardState({ ...this.#hardState, lost: recovery.lost });
     });
     return recovery;
   }
 
-  #beginAnew(): void {
+  #reset(): void {
     // The newest members that can still be read. They may be outdated, which is harmless: the replica cannot be elected
     // before it has caught up.
     let { membership } = this.#snapshot;

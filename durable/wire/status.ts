@@ -38,13 +38,13 @@ export interface StatusRequest {
 
 /**
  * Hashes of a replica's state after the log entry at `index`. Comparable with those of another replica for the same
- * `index` and `way`.
+ * `index` and `hashVersion`.
  */
 export interface StateSummary {
   readonly index: number;
   readonly hash: number;
   /** Number of the method by which the hashes were computed. */
-  readonly way: number;
+  readonly hashVersion: number;
   /** A hash for each range of slots (`slot % RANGES`). Shows where two states differ. */
   readonly ranges: readonly number[];
 }

@@ -161,7 +161,7 @@ export class Sweeping {
       if (host === undefined) checks.report("replacement", `shard ${lost.shard} has no replica ${lost.replica}`);
       else this.#checker.replaced(host.options.name, loop.nowMs, this.#config.replaceAfterMs);
     };
-    const options = { onlyOfTheDead: true, tellDeadlineMs: ANSWER_DEADLINE_MS, onPublished };
+    const options = { onlyIfUnreachable: true, tellDeadlineMs: ANSWER_DEADLINE_MS, onPublished };
     const operator = new Operator(this.#world, options);
     const reply = await operator.change({ kind: "replace_replica", ...lost }, epoch);
     return reply.status === "ok" ? reply.topology.epoch : undefined;

@@ -4,7 +4,7 @@
 interface State {
   readonly index: number;
   readonly hash: number;
-  readonly way: number;
+  readonly hashVersion: number;
 }
 
 export interface ReplicaStates<S extends State = State> {
@@ -31,7 +31,7 @@ export function agreementOf<S extends State>(replicas: readonly ReplicaStates<S>
   const byIndex = new Map<string, { readonly state: S; readonly names: string[] }[]>();
   for (const { name, states } of replicas) {
     for (const state of states) {
-      const key = `${state.way} ${state.index}`;
+      const key = `${state.hashVersion} ${state.index}`;
       const groups = byIndex.get(key) ?? [];
       byIndex.set(key, groups);
       const group = groups.find(({ state: other }) => other.hash === state.hash);

@@ -272,7 +272,7 @@ async function maybeReplaceLost(
     if (probe === undefined || (await ports.reaches(probe, memberId(lost)))) continue;
     const region = successorRegion(lost, checked.shard, statuses);
     const inEpoch = await ports.replace({ shard: checked.shard.shard, replica: lost.replica, region }, epoch, {
-      onlyOfTheDead: true,
+      onlyIfUnreachable: true,
     });
     // What prevented this replacement (another change, a lost majority) may prevent others too. So the health check
     // tries no other replica.

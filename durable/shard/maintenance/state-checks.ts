@@ -21,7 +21,7 @@ const CHECKS_KEPT = 16;
  * Version of the method by which hashes are computed. Increase it when you change that method. Only hashes of the same
  * method are compared.
  */
-const HASH_WAY = 1;
+const HASH_VERSION = 1;
 /**
  * Minimum time between two orders to the same member to rebuild its state. If the first did not help, the fault is
  * elsewhere.
@@ -50,7 +50,7 @@ export class StateChecks {
   /** By member: when it was told to rebuild its state. Kept when the leadership changes. */
   readonly #repairedMs = new Map<string, number>();
   /** By member: log index of the state hash that last raised an alarm. The same hash raises no second alarm. */
-  readonly #accusedAt = new Map<string, number>();
+  readonly #reportedAt = new Map<string, number>();
   /** As leader: the replicas that have reported a hash, by id. */
   readonly #followers = new Map<string, Follower>();
   #hasNewChecks = false;
@@ -107,7 +107,7 @@ export class StateChecks {
   #summaryAt(index: number): StateSummary | undefined {
     const { core, store } = this.#deps;
     if (core.status.lost !== undefined) return undefined;
-    return { index, hash: store.stateHash(), way: HASH_WAY, ranges: store.state.ranges };
+    return { index, hash: store.stateHash(), hashVersion: HASH_VERSION, ranges: store.state.ranges };
   }
 
   /** Called when a snapshot has replaced the state. Earlier hashes no longer describe it, so they are forgotten. */
@@ -121,44 +121,46 @@ export class StateChecks {
    */
   turnEnded(nowMs: number): void {
     const { core, driver } = this.#deps;
-    if (this.#mustRepair) this.#beginAnew("the leader has found that a majority holds another state");
-    if (driver.replication.receiver.status.hasDiverged) this.#beginAnew("the group's log has another history");
+    if (this.#mustRepair) this.#rebuild("the leader has found that a majority holds another state");
+    if (driver.replication.receiver.status.hasDiverged) this.#rebuild("the group's log has another history");
     if (core.status.role !== "leader") this.#followers.clear();
     if (!this.#hasNewChecks) return;
     this.#hasNewChecks = false;
     const { learners, voters } = core.status.membership;
     const isServed = ({ id }: Follower) =>
       voters.includes(id) || learners.includes(id) || driver.replication.shipper.isSubscribed(id);
-    this.#judge([...this.#followers.values()].filter(isServed), nowMs);
+    this.#compare([...this.#followers.values()].filter(isServed), nowMs);
   }
 
-  #judge(members: readonly Follower[], nowMs: number): void {
+  #compare(members: readonly Follower[], nowMs: number): void {
     const { core } = this.#deps;
     const { voters } = core.status.membership;
     const needed = quorumSize(voters.length);
     const compared = members.flatMap((member) => {
-      const own = this.#own.find(({ index, way }) => index === member.check.index && way === member.check.way);
+      const own = this.#own.find(
+        ({ index, hashVersion }) => index === member.check.index && hashVersion === member.check.hashVersion,
+      );
       return own === undefined ? [] : [{ member, check: member.check, own }];
     });
     this.#deps.telemetry.count("states_compared", compared.length);
     const differing = compared.filter(({ check, own }) => check.hash !== own.hash);
     const agreeing = compared.filter(({ check, own, member }) => check.hash === own.hash && voters.includes(member.id));
     const isMajority = agreeing.length + (voters.includes(core.status.id) ? 1 : 0) >= needed;
-    for (const { member, check } of differing) this.#accuse(member, check, isMajority, nowMs);
+    for (const { member, check } of differing) this.#reportDivergence(member, check, isMajority, nowMs);
     for (const { check: first } of differing) {
       const same = differing.filter(({ check }) => check.index === first.index && check.hash === first.hash);
       const against = same.filter(({ member }) => voters.includes(member.id));
-      if (against.length >= needed) this.#beginAnew("this replica leads, and a majority holds another state");
+      if (against.length >= needed) this.#rebuild("this replica leads, and a majority holds another state");
     }
   }
 
-  #accuse(follower: Follower, { index }: StateCheck, isMinority: boolean, nowMs: number): void {
+  #reportDivergence(follower: Follower, { index }: StateCheck, isMinority: boolean, nowMs: number): void {
     const { ports, telemetry } = this.#deps;
     const { id } = follower;
     const sinceMs = nowMs - (this.#repairedMs.get(id) ?? Number.NEGATIVE_INFINITY);
     const mayRepair = isMinority && sinceMs >= REPAIR_INTERVAL_MS;
-    if (this.#accusedAt.get(id) !== index) {
-      this.#accusedAt.set(id, index);
+    if (this.#reportedAt.get(id) !== index) {
+      this.#reportedAt.set(id, index);
       telemetry.count("divergences");
       ports.diverged?.({ member: id, index, isRepaired: mayRepair });
     }
@@ -168,7 +170,7 @@ export class StateChecks {
     telemetry.count("repairs");
   }
 
-  #beginAnew(why: string): never {
+  #rebuild(why: string): never {
     this.#deps.ports.storage.condemn();
     throw new DamagedStorageError(why);
   }
@@ -180,6 +182,6 @@ function isReport(message: PeerMessage): message is PeerMessage & { readonly ins
   return message.kind === "append_reply" || message.kind === "ship_subscribe";
 }
 
-function checkOf({ index, hash, way }: StateSummary): StateCheck {
-  return { index, hash, way };
+function checkOf({ index, hash, hashVersion }: StateSummary): StateCheck {
+  return { index, hash, hashVersion };
 }

@@ -10,7 +10,7 @@ import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
 /** The read replica of a shard in `region`, with the methods that read its data. */
-export function copyIn(env: HaloEnv, region: Region, shard: { cluster: string; shard: number; epoch: number }) {
+export function standbyIn(env: HaloEnv, region: Region, shard: { cluster: string; shard: number; epoch: number }) {
   const placed = readReplicaIn(region, shard);
   const namespace = replicaNamespace(env, placed);
   const stub = namespace.get(namespace.idFromName(placed.name), { locationHint: region });
@@ -28,7 +28,7 @@ export async function readStandbys(env: HaloEnv, known: Topology, region: Region
     isNew = asked.length > 0;
     await Promise.all(
       asked.map(async ({ shard }) => {
-        const { name, stub } = copyIn(env, region, { cluster, shard, epoch });
+        const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
         copies.set(shard, await stub.storedStandby(name));
       }),
     );

@@ -31,7 +31,7 @@ export type TellReplica = (replica: ReplicaView, epoch: number) => Promise<boole
 
 export interface ChangeConditions {
   /** Replace the replica only if it does not answer now. */
-  readonly onlyOfTheDead?: boolean | undefined;
+  readonly onlyIfUnreachable?: boolean | undefined;
 }
 
 /**
@@ -42,7 +42,7 @@ export async function publishChange(
   ports: TopologyChangePorts,
   change: TopologyChange,
   expectedEpoch: number,
-  { onlyOfTheDead = false }: ChangeConditions = {},
+  { onlyIfUnreachable = false }: ChangeConditions = {},
 ): Promise<ChangeReply> {
   const current = await ports.read();
   if (current.epoch !== expectedEpoch) return { status: "epoch_conflict", current };
@@ -59,7 +59,7 @@ export async function publishChange(
     const isAlive = isMajority(answering, replicas) || (await isAliveUnlisted(ports, before.shard(shard), answering));
     const isBack = ({ replica }: ReplicaView) => change.kind === "replace_replica" && replica === change.replica;
     const problem =
-      onlyOfTheDead && answering.some(isBack)
+      onlyIfUnreachable && answering.some(isBack)
         ? `shard ${shard}: the replica answers, so it is not replaced as dead`
         : majorityProblem(before.shard(shard), after.shard(shard), new Set(answering.map(({ name }) => name)), isAlive);
     if (problem !== undefined) return { status: "unavailable", problem };

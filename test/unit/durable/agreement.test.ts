@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { agreementOf } from "../../../worker/health-check/agreement.ts";
 
 /** `at(7, 1)`: at log index 7, the state has the hash 1. */
-const at = (index: number, hash: number, way = 1) => ({ index, hash, way });
+const at = (index: number, hash: number, hashVersion = 1) => ({ index, hash, hashVersion });
 
 describe("the agreement of replicas", () => {
   test("is judged at the newest index that most replicas know", () => {

@@ -137,13 +137,13 @@ describe("a change of replicas", () => {
 
   test("that replaces a dead replica is refused if that replica answers", async () => {
     const cluster = new Cluster(3, []);
-    expect(await cluster.change(replace(1), { onlyOfTheDead: true })).toEqual({
+    expect(await cluster.change(replace(1), { onlyIfUnreachable: true })).toEqual({
       status: "unavailable",
       problem: "shard 0: the replica answers, so it is not replaced as dead",
     });
     expect(cluster.document.epoch).toBe(0);
     const other = new Cluster(3, [1]);
-    expect(await other.change(replace(1), { onlyOfTheDead: true })).toMatchObject({ status: "ok" });
+    expect(await other.change(replace(1), { onlyIfUnreachable: true })).toMatchObject({ status: "ok" });
   });
 
   test("by an outdated topology is refused without calling a replica", async () => {

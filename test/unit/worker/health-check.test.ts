@@ -80,7 +80,7 @@ class Cluster implements HealthCheckPorts {
     const learners = this.learners.get(view?.shard ?? -1);
     const listed = (view?.replicas ?? []).map(memberId).filter((member) => learners?.has(member) !== true);
     const voters = this.voters ?? listed;
-    const states = [{ index: 7, hash: this.differing.has(name) ? 1 : 0, way: 1, ranges: [] }];
+    const states = [{ index: 7, hash: this.differing.has(name) ? 1 : 0, hashVersion: 1, ranges: [] }];
     const role = name.includes(":r0:") ? "leader" : "follower";
     const status = { name, role, commitIndex: 7, voters, states, isolate: this.isolateOf(name) };
     return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;

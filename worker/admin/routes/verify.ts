@@ -76,7 +76,9 @@ export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<Ve
     shard,
     index: agreement?.index ?? null,
     replicas: known.map(({ name, error, states }) => {
-      const own = states.find(({ index, way }) => index === agreement?.index && way === agreement.common.way);
+      const own = states.find(
+        ({ index, hashVersion }) => index === agreement?.index && hashVersion === agreement.common.hashVersion,
+      );
       if (agreement === undefined || own === undefined) return { name, agrees: null, ranges: null, error };
       return { name, agrees: own.hash === agreement.common.hash, ranges: differing(own, agreement.common), error };
     }),

@@ -12,7 +12,7 @@ import { statusOf } from "./statuses.ts";
 function states(range?: number): readonly StateSummary[] {
   const ranges = Array.from({ length: RANGES }, (_, at) => (at === range ? 1 : 0));
   const hash = range === undefined ? 7 : 8;
-  return [64, 56].map((index) => ({ index, hash, way: 1, ranges }));
+  return [64, 56].map((index) => ({ index, hash, hashVersion: 1, ranges }));
 }
 
 function edge(statesOf: (replica: number) => readonly StateSummary[] | "broken") {
