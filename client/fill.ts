@@ -152,8 +152,7 @@ export async function fill<T>(
   try {
     return await loadAndStore(token, signal);
   } catch (error) {
-    if (signal?.aborted) throw error;
-    if (readable === undefined) throw error;
+    if (signal?.aborted || readable === undefined) throw error;
     onRefreshError?.(error);
     return fromCache(readable);
   }

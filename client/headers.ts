@@ -1,6 +1,6 @@
 // Converts the options of a write to headers, for a single request, and to JSON, for an operation in a batch.
 
-import { bytes, encodeWith, type Json, text, toBase64, toWire, type WireValue } from "./codec.ts";
+import { bytes, encodeWith, type Json, text, toBase64, toWire } from "./codec.ts";
 import { invalid } from "./errors.ts";
 import type { WriteOptions } from "./options/call-options.ts";
 import { defined, given } from "./options/given.ts";
@@ -150,24 +150,8 @@ export function metadataOf(header: string | undefined): string | undefined {
   return header?.startsWith('%"') ? decodeURIComponent(header.slice(2, -1)) : header;
 }
 
-/** The options of a write, as JSON for an operation in a batch. */
-export interface WireWrite {
-  readonly ttlMs?: number | undefined;
-  readonly expiresAtMs?: number | undefined;
-  readonly staleWhileRevalidateMs?: number | undefined;
-  readonly staleIfErrorMs?: number | undefined;
-  readonly slidingMs?: number | undefined;
-  readonly ifVersion?: number | readonly number[] | undefined;
-  readonly ifNotVersion?: number | readonly number[] | undefined;
-  readonly ifExists?: boolean | undefined;
-  readonly ifAbsent?: boolean | undefined;
-  readonly ifValue?: WireValue | undefined;
-  readonly sourceVersion?: number | undefined;
-  readonly tags?: readonly string[] | undefined;
-  readonly metadata?: string | undefined;
-}
-
-export function wireWrite(options: SetOptions): WireWrite {
+/** Returns the options of a write as JSON, for an operation in a batch. */
+export function wireWrite(options: SetOptions) {
   const { ifVersion, ifNotVersion, ifExists, ifAbsent, ifValue, sourceVersion, metadata } = options;
   metadataHeader(metadata);
   return {

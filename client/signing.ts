@@ -16,14 +16,8 @@ export interface UrlToSign {
 }
 
 /** Returns a URL that allows this method on this key, without a token, until it expires. */
-export async function signUrl({
-  origin,
-  method,
-  key,
-  namespace = "",
-  expires,
-  signingKey,
-}: UrlToSign): Promise<string> {
+export async function signUrl(toSign: UrlToSign): Promise<string> {
+  const { origin, method, key, namespace = "", expires, signingKey } = toSign;
   const seconds = String(Math.floor(expires.getTime() / 1_000));
   const encoder = new TextEncoder();
   const hmac = { name: "HMAC", hash: "SHA-256" };

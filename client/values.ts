@@ -347,17 +347,11 @@ export class ValueClient {
     return decoded(entryOf(key, codec, reply))?.value;
   }
 
-  async #count(key: string, request: object, options: WriteOptions & IncrementOptions): Promise<Counter> {
+  async #count(key: string, request: object, options: WriteOptions & IncrementOptions): Promise<Counted<string>> {
     const { headers, body } = jsonBody(request);
     const all = { ...writeHeaders(withDefaults(this.core.options, options)), ...headers };
     return await this.core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options);
   }
-}
-
-interface Counter {
-  readonly value: string;
-  readonly version: number;
-  readonly created: boolean;
 }
 
 function readCall(method: "GET" | "HEAD", key: string, { maxStaleSeconds }: GetOptions): Call {

@@ -55,7 +55,11 @@ function addRoutes(app: EdgeApp, template: string, routes: readonly Route[], ide
   }
 }
 
-/** Returns the path as it was sent. Hono's default decodes it, which would give each route many spellings. */
+/**
+ * Returns the path as it was sent. Hono's default decodes it, which would give each route many spellings. A leading `*`
+ * or `:` of a segment is escaped: the router would match it as text and as a pattern, and run each handler twice.
+ */
 function rawPath({ url }: Request): string {
-  return /^\w+:\/\/[^/]*([^?]*)/.exec(url)?.[1] ?? "";
+  const path = /^\w+:\/\/[^/]*([^?]*)/.exec(url)?.[1] ?? "";
+  return path.replaceAll("/*", "/%2A").replaceAll("/:", "/%3A");
 }

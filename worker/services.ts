@@ -1,20 +1,16 @@
 // Creates the services that the requests of an isolate share. Everything they need is in `deps`, so that tests can run
 // the application on a scripted cluster.
 
-import { DEFAULT_NAMESPACE } from "../common/keys/keyspace.ts";
 import { MemoryBudget } from "../common/memory-budget.ts";
-import type { SlowEntry } from "../common/telemetry/slow-log.ts";
 import { EVENT_STREAMS, OpenStreams } from "./admin/routes/open-streams.ts";
 import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
 import type { EdgeConfig } from "./config.ts";
 import { clusterTag } from "./http/bookmark.ts";
-import { keyOf } from "./http/key.ts";
 import { createNearClient, type NearClientDeps } from "./near-cache/near-client.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
-import type { ShardClient } from "./shards/operations.ts";
 import { createShardClient, type ShardClientDeps, type ShardClientOptions } from "./shards/shard-client.ts";
-import { EdgeTelemetry, type EdgeTelemetryDeps, UNSEEN } from "./telemetry/edge-telemetry.ts";
+import { EdgeTelemetry, type EdgeTelemetryDeps, NO_EXPORT } from "./telemetry/edge-telemetry.ts";
 
 export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {
   readonly config: EdgeConfig;
@@ -39,18 +35,17 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
 }
 
 export function createServices(deps: ServiceDeps): EdgeServices {
-  const { config, nearCache } = deps;
+  const { config, nearCache, onAuditRecord: onRecord, onAuditUnwritten: onUnwritten } = deps;
   const { settings } = config;
   const telemetry: EdgeTelemetry = new EdgeTelemetry(
     {
-      ...(deps.telemetry ?? UNSEEN),
+      ...(deps.telemetry ?? NO_EXPORT),
       config: config.telemetry,
       cluster: config.cluster.cluster,
       now: () => deps.now(),
       random: () => deps.random(),
     },
     () => ({ epoch: deps.topology.view.epoch, breakers: shards.breakers() }),
-    keyOfRequest,
   );
   const counts = telemetry.metrics.calls;
   const options = { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS };
@@ -59,7 +54,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
     nearCache === undefined || settings.HALO_NEAR_CACHE_MS === 0
       ? shards
       : createNearClient(shards, { ...deps, ...nearCache, counts, eventualMs: settings.HALO_NEAR_CACHE_MS });
-  const auditLog = deps.auditLog ?? clusterAuditLog(deps, shards);
+  const auditLog = deps.auditLog ?? createAuditLog({ ...deps, client: shards, onRecord, onUnwritten });
   return {
     ...deps,
     budget: deps.budget ?? new MemoryBudget(() => deps.now()),
@@ -74,17 +69,4 @@ export function createServices(deps: ServiceDeps): EdgeServices {
     auditLog,
     limits: new TokenLimits({ client: shards, now: deps.now, onUnmetered: (id) => deps.onUnmetered?.(id) }),
   };
-}
-
-function clusterAuditLog(deps: ServiceDeps, client: ShardClient): AuditLog {
-  const { timers, now, onAuditRecord, onAuditUnwritten } = deps;
-  const [onRecord, onUnwritten] = [onAuditRecord ?? (() => {}), onAuditUnwritten ?? (() => {})];
-  return createAuditLog({ client, timers, now, onRecord, onUnwritten });
-}
-
-/** Returns the namespace and key of a request, for the slow log. */
-function keyOfRequest(request: Request): Pick<SlowEntry, "namespace" | "key"> {
-  const key = keyOf(request.url);
-  if (!key.ok) return { namespace: null, key: null };
-  return { namespace: request.headers.get("Halo-Namespace") ?? DEFAULT_NAMESPACE, key: key.value };
 }

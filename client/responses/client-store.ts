@@ -31,8 +31,8 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
     async fill(key, waitMs) {
       const near = consistency === "strong" ? undefined : await get(key, {});
       if (near?.value !== undefined && near.value.stale === undefined) return near;
-      const wish = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": core.newKey() };
-      return await get(key, wish, waitMs);
+      const lease = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": core.newKey() };
+      return await get(key, lease, waitMs);
     },
     async open(key, { first, last }) {
       const headers = { ...HOWEVER_STALE, Range: `bytes=${first}-${last}` };

@@ -3,8 +3,8 @@
 
 import type { ReplicaTimers } from "../time/port.ts";
 import type { OtlpConfig } from "./config.ts";
+import { otlpTraces } from "./otlp-json.ts";
 import { OtlpPush } from "./otlp-push.ts";
-import { otlpTraces, resourceOf } from "./span-form.ts";
 import { logForm, type Span } from "./trace-context.ts";
 
 export const SPANS_WAIT_MS = 1_000;
@@ -28,11 +28,11 @@ export class SpanExport {
   constructor(deps: SpanExportDeps) {
     this.#deps = deps;
     const { otlp, cluster, replica, fetch, timers } = deps;
-    const resource = resourceOf({
+    const resource = {
       "service.name": "halo-replica",
       "service.namespace": cluster,
       "service.instance.id": replica,
-    });
+    };
     if (otlp !== undefined) {
       this.#push = new OtlpPush(otlp, {
         fetch,

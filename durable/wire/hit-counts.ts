@@ -9,7 +9,7 @@ export interface HitCounts {
   /** Number of reads that found a value. */
   readonly hits: number;
   /** Number of reads that edges have reported as near cache hits. */
-  readonly copied: number;
+  readonly nearCacheHits: number;
 }
 
 /**
@@ -20,7 +20,7 @@ export const COUNTED_NAMESPACES_MAX = 64;
 /** Length of a window. Reads count until the end of the next window: for five to ten minutes. */
 export const HIT_WINDOW_MS = 300_000;
 
-type Counted = Map<string, { reads: number; hits: number; copied: number }>;
+type Counted = Map<string, { reads: number; hits: number; nearCacheHits: number }>;
 
 export class HitCounter {
   #startMs = Number.NEGATIVE_INFINITY;
@@ -36,7 +36,7 @@ export class HitCounter {
     this.#turn(nowMs);
     const counts = this.#countsOf(namespaceOf(key));
     counts.reads += 1 + nearCacheHits;
-    counts.copied += nearCacheHits;
+    counts.nearCacheHits += nearCacheHits;
     if (isHit) counts.hits += 1 + nearCacheHits;
   }
 
@@ -64,7 +64,7 @@ export class HitCounter {
       const [least] = [...this.#current].reduce((one, other) => (other[1].reads < one[1].reads ? other : one));
       this.#current.delete(least);
     }
-    const counts = { reads: 0, hits: 0, copied: 0 };
+    const counts = { reads: 0, hits: 0, nearCacheHits: 0 };
     this.#current.set(namespace, counts);
     return counts;
   }
@@ -73,9 +73,14 @@ export class HitCounter {
 /** Adds up counts. Returns one item for each namespace, the one with most reads first. */
 export function addedHits(parts: readonly HitCounts[]): HitCounts[] {
   const sums = new Map<string, HitCounts>();
-  for (const { namespace, reads, hits, copied } of parts) {
-    const sum = sums.get(namespace) ?? { reads: 0, hits: 0, copied: 0 };
-    sums.set(namespace, { namespace, reads: sum.reads + reads, hits: sum.hits + hits, copied: sum.copied + copied });
+  for (const { namespace, reads, hits, nearCacheHits } of parts) {
+    const sum = sums.get(namespace) ?? { reads: 0, hits: 0, nearCacheHits: 0 };
+    sums.set(namespace, {
+      namespace,
+      reads: sum.reads + reads,
+      hits: sum.hits + hits,
+      nearCacheHits: sum.nearCacheHits + nearCacheHits,
+    });
   }
   return [...sums.values()].sort((one, other) => other.reads - one.reads).slice(0, COUNTED_NAMESPACES_MAX);
 }

@@ -102,11 +102,8 @@ export class PowerOfTwoChoices implements LoadBalancer {
     const first = draw % count;
     const second = (first + 1 + Math.floor(draw / count)) % count;
     const isChosen = (index: number) => index === first || index === second;
-    const chosen = sortBy(
-      candidates.filter((_, index) => isChosen(index)),
-      loadOf,
-    );
-    return [...chosen, ...candidates.filter((_, index) => !isChosen(index))];
+    const chosen = candidates.filter((_, index) => isChosen(index));
+    return [...sortBy(chosen, loadOf), ...candidates.filter((_, index) => !isChosen(index))];
   }
 }
 
@@ -135,8 +132,5 @@ function forgetOthers(table: Map<string, number>, names: ReadonlySet<string>): v
 
 /** Returns a sorted copy, lowest rank first. Candidates of equal rank keep their order. */
 function sortBy<C>(candidates: readonly C[], rankOf: (candidate: C) => number): C[] {
-  return candidates
-    .map((candidate) => ({ candidate, rank: rankOf(candidate) }))
-    .sort((a, b) => a.rank - b.rank)
-    .map(({ candidate }) => candidate);
+  return candidates.toSorted((one, other) => rankOf(one) - rankOf(other));
 }

@@ -86,7 +86,7 @@ export interface Geolocation {
 }
 
 /** Returns a location in the region, for a client that has to say where it is. */
-export function placeIn(region: Region): Geolocation {
+export function locationOf(region: Region): Geolocation {
   const { latitude, longitude } = CENTRES[region];
   return { latitude: String(latitude), longitude: String(longitude) };
 }

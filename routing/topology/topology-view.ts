@@ -1,4 +1,4 @@
-// Pure. The topology in the form that requests need: from slot to shard to replicas by array index, with the objects'
+// Pure. The topology in the form that requests need: from slot to shard to replicas with the objects'
 // names precomputed. A view never changes; a new epoch gets a new one.
 
 import { replicaName } from "./replica-name.ts";
@@ -17,11 +17,7 @@ export interface ShardView extends ShardPlacement {
 export class TopologyView {
   readonly topology: Topology;
   readonly shards: readonly ShardView[];
-  /**
-   * For each slot, the index of its owner in `shards`. That differs from the shard's number once a shard has been
-   * removed. Computed at its first use.
-   */
-  #owners: Uint16Array | undefined;
+  readonly #byNumber: ReadonlyMap<number, ShardView>;
   /** For each slot that has moved, the epoch of its latest move. Computed at its first use. */
   #movedAt: ReadonlyMap<number, number> | undefined;
 
@@ -39,6 +35,7 @@ export class TopologyView {
         ...(former === undefined ? {} : { former: former.map(named) }),
       };
     });
+    this.#byNumber = new Map(this.shards.map((view) => [view.shard, view]));
   }
 
   get epoch(): number {
@@ -47,25 +44,19 @@ export class TopologyView {
 
   /** The shard that owns the slot. Throws if the slot does not exist. */
   ownerOf(slot: number): ShardView {
-    this.#owners ??= ownersIn(this.topology);
-    const shard = this.shards[this.#owners[slot] ?? -1];
+    const shard = this.shard(this.topology.slots[slot] ?? -1);
     if (shard === undefined) throw new Error(`epoch ${this.epoch} of the topology has no owner for slot ${slot}`);
     return shard;
   }
 
   /** Returns the shard with this number. Undefined if this epoch has no such shard. */
   shard(shard: number): ShardView | undefined {
-    return this.shards.find((view) => view.shard === shard);
+    return this.#byNumber.get(shard);
   }
 
   /** Pending moves of slots away from this shard. */
   movesFrom(shard: number): readonly SlotMove[] {
     return (this.topology.moves ?? []).filter(({ from }) => from === shard);
-  }
-
-  /** Pending moves of slots to this shard. */
-  movesTo(shard: number): readonly SlotMove[] {
-    return (this.topology.moves ?? []).filter(({ to }) => to === shard);
   }
 
   /**
@@ -83,13 +74,4 @@ export class TopologyView {
     );
     return this.#movedAt.get(slot) ?? 0;
   }
-}
-
-function ownersIn({ shards, slots }: Topology): Uint16Array {
-  const indexes = new Map(shards.map(({ shard }, index) => [shard, index]));
-  // A loop, because `Uint16Array.from` with a function takes ten times as long.
-  const owners = new Uint16Array(slots.length);
-  let slot = 0;
-  for (const shard of slots) owners[slot++] = indexes.get(shard) ?? shards.length;
-  return owners;
 }

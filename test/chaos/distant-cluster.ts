@@ -2,11 +2,11 @@
 // between real regions.
 
 import type { Placement } from "../../routing/regions/home.ts";
-import { measuredRoundTripMs } from "../../routing/regions/measured-round-trips.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { UsageError } from "../../tools/local/command.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
+import { measuredRoundTripMs } from "../support/measured-round-trips.ts";
 import { FaultNetwork } from "./fault-network.ts";
 import { loopbackWires, NamespaceWires } from "./wires.ts";
 

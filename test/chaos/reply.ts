@@ -5,7 +5,7 @@ import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import type { HttpReply } from "../../tools/load/http-reply.ts";
 import type { HttpFailure } from "../../tools/load/workload.ts";
 import { decodeBookmark } from "../../worker/http/bookmark.ts";
-import { parseServedBy } from "../../worker/http/served-by.ts";
+import { parseServedBy } from "../support/served-by.ts";
 
 export type Answer = Pick<
   ClientOperation,

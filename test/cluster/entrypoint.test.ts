@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { FIRST_READ_REPLICA, readReplicaPlacedIn } from "../../routing/regions/read-replicas.ts";
-import { placeIn } from "../../routing/regions/region-distance.ts";
+import { locationOf } from "../../routing/regions/region-distance.ts";
 import { buildWorker } from "../../tools/local/build.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import { readWorkerConfig } from "../../tools/local/worker-config.ts";
-import { parseServedBy } from "../../worker/http/served-by.ts";
+import { parseServedBy } from "../support/served-by.ts";
 
 const SUPPORT = "test/cluster/support/entrypoint";
 
@@ -81,14 +81,14 @@ describe("a client without a place gets no read replica, and one with a place ge
   test("in Halo's own Worker", async () => {
     const { url } = await start("extending");
     expect(replicaOf(await call(url))).toBeLessThan(FIRST_READ_REPLICA);
-    expect(replicaOf(await call(url, placeIn("apac")))).toBe(readReplicaPlacedIn("apac").replica);
+    expect(replicaOf(await call(url, locationOf("apac")))).toBe(readReplicaPlacedIn("apac").replica);
   });
 
   test("in another Worker, over a service binding", async () => {
     const { url, guestUrl } = await start("extending");
     await call(guestUrl);
     expect(replicaOf(await call(`${url}/last`))).toBeLessThan(FIRST_READ_REPLICA);
-    await call(guestUrl, placeIn("oc"));
+    await call(guestUrl, locationOf("oc"));
     expect(replicaOf(await call(`${url}/last`))).toBe(readReplicaPlacedIn("oc").replica);
   });
 });

@@ -2,7 +2,6 @@
 // and every kind of failure once. What the run saw is asserted promise by promise.
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { measuredRoundTripMs } from "../../routing/regions/measured-round-trips.ts";
 import { describeCluster } from "../../tools/local/status.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { startDistantCluster } from "../chaos/distant-cluster.ts";
@@ -11,6 +10,7 @@ import { isClearRefusal } from "../chaos/failover/minority.ts";
 import { type FailoverFigures, type FailoverRun, faultsOf, figuresOf, LIMITS } from "../chaos/failover/report.ts";
 import type { Failure } from "../chaos/failover/rounds.ts";
 import { runFailover } from "../chaos/failover/run.ts";
+import { measuredRoundTripMs } from "../support/measured-round-trips.ts";
 
 const FAILURES: readonly Failure[] = ["kill", "kill", "freeze", "workerd"];
 const RECORDS = 1_000;

@@ -13,7 +13,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Region } from "../../routing/regions/region.ts";
-import { placeIn } from "../../routing/regions/region-distance.ts";
+import { locationOf } from "../../routing/regions/region-distance.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../../routing/regions/standby.ts";
 import { buildWorker } from "./build.ts";
 import { clusterConfig } from "./cluster-options.ts";
@@ -258,6 +258,6 @@ class Supervisor implements RegionCluster {
  * `request.cf`.
  */
 async function tellPlace({ url, region }: EdgeEndpoint): Promise<void> {
-  const response = await fetch(url, { headers: { "MF-CF-Blob": JSON.stringify(placeIn(region)) } });
+  const response = await fetch(url, { headers: { "MF-CF-Blob": JSON.stringify(locationOf(region)) } });
   await response.arrayBuffer();
 }

@@ -146,7 +146,7 @@ export const clusterViewSchema = named(
           namespace: z.string().check(z.describe("The namespace. An empty string is the default namespace.")),
           reads: z.int(),
           hits: z.int().check(z.describe("The number of reads that found a value.")),
-          copied: z.int().check(z.describe("The number of reads that were served from a near cache.")),
+          nearCacheHits: z.int().check(z.describe("The number of reads that were served from a near cache.")),
         }),
       )
       .check(z.describe("The reads of the last five to ten minutes in the 64 busiest namespaces, busiest first.")),
@@ -354,7 +354,6 @@ export const slowLogSchema = named(
     unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond.")),
   }),
 );
-export type SlowLogView = z.infer<typeof slowLogSchema>;
 
 export const standbysQuerySchema = z.strictObject({ region: z.enum(STANDBY_REGIONS) });
 

@@ -1,5 +1,5 @@
 // Pure. Milliseconds between two views in an event stream. Each view asks every replica. These constants are not in the
-// file of the schemas, because a cold start evaluates this file but not the schemas.
+// file of the schemas, so that the CLI and Workers without the admin routes do not load those.
 
 export const EVENTS_INTERVAL_MS_MIN = 500;
 export const EVENTS_INTERVAL_MS_MAX = 10_000;

@@ -40,14 +40,14 @@ export interface AuditLog extends AuditReader {
 }
 
 export interface AuditLogDeps {
-  /** A client with all rights. */
+  /** A client with all permissions. */
   readonly client: Pick<ShardClient, "write" | "batch">;
   readonly timers: Timers;
   now(): number;
   /** Called with every record, before it is written. */
-  readonly onRecord: (record: AuditRecord) => void;
+  readonly onRecord?: ((record: AuditRecord) => void) | undefined;
   /** Called for each record that could not be written. `total`: the number of such records in this isolate so far. */
-  readonly onUnwritten: (total: number) => void;
+  readonly onUnwritten?: ((total: number) => void) | undefined;
 }
 
 /** Puts all rows of all logs into one slot, so that a page takes one call. */
@@ -64,9 +64,10 @@ export function createAuditLog({ client, timers, now, onRecord, onUnwritten }: A
 
   const write = async (record: AuditRecord): Promise<void> => {
     if (record.outcome === FORBIDDEN && !(await refusals[logOf(record.action)].take(record))) return;
-    if (await isWritten(client, record)) return;
+    // The act has been carried out and the Worker's own log has the record, so the caller gets no error.
+    if (await isWritten(client, record).catch(() => false)) return;
     unwritten += 1;
-    onUnwritten(unwritten);
+    onUnwritten?.(unwritten);
   };
 
   return {
@@ -79,7 +80,7 @@ export function createAuditLog({ client, timers, now, onRecord, onUnwritten }: A
         detail: boundedDetail(detail),
         outcome: shortened(outcome),
       };
-      onRecord(record);
+      onRecord?.(record);
       return inTime(write(record), AUDIT_WAIT_MS, timers);
     },
     read: async (log, limit, before) => {
@@ -94,13 +95,8 @@ export function createAuditLog({ client, timers, now, onRecord, onUnwritten }: A
         { length: Math.max(0, Math.min(limit, newest - oldestKept + 1)) },
         (_, at) => newest - at,
       );
-      const rows =
-        numbers.length === 0
-          ? []
-          : await get(
-              client,
-              numbers.map((id) => rowKey(log, id)),
-            );
+      const keys = numbers.map((id) => rowKey(log, id));
+      const rows = keys.length === 0 ? [] : await get(client, keys);
       if ("status" in rows) return rows;
       const found = numbers.map((id, at) => entryOf(id, rows[at]));
       const last = numbers.at(-1);
@@ -135,12 +131,10 @@ class RefusalQuota {
     if (own >= AUDIT_REFUSALS_PER_PRINCIPAL_MAX || today.total >= AUDIT_REFUSALS_PER_DAY_MAX) return false;
     today.byPrincipal.set(principal, own + 1);
     today.total += 1;
-    const key = auditKey(this.#log, `refusals/${day}`);
-    const increment = { kind: "increment", slot: slotOf(key), key, by: "1", ttlMs: DAY_MS } as const;
-    const counted = await this.#client.write(increment).catch(() => undefined);
-    if (counted?.status !== "ok" || counted.outcome.kind !== "number") return false;
-    today.total = Math.max(today.total, Number(counted.outcome.value));
-    return Number(counted.outcome.value) <= AUDIT_REFUSALS_PER_DAY_MAX;
+    const total = await increment(this.#client, auditKey(this.#log, `refusals/${day}`), DAY_MS).catch(() => undefined);
+    if (total === undefined) return false;
+    today.total = Math.max(today.total, total);
+    return total <= AUDIT_REFUSALS_PER_DAY_MAX;
   }
 }
 
@@ -152,27 +146,21 @@ function rowKey(log: AuditLogName, id: number): string {
   return auditKey(log, String(id % AUDIT_ENTRIES_MAX));
 }
 
+/** Adds 1 to a counter and returns the sum. Undefined: the shard has refused. */
+async function increment(client: AuditLogDeps["client"], key: string, ttlMs?: number): Promise<number | undefined> {
+  const counted = await client.write({ kind: "increment", slot: slotOf(key), key, by: "1", ttlMs });
+  return counted.status === "ok" && counted.outcome.kind === "number" ? Number(counted.outcome.value) : undefined;
+}
+
 async function isWritten(client: AuditLogDeps["client"], record: AuditRecord): Promise<boolean> {
   const log = logOf(record.action);
-  const counter = auditKey(log, NEXT);
-  try {
-    const counted = await client.write({ kind: "increment", slot: slotOf(counter), key: counter, by: "1" });
-    if (counted.status !== "ok" || counted.outcome.kind !== "number") return false;
-    const id = Number(counted.outcome.value);
-    const key = rowKey(log, id);
-    const stored = await client.write({
-      kind: "put",
-      slot: slotOf(key),
-      key,
-      value: new TextEncoder().encode(JSON.stringify({ ...record, id })),
-      contentType: "application/json",
-      ttlMs: AUDIT_RETENTION_MS,
-    });
-    return stored.status === "ok" && stored.outcome.kind === "stored";
-  } catch {
-    // The act has been carried out and the Worker's own log has the record, so the caller gets no error.
-    return false;
-  }
+  const id = await increment(client, auditKey(log, NEXT));
+  if (id === undefined) return false;
+  const key = rowKey(log, id);
+  const value = new TextEncoder().encode(JSON.stringify({ ...record, id }));
+  const entry = { value, contentType: "application/json", ttlMs: AUDIT_RETENTION_MS };
+  const stored = await client.write({ kind: "put", slot: slotOf(key), key, ...entry });
+  return stored.status === "ok" && stored.outcome.kind === "stored";
 }
 
 /** Returns the value of each key as text, or undefined for a key without a value. */

@@ -56,12 +56,7 @@ export function createAuthenticator(rootTokens: readonly string[], others?: Othe
 /** Compares all tokens, so that the time does not reveal which one matched. */
 function isRootToken(tokens: readonly string[], presented: string): boolean {
   if (presented.length > TOKEN_CHARS_MAX) return false;
-  let isKnown = false;
-  for (const token of tokens) {
-    const isEqual = equalsInConstantTime(presented, token);
-    isKnown = isKnown || isEqual;
-  }
-  return isKnown;
+  return tokens.map((token) => equalsInConstantTime(presented, token)).includes(true);
 }
 
 async function otherCaller(others: OtherTokens, presented: string): Promise<Parsed<Caller>> {

@@ -51,13 +51,10 @@ export function guardedClient(
     breakers: () => client.breakers(),
     read: async (read) => onKey("read", read.key) ?? client.read(read),
     write: async (mutation, options) => onOperation(mutation) ?? client.write(owned(mutation), options),
-    batch: (operations, options) =>
-      guardedBatch(
-        client,
-        operations.map((operation) => (operation.kind === "get" ? operation : owned(operation))),
-        options,
-        onOperation,
-      ),
+    batch(operations, options) {
+      const withOwner = operations.map((operation) => (operation.kind === "get" ? operation : owned(operation)));
+      return guardedBatch(client, withOwner, options, onOperation);
+    },
     // While one caller loads a value, all other readers wait until that caller writes it. So the caller must be allowed
     // to write.
     fill: async (fillRequest) =>
@@ -110,18 +107,14 @@ function operationRefusal(
 ): Forbidden | undefined {
   if (operation.kind === "get") return check("read", operation.key);
   if (operation.kind === "transaction") {
-    return firstOf([
+    return [
       ...operation.compare.map((comparison) => check("read", comparison.key)),
       ...[...operation.onSuccess, ...operation.onFailure].map((one) => operationRefusal(check, changing, one)),
-    ]);
+    ].find((refusal) => refusal !== undefined);
   }
   const command = commandOf(operation);
   const refusal = check(command.needsOnlyRead?.(operation) === true ? "read" : changing, operation.key);
   return refusal ?? (command.returnsValues(operation) ? check("read", operation.key) : undefined);
-}
-
-function firstOf(refusals: readonly (Forbidden | undefined)[]): Forbidden | undefined {
-  return refusals.find((refusal) => refusal !== undefined);
 }
 
 /** Sends only the allowed operations of a batch. In the result, each of the others has its refusal. */

@@ -22,14 +22,8 @@ export interface ScopedToken {
 export const SECRET_CHARS_MIN = 32;
 export const SCOPED_TOKEN = new RegExp(`^halo_[a-z0-9-]{1,32}_[A-Za-z0-9_-]{${SECRET_CHARS_MIN},256}$`);
 
-export function scopedTokenOf({
-  id,
-  sha256,
-  expires,
-  ratePerSecond,
-  quotaPerDay,
-  ...permissions
-}: TokenEntry): ScopedToken {
+export function scopedTokenOf(entry: TokenEntry): ScopedToken {
+  const { id, sha256, expires, ratePerSecond, quotaPerDay, ...permissions } = entry;
   return {
     principal: principalWith({ id: `token:${id}`, kind: "token", ...permissions }),
     sha256,
@@ -46,11 +40,7 @@ export async function findScopedToken(
   nowMs: number,
 ): Promise<Parsed<ScopedToken>> {
   const digest = await sha256Hex(presented);
-  let found: ScopedToken | undefined;
-  for (const token of tokens) {
-    const isEqual = equalsInConstantTime(digest, token.sha256);
-    found = isEqual ? token : found;
-  }
+  const found = tokens.filter((token) => equalsInConstantTime(digest, token.sha256)).at(-1);
   if (found === undefined) return refused("unauthorized", "the token is not one of this deployment's");
   // Only a sender that has the token gets this far and learns that it has expired.
   if (found.expiresMs !== undefined && found.expiresMs <= nowMs)
@@ -58,7 +48,9 @@ export async function findScopedToken(
   return parsed(found);
 }
 
-export async function sha256Hex(text: string): Promise<string> {
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+/** Returns the SHA-256 of the bytes, or of the text as UTF-8, in hexadecimal. */
+export async function sha256Hex(data: string | Uint8Array): Promise<string> {
+  const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
+  const digest = await crypto.subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>);
   return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -76,14 +76,13 @@ export type VerifySignedToken = (token: string) => Promise<Parsed<Principal>>;
 
 export function createSignedTokens({ keys, cluster, now }: SignedTokenDeps): VerifySignedToken {
   const verified = new LRUCache<string, Verified>({ max: VERIFIED_TOKENS_MAX });
-  const imported = keys.map((key) => ({ ...key, key: importedOnce(key) }));
   return async (token) => {
     const digest = await sha256Hex(token);
     const known = verified.get(digest);
     if (known !== undefined && known.expiresMs > now()) return parsed(known.principal);
     let problem = refused<Principal>("unauthorized", "the token's signature is not one of this deployment's");
-    for (const { algorithm, key } of imported) {
-      const checked = await check(token, algorithm, await key(), cluster, now());
+    for (const key of keys) {
+      const checked = await check(token, key, cluster, now());
       if (checked.ok) {
         verified.set(digest, checked.value);
         return parsed(checked.value.principal);
@@ -96,19 +95,14 @@ export function createSignedTokens({ keys, cluster, now }: SignedTokenDeps): Ver
   };
 }
 
-type JwtKey = Awaited<ReturnType<typeof importJWK>>;
 type Checked = { readonly ok: true; readonly value: Verified } | { readonly ok: false; readonly problem?: string };
 
-async function check(
-  token: string,
-  algorithm: SigningKey["algorithm"],
-  key: JwtKey,
-  cluster: string,
-  nowMs: number,
-): Promise<Checked> {
+async function check(token: string, key: SigningKey, cluster: string, nowMs: number): Promise<Checked> {
+  const imported =
+    key.algorithm === "HS256" ? new TextEncoder().encode(key.secret) : await importJWK({ ...key.jwk }, key.algorithm);
   try {
-    const { payload } = await jwtVerify(token, key, {
-      algorithms: [algorithm],
+    const { payload } = await jwtVerify(token, imported, {
+      algorithms: [key.algorithm],
       requiredClaims: ["exp"],
       currentDate: new Date(nowMs),
     });
@@ -130,20 +124,4 @@ async function check(
       return { ok: false, problem: `${error.claim}: ${error.reason}` };
     return { ok: false };
   }
-}
-
-/**
- * Imports the key at the first token. Keeps the key instead of its promise, because a promise ends with the request
- * that made it.
- */
-function importedOnce(key: SigningKey): () => Promise<JwtKey> {
-  if (key.algorithm === "HS256") {
-    const secret = new TextEncoder().encode(key.secret);
-    return () => Promise.resolve(secret);
-  }
-  let imported: JwtKey | undefined;
-  return async () => {
-    imported ??= await importJWK({ ...key.jwk }, key.algorithm);
-    return imported;
-  };
 }

@@ -44,19 +44,19 @@ export function signedText(method: "GET" | "PUT", expires: string, namespace: st
 }
 
 export function createSignedUrls({ keys, now }: SignedUrlDeps): VerifySignedUrl {
-  const imported = keys.flatMap((key) => (key.algorithm === "HS256" ? [importedOnce(key.secret)] : []));
+  const secrets = keys.flatMap((key) => (key.algorithm === "HS256" ? [new TextEncoder().encode(key.secret)] : []));
   return async (request) => {
     const read = readUrl(request);
     if (!read.ok) return read;
     const { method, expires, namespace, key, signature, plainUrl } = read.value;
     const text = new TextEncoder().encode(signedText(method, expires, namespace, key));
-    let isGood = false;
-    for (const hmac of imported) {
+    const verify = async (secret: (typeof secrets)[number]) => {
+      const hmac = await crypto.subtle.importKey("raw", secret, { name: "HMAC", hash: "SHA-256" }, false, ["verify"]);
       // `verify` compares the signatures in constant time.
-      const isEqual = await crypto.subtle.verify("HMAC", await hmac(), signature, text);
-      isGood = isGood || isEqual;
-    }
-    if (!isGood) return refused("unauthorized", "the URL's signature is not valid for this method, namespace and key");
+      return crypto.subtle.verify("HMAC", hmac, signature, text);
+    };
+    const isValid = (await Promise.all(secrets.map(verify))).includes(true);
+    if (!isValid) return refused("unauthorized", "the URL's signature is not valid for this method, namespace and key");
     const remainingMs = Number(expires) * 1_000 - now();
     if (remainingMs <= 0) return refused("unauthorized", "the URL has expired");
     if (remainingMs > SIGNED_URL_SECONDS_MAX * 1_000) {
@@ -68,8 +68,6 @@ export function createSignedUrls({ keys, now }: SignedUrlDeps): VerifySignedUrl 
     return parsed({ principal, request: plain });
   };
 }
-
-type HmacKey = Awaited<ReturnType<typeof crypto.subtle.importKey>>;
 
 interface ReadUrl {
   readonly method: "GET" | "PUT";
@@ -112,17 +110,4 @@ function readUrl({ url, method, headers }: Request): Parsed<ReadUrl> {
     signature: decodeBase64Url(signature),
     plainUrl,
   });
-}
-
-/**
- * Imports the key for the first URL. Keeps the key instead of its promise, because a promise ends with the request that
- * made it.
- */
-function importedOnce(secret: string): () => Promise<HmacKey> {
-  const bytes = new TextEncoder().encode(secret);
-  let imported: HmacKey | undefined;
-  return async () => {
-    imported ??= await crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["verify"]);
-    return imported;
-  };
 }

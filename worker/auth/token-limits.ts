@@ -67,8 +67,8 @@ export class TokenLimits {
     this.#deps = deps;
   }
 
-  /** Counts one request. Returns a promise only if a new lease is needed. */
-  take({ principal, ratePerSecond, quotaPerDay }: ScopedToken): Verdict | Promise<Verdict> {
+  /** Counts one request. Calls a shard only if a new lease is needed. */
+  async take({ principal, ratePerSecond, quotaPerDay }: ScopedToken): Promise<Verdict> {
     const limited = ratePerSecond === undefined ? undefined : this.#takeOfRate(principal.id, ratePerSecond);
     if (limited !== undefined || quotaPerDay === undefined) return limited;
     return this.#takeOfQuota(principal.id, quotaPerDay);
@@ -88,10 +88,10 @@ export class TokenLimits {
       return undefined;
     }
     const seconds = Math.max(1, Math.ceil((1 - bucket.tokens) / ratePerSecond));
-    return limitedBy({ name: "rate", quota: burst, windowSeconds: Math.ceil(burst / ratePerSecond), seconds });
+    return limitedBy("rate", burst, Math.ceil(burst / ratePerSecond), seconds);
   }
 
-  #takeOfQuota(id: string, quota: number): Verdict | Promise<Verdict> {
+  async #takeOfQuota(id: string, quota: number): Promise<Verdict> {
     const nowMs = this.#deps.now();
     const lease = this.#leaseOf(id, nowMs);
     if (lease.left > 0) {
@@ -166,17 +166,11 @@ export class TokenLimits {
 }
 
 function exhausted(quota: number, waitMs: number): Limited {
-  return limitedBy({ name: "day", quota, windowSeconds: DAY_MS / 1_000, seconds: Math.ceil(waitMs / 1_000) });
+  return limitedBy("day", quota, DAY_MS / 1_000, Math.ceil(waitMs / 1_000));
 }
 
 /** Builds the refusal, with Retry-After and the fields of draft-ietf-httpapi-ratelimit-headers-11. */
-function limitedBy(limit: {
-  readonly name: "rate" | "day";
-  readonly quota: number;
-  readonly windowSeconds: number;
-  readonly seconds: number;
-}): Limited {
-  const { name, quota, windowSeconds, seconds } = limit;
+function limitedBy(name: "rate" | "day", quota: number, windowSeconds: number, seconds: number): Limited {
   const detail =
     name === "rate"
       ? "the token has exceeded its requests per second; nothing was done"

@@ -28,32 +28,19 @@ export interface Agreement<S extends State = State> {
  * Finds the state that most replicas of a shard hold. Undefined if no two replicas report a hash for the same index.
  */
 export function agreementOf<S extends State>(replicas: readonly ReplicaStates<S>[]): Agreement<S> | undefined {
-  const byIndex = new Map<string, { readonly state: S; readonly names: string[] }[]>();
-  for (const { name, states } of replicas) {
-    for (const state of states) {
-      const key = `${state.hashVersion} ${state.index}`;
-      const groups = byIndex.get(key) ?? [];
-      byIndex.set(key, groups);
-      const group = groups.find(({ state: other }) => other.hash === state.hash);
-      if (group === undefined) groups.push({ state, names: [name] });
-      else group.names.push(name);
-    }
-  }
-  const count = (groups: readonly { readonly names: readonly string[] }[]): number =>
-    groups.reduce((sum, { names }) => sum + names.length, 0);
-  const comparable = [...byIndex.values()].filter((groups) => count(groups) > 1);
-  const [groups] = comparable.toSorted(
-    (one, other) => count(other) - count(one) || (other[0]?.state.index ?? 0) - (one[0]?.state.index ?? 0),
-  );
-  const [largest, ...rest] = groups?.toSorted((one, other) => other.names.length - one.names.length) ?? [];
-  if (largest === undefined) return undefined;
-  const differing = rest.flatMap(({ names }) => names);
-  const compared = new Set([...largest.names, ...differing]);
+  const reports = replicas.flatMap(({ name, states }) => states.map((state) => ({ name, state })));
+  const [compared = []] = [...Map.groupBy(reports, ({ state }) => `${state.hashVersion} ${state.index}`).values()]
+    .filter(({ length }) => length > 1)
+    .sort((one, other) => other.length - one.length || (other[0]?.state.index ?? 0) - (one[0]?.state.index ?? 0));
+  const byHash = [...Map.groupBy(compared, ({ state }) => state.hash).values()];
+  const [largest = [], ...rest] = byHash.sort((one, other) => other.length - one.length);
+  const common = largest[0]?.state;
+  if (common === undefined) return undefined;
   return {
-    index: largest.state.index,
-    common: largest.state,
-    agreeing: largest.names,
-    differing,
-    silent: replicas.flatMap(({ name }) => (compared.has(name) ? [] : [name])),
+    index: common.index,
+    common,
+    agreeing: largest.map(({ name }) => name),
+    differing: rest.flat().map(({ name }) => name),
+    silent: replicas.map(({ name }) => name).filter((name) => !compared.some((report) => report.name === name)),
   };
 }

@@ -3,7 +3,7 @@
 import { VERSION } from "../../common/version.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
 import { edgeConfigOf } from "../config.ts";
-import { Overheard, pushReplicas } from "../telemetry/replica-push.ts";
+import { pushReplicas, StatusRecorder } from "../telemetry/replica-push.ts";
 import { healthCheck } from "./health-check.ts";
 import { healthCheckPorts } from "./ports.ts";
 
@@ -13,7 +13,7 @@ export async function runHealthCheck(env: Variables): Promise<void> {
   if (!read.ok) throw new Error(read.problems.join("; "));
   const { cluster, telemetry } = edgeConfigOf(read.settings);
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
-  const recorder = new Overheard(healthCheckPorts(env, cluster.cluster));
+  const recorder = new StatusRecorder(healthCheckPorts(env, cluster.cluster));
   const { unreachable, underReplicated, replaced } = await healthCheck(recorder.ports, { replaceAfterMs });
   const found = { unreachable: unreachable.length, underReplicated: underReplicated.length, replaced };
   const { otlp } = telemetry;

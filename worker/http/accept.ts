@@ -16,7 +16,7 @@ export function prefersOpenMetrics(accept: string | null): boolean {
  * Returns the highest weight that `accept` gives the type, in this version or without a version. 0: the scraper does
  * not accept the type.
  */
-function weightOf(accept: string, wanted: string, version: string): number {
+function weightOf(accept: string, mediaType: string, version: string): number {
   const ranges = parseAccept(accept.toLowerCase());
-  return ranges.find(({ type, params }) => type === wanted && (params.version ?? version) === version)?.q ?? 0;
+  return ranges.find(({ type, params }) => type === mediaType && (params.version ?? version) === version)?.q ?? 0;
 }

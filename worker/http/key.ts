@@ -21,13 +21,10 @@ const BEFORE_KEY = /^\w+:\/\/[^/]*(?:\/v1\/\w+|\/admin\/v1\/keys)\//;
 export function keyOf(url: string): Parsed<string> {
   const raw = url.slice(BEFORE_KEY.exec(url)?.[0].length ?? url.length);
   if (raw === "") return refused("malformed-key", "the key is empty; expected it at the end of the path");
-  const query = raw.indexOf("?");
-  if (query !== -1) {
-    return refused("unexpected-query", `unexpected query; write "?" in a key as %3F`);
-  }
+  if (raw.includes("?")) return refused("unexpected-query", `unexpected query; write "?" in a key as %3F`);
   if (!URL_TEXT.test(raw))
     return refused("malformed-key", "the path has characters that must be percent-encoded as UTF-8");
-  const key = raw.includes("%") ? decode(raw) : raw;
+  const key = percentDecoded(raw);
   if (key === undefined)
     return refused("malformed-key", "the percent-encoding is not valid UTF-8; expected %XX of UTF-8 bytes");
   return checkKey(key);
@@ -37,7 +34,7 @@ const DOT_SEGMENT = /(?:^|\/)\.\.?(?:\/|$)/;
 
 /** Checks the rules for every key in a request, whether the key is in the path or in the body. */
 export function checkKey(key: string): Parsed<string> {
-  if (key.includes(".") && DOT_SEGMENT.test(key)) {
+  if (DOT_SEGMENT.test(key)) {
     return refused("malformed-key", 'the key has a segment "." or "..", which URL parsers resolve');
   }
   if (key === "") return refused("malformed-key", `the key is empty; expected 1 to ${KEY_BYTES_MAX} bytes of UTF-8`);
@@ -53,7 +50,7 @@ export function checkKey(key: string): Parsed<string> {
  * Decodes the percent-encoding. JavaScript's own function refuses incomplete escapes, overlong forms and surrogate
  * halves.
  */
-function decode(raw: string): string | undefined {
+export function percentDecoded(raw: string): string | undefined {
   try {
     return decodeURIComponent(raw);
   } catch {
@@ -61,12 +58,7 @@ function decode(raw: string): string | undefined {
   }
 }
 
-/** Returns the length of the text in UTF-8. Expects well-formed text, in which a surrogate pair takes four bytes. */
+/** Returns the length of the text in UTF-8. */
 export function byteLength(text: string): number {
-  let bytes = text.length;
-  for (let at = 0; at < text.length; at++) {
-    const unit = text.charCodeAt(at);
-    if (unit > 0x7f) bytes += unit > 0x7ff && (unit < 0xd800 || unit > 0xdfff) ? 2 : 1;
-  }
-  return bytes;
+  return new TextEncoder().encode(text).byteLength;
 }

@@ -1,5 +1,6 @@
 // Pure. How long a written value lives, from the headers Cache-Control, Expires and Halo-Sliding-TTL.
 
+import { defined } from "../../client/options/given.ts";
 import { parseStorageDirectives, type StorageDirectives, TTL_SECONDS_MAX } from "../../common/http/cache-control.ts";
 import { parseHttpDateMs } from "../../common/http/http-date.ts";
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
@@ -28,7 +29,7 @@ export function parseLifetime({ cacheControl, expires, slidingTtl }: LifetimeHea
   if (hasWindows && !isTimed) {
     return refused("malformed-ttl", "Cache-Control: stale-while-revalidate and stale-if-error need max-age or Expires");
   }
-  if (slidingTtl === null) return parsed(trimmed({ ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs }));
+  if (slidingTtl === null) return parsed(defined({ ttlMs, expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs }));
   if (isTimed) return refused("malformed-ttl", "Halo-Sliding-TTL: cannot be combined with max-age or Expires");
   const seconds = SECONDS.test(slidingTtl) ? Number(slidingTtl) : 0;
   if (seconds >= 1 && seconds <= TTL_SECONDS_MAX) return parsed({ slidingMs: seconds * 1_000 });
@@ -40,9 +41,4 @@ function parseExpires(header: string, nowMs: number): Parsed<number> {
   // Replaces a date before the Unix epoch by the epoch itself, which has passed as well.
   if (expiresAtMs !== undefined && expiresAtMs <= TIME_MS_MAX) return parsed(Math.max(expiresAtMs, 0));
   return refused("malformed-ttl", "Expires: expected a date before 2255, such as Sun, 06 Nov 1994 08:49:37 GMT");
-}
-
-/** Returns the lifetime without undefined fields. */
-function trimmed(lifetime: Lifetime): Lifetime {
-  return Object.fromEntries(Object.entries(lifetime).filter(([, value]) => value !== undefined));
 }

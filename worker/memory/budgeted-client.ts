@@ -32,14 +32,14 @@ export function budgetedClient(client: ShardClient, memory: RequestMemory): Shar
   return {
     ...client,
     read: (read) => keeping(memory, () => client.read(read), bytesOfRead),
-    fill: async (wish) => keeping(memory, () => client.fill(wish), bytesOfRead),
+    fill: (options) => keeping(memory, () => client.fill(options), bytesOfRead),
     write(mutation, options) {
       const write = () => client.write(mutation, options);
       if (!returnsValues(mutation)) return write();
       if (isReadOnly(mutation)) return keeping(memory, write, bytesOfWrite);
       return reserving(memory, VALUE_BYTES_MAX, write, bytesOfWrite);
     },
-    batch: (operations, wanted) => batchWithin(client, memory, operations, wanted),
+    batch: (operations, options) => batchWithin(client, memory, operations, options),
     scan: (query) => scanWithin(client, memory, query),
     async part(slot, key, upload, part) {
       holdsPart ||= await memory.reserve("reply", PART_BYTES_MAX);
@@ -97,10 +97,10 @@ async function batchWithin(
   client: ShardClient,
   memory: RequestMemory,
   operations: readonly BatchOperation[],
-  wanted: ShardCallOptions,
+  requested: ShardCallOptions,
 ): Promise<BatchAnswer> {
   const returning = operations.filter(returnsValues);
-  if (returning.length === 0) return client.batch(operations, wanted);
+  if (returning.length === 0) return client.batch(operations, requested);
   const send = async (sent: readonly BatchOperation[], options: ShardCallOptions, replyBytesMax: number) => {
     const batch = () => client.batch(sent, { ...options, replyBytesMax });
     const answer = await reserving(memory, replyBytesMax, batch, ({ items }) => sum(items, bytesOfItem));
@@ -110,7 +110,7 @@ async function batchWithin(
   const canRepeat = returning.every(({ kind }) => kind === "get");
   const bytesMax = canRepeat ? Math.min(most, Math.max(CHUNK_BYTES, memory.spareBytes)) : most;
   // The first answer must be garbage while the second is awaited, so no variable of this function may hold it.
-  const first = await send(operations, wanted, bytesMax).then((answer) => {
+  const first = await send(operations, requested, bytesMax).then((answer) => {
     const isCut = bytesMax < most && answer.items.some((item) => "kind" in item && item.kind === "left_out");
     if (!isCut) return { answer, againBytes: 0 };
     memory.settle("reply", memory.held("reply") - sum(answer.items, bytesOfItem));
@@ -120,7 +120,8 @@ async function batchWithin(
   });
   if (first.againBytes === 0) return first.answer;
   // The gets of a batch see its writes, so after writes they go to the leader.
-  const options: ShardCallOptions = returning.length === operations.length ? wanted : { ...wanted, level: "strong" };
+  const options: ShardCallOptions =
+    returning.length === operations.length ? requested : { ...requested, level: "strong" };
   return withGets(first.answer, await send(returning, options, first.againBytes), operations);
 }
 

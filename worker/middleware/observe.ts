@@ -16,10 +16,10 @@ export const observe = ({ id, head }: Route) =>
     });
   });
 
-/** Counts the requests that the access checks refuse, and that therefore never reach `observe`. */
+/** Counts the requests that the access checks refuse, and that therefore never reach `observe`. Ignores preflights. */
 export const countDenied = createMiddleware<EdgeEnv>(async (c, next) => {
   await next();
-  if (c.get("note") === undefined) c.env.telemetry.denied(c.res.status);
+  if (c.get("note") === undefined && !c.res.ok) c.env.telemetry.denied(c.res.status);
 });
 
 /** Adds Server-Timing to the responses to which `observe` has not added it. */

@@ -11,6 +11,7 @@
 // write, although a follower may.
 
 import { LRUCache } from "lru-cache";
+import { pause } from "../../common/time/in-time.ts";
 import { operationsOf } from "../../durable/wire/commands.ts";
 import type { HotHint, Provenance, ReadOk } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
@@ -97,37 +98,35 @@ export function createNearClient(client: ShardClient, deps: NearClientDeps): Sha
   return {
     ...client,
     read: (read) => (read.level === "strong" ? client.read(read) : near.read(read)),
-    write(mutation, options) {
-      const written = client.write(mutation, options).then((result) => {
+    async write(mutation, options) {
+      const operations = mutation.kind === "transaction" ? operationsOf(mutation) : [mutation];
+      try {
+        const result = await client.write(mutation, options);
         if (result.status === "ok") near.noteWritten(result.from);
         return result;
-      });
-      const operations = mutation.kind === "transaction" ? operationsOf(mutation) : [mutation];
-      return written.finally(() => {
+      } finally {
         for (const { kind, key } of operations) if (kind !== "get") near.invalidate(key);
-      });
+      }
     },
-    batch(operations, options) {
-      const written = operations.flatMap(({ kind, key }) => (kind === "get" ? [] : [key]));
-      const answer = client.batch(operations, options);
-      if (written.length === 0) return answer;
-      return answer
-        .then((result) => {
-          for (const from of result.from) near.noteWritten(from);
-          return result;
-        })
-        .finally(() => {
-          for (const key of written) near.invalidate(key);
-        });
+    async batch(operations, options) {
+      const written = operations.filter(({ kind }) => kind !== "get");
+      try {
+        const result = await client.batch(operations, options);
+        if (written.length > 0) for (const from of result.from) near.noteWritten(from);
+        return result;
+      } finally {
+        for (const { key } of written) near.invalidate(key);
+      }
     },
-    purge: (...request) =>
-      client
-        .purge(...request)
-        .then((shards) => {
-          for (const { result } of shards) if (result.status === "ok") near.noteWritten(result.from);
-          return shards;
-        })
-        .finally(() => near.invalidateAll()),
+    async purge(...request) {
+      try {
+        const shards = await client.purge(...request);
+        for (const { result } of shards) if (result.status === "ok") near.noteWritten(result.from);
+        return shards;
+      } finally {
+        near.invalidateAll();
+      }
+    },
   };
 }
 
@@ -156,7 +155,7 @@ class NearReads {
     const hotKey = this.#hotKeys.get(read.key);
     if (hotKey === undefined || beganMs >= hotKey.untilMs) return this.#ask(read, undefined);
     if (hotKey.isUncacheable || !isPlain(read)) return this.#ask(read, hotKey);
-    return this.#fromCache(read, hotKey, beganMs, beganMs) ?? this.#fetchOrJoin(read, hotKey, beganMs);
+    return this.#fromCache(read, hotKey, beganMs) ?? this.#fetchOrJoin(read, hotKey, beganMs);
   }
 
   /** Fetches an entry, or waits for the request that is already fetching one. */
@@ -166,9 +165,10 @@ class NearReads {
       if (hotKey.fetchingSinceMs === undefined || nowMs - hotKey.fetchingSinceMs >= waitMs)
         return this.#fetchForAll(read, hotKey);
       if (nowMs - beganMs >= waitMs) return this.#ask(read, hotKey);
-      await this.#pause(pollMs);
+      // Each request has a timer of its own: a promise that another request resolves may never continue in this one.
+      await pause(pollMs, this.#deps.timers);
       nowMs = this.#deps.now();
-      const answer = this.#fromCache(read, hotKey, beganMs, nowMs);
+      const answer = this.#fromCache(read, hotKey, beganMs);
       if (answer !== undefined) return answer;
     }
   }
@@ -198,18 +198,10 @@ class NearReads {
     for (const hotKey of this.#hotKeys.values()) hotKey.written = written;
   }
 
-  #fromCache(read: ClientRead, hotKey: HotKey, beganMs: number, nowMs: number): ReadResult | undefined {
-    const cached = this.#entries.get(read.key);
-    return cached === undefined ? undefined : this.#answerOf(cached, read, hotKey, beganMs, nowMs);
-  }
-
-  #answerOf(
-    cached: NearCacheEntry,
-    read: ClientRead,
-    hotKey: HotKey,
-    beganMs: number,
-    nowMs: number,
-  ): ReadResult | undefined {
+  /** Returns the answer from an entry, by default this isolate's. Undefined: there is none, or it may not answer. */
+  #fromCache(read: ClientRead, hotKey: HotKey, beganMs: number, cached = this.#entries.get(read.key)) {
+    if (cached === undefined) return undefined;
+    const nowMs = this.#deps.now();
     const { eventualMs, topology } = this.#deps;
     const { level, boundMs, after, slot } = read;
     const owner = topology.view.ownerOf(slot).shard;
@@ -232,16 +224,6 @@ class NearReads {
     return fetched;
   }
 
-  /**
-   * Waits with a timer of its own for each request. On the platform, a promise that another request resolves may never
-   * continue in this one.
-   */
-  #pause(forMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#deps.timers.after(forMs, resolve);
-    });
-  }
-
   async #fetch(read: ClientRead, hotKey: HotKey, startedMs: number): Promise<ReadResult> {
     const shared = await this.#deps.shared?.get(read.key).catch(ignore);
     if (
@@ -249,7 +231,7 @@ class NearReads {
       shared.startedMs > this.#invalidatedMs(hotKey) + SHARED_SKEW_MS &&
       hasOwnWrites(shared, hotKey)
     ) {
-      const answer = this.#answerOf(shared, read, hotKey, startedMs, this.#deps.now());
+      const answer = this.#fromCache(read, hotKey, startedMs, shared);
       if (answer !== undefined) {
         this.#entries.set(read.key, shared);
         return answer;

@@ -14,12 +14,8 @@ type SharedEntry = Omit<NearCacheEntry, "asOfMs" | "changesAtMs"> &
   Partial<Pick<NearCacheEntry, "asOfMs" | "changesAtMs">>;
 
 export function encodeSharedEntry({ asOfMs, changesAtMs, ...entry }: NearCacheEntry): Uint8Array {
-  const shared: SharedEntry = {
-    ...entry,
-    ...(Number.isFinite(asOfMs) ? { asOfMs } : {}),
-    ...(Number.isFinite(changesAtMs) ? { changesAtMs } : {}),
-  };
-  const { text: json, bytes: value } = pack(shared);
+  const finite = (ms: number) => (Number.isFinite(ms) ? ms : undefined);
+  const { text: json, bytes: value } = pack({ ...entry, asOfMs: finite(asOfMs), changesAtMs: finite(changesAtMs) });
   const text = new TextEncoder().encode(json);
   const bytes = new Uint8Array(LENGTH_BYTES + text.byteLength + (value?.byteLength ?? 0));
   new DataView(bytes.buffer).setUint32(0, text.byteLength);

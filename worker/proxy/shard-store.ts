@@ -1,7 +1,7 @@
 // The store of responses inside the edge.
 //
-// A key that this isolate has seen fresh is read from NearCache or the nearest replica. Any other key is asked of the leader at
-// once, which answers with the value or with the right to load it. So a miss takes one round trip to the home.
+// A key that this isolate has seen fresh is read from the near cache or the nearest replica. Any other key is asked of the leader at
+// once, which answers with the value or with the fill lease. So a miss takes one round trip to the home.
 
 import { LRUCache } from "lru-cache";
 import { type CacheRecord, decodeRecord } from "../../client/responses/record.ts";
@@ -93,7 +93,7 @@ export class ShardStore implements Store {
   }
 
   async read(key: string): Promise<Lookup> {
-    return lookOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
+    return lookupOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
   }
 
   async fill(key: string, waitMs: number): Promise<Lookup> {
@@ -102,14 +102,14 @@ export class ShardStore implements Store {
     if (seen !== undefined && Date.now() < seen.untilMs) {
       const near = accepted(await client.read(seen.read));
       // Race: a follower may still have the response that a change through this isolate has invalidated.
-      if (near.entry?.version === seen.version && near.entry.stale === undefined) return lookOf(near, seen.record);
+      if (near.entry?.version === seen.version && near.entry.stale === undefined) return lookupOf(near, seen.record);
     }
     this.#seen.delete(key);
     const target = targetOf(key);
-    const wish = { leaseMs: LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
-    const answer = accepted(await client.fill({ ...target, ...wish }));
+    const lease = { leaseMs: LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
+    const answer = accepted(await client.fill({ ...target, ...lease }));
     const { entry, fill } = answer;
-    const { value } = lookOf(answer);
+    const { value } = lookupOf(answer);
     if (entry !== undefined && entry.stale === undefined) {
       const untilMs = entry.extras?.staleMs ?? entry.expiresMs ?? 0;
       const record = entry.size <= SEEN_RECORD_BYTES_MAX ? value?.record : undefined;
@@ -185,7 +185,7 @@ export class ShardStore implements Store {
 }
 
 /** `known`: the record of the answer's version, which the answer then need not contain. */
-function lookOf(result: ReadResult, known?: CacheRecord): Lookup {
+function lookupOf(result: ReadResult, known?: CacheRecord): Lookup {
   const { entry, clockMs, nearCacheAgeMs = 0 } = accepted(result);
   if (entry === undefined) return { value: undefined };
   const { value = new Uint8Array(), version, stale, modifiedMs } = entry;

@@ -18,6 +18,8 @@ import type { FinalRefusal } from "../shards/operations.ts";
 
 export type ReplyHeaders = Record<string, string>;
 
+const JSON_TYPE = "application/json";
+
 /** The usual Retry-After, in whole seconds. A group of replicas recovers within about one election. */
 const RETRY_AFTER_SECONDS = 1;
 /** Retry-After of `table-full`. The cleanup of old purges begins at once, and most leases last a few seconds. */
@@ -32,15 +34,10 @@ const INVALID_PROBLEMS = {
 
 /** Builds the reply for a problem. `members`: extra members of its JSON (RFC 9457, section 3.2). */
 export function problemReply(found: Problem, extra?: ReplyHeaders, members?: object): Response {
-  const headers: ReplyHeaders = {
-    ...extra,
-    "Content-Type": PROBLEM_CONTENT_TYPE,
-    "Cache-Control": "no-store",
-    "X-Content-Type-Options": "nosniff",
-  };
+  const headers: ReplyHeaders = { ...extra };
   if (found.slug === "unauthorized") headers["WWW-Authenticate"] ??= bearerChallenge();
   if (found.slug === "overloaded") headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
-  return new Response(problemBody(found, members), { status: PROBLEMS[found.slug].status, headers });
+  return uncachedReply(problemBody(found, members), PROBLEM_CONTENT_TYPE, headers, PROBLEMS[found.slug].status);
 }
 
 /** Ends a request with a problem. The application's error handler sends the response. */
@@ -107,10 +104,7 @@ export function problemOfRefusal(refusal: FinalRefusal): Problem {
 export function problemOfInvalid({
   code,
   reason,
-}: {
-  readonly code?: InvalidCode | undefined;
-  readonly reason: string;
-}) {
+}: Pick<Extract<FinalRefusal, { status: "invalid" }>, "code" | "reason">) {
   return problem((code === undefined ? undefined : INVALID_PROBLEMS[code]) ?? "refused-by-replica", reason);
 }
 
@@ -136,8 +130,8 @@ export function unknownReply(reason: string): Response {
 }
 
 /** A reply whose body is JSON. */
-export function jsonReply(body: object, headers: ReplyHeaders, status = 200): Response {
-  return encodedReply(`${JSON.stringify(body)}\n`, headers, status);
+export function jsonReply(body: object, headers: ReplyHeaders = {}, status = 200): Response {
+  return uncachedReply(`${JSON.stringify(body)}\n`, JSON_TYPE, headers, status);
 }
 
 /** The estimated memory of one element of a list, apart from its value. */
@@ -162,26 +156,20 @@ export function jsonListReply<Element>(
     return list.length > 0 ? text : `${text}]}\n`;
   };
   const first = JSON.stringify({ ...rest, [name]: [] }).slice(0, -"]}".length) + nextText();
-  if (first.length < CHUNK_BYTES && list.length === 0) return encodedReply(first, headers);
+  if (first.length < CHUNK_BYTES && list.length === 0) return uncachedReply(first, JSON_TYPE, headers);
   memory.settle("reply", memory.held("reply") + 2 * CHUNK_BYTES + list.length * ELEMENT_BYTES);
   const unsent = [first];
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
     controller.enqueue(encoder.encode(unsent.pop() ?? nextText()));
     if (list.length === 0) controller.close();
   };
-  return encodedReply(new ReadableStream({ pull }, { highWaterMark: 0 }), headers);
+  return uncachedReply(new ReadableStream({ pull }, { highWaterMark: 0 }), JSON_TYPE, headers);
 }
 
-function encodedReply(json: string | ReadableStream<Uint8Array>, headers: ReplyHeaders, status = 200): Response {
-  return new Response(json, {
-    status,
-    headers: {
-      ...headers,
-      "Content-Type": "application/json",
-      "Cache-Control": "no-store",
-      "X-Content-Type-Options": "nosniff",
-    },
-  });
+/** A reply that caches must not store, and whose content type browsers must not guess. */
+export function uncachedReply(body: BodyInit, contentType: string, extra: ReplyHeaders = {}, status = 200): Response {
+  const own = { "Content-Type": contentType, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff" };
+  return new Response(body, { status, headers: { ...extra, ...own } });
 }
 
 function retryLater(found: Problem, seconds: number): Response {

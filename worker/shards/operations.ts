@@ -1,5 +1,5 @@
-// What the shard client offers to the rest of the edge, and how each request can end. shard-client.ts and
-// create-operations.ts carry it out.
+// What the shard client offers to the rest of the edge, and how each request can end. shard-client.ts
+// carries it out.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { GetOperation, KeyMutation, PurgeScope, RowPosition } from "../../durable/wire/commands.ts";
@@ -133,15 +133,8 @@ export interface Operations {
 
 /** A read as a route describes it. The client adds the replica, the epoch and the shard's log position. */
 export interface ClientRead
-  extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> {
-  /** For `session`: the log position that the reply must include, by shard. */
-  readonly after?: ReadonlyMap<number, LogPosition> | undefined;
-  /** The balance policy that the request names; absent: that of its namespace or of the deployment. */
-  readonly balance?: BalancePolicy | undefined;
-  /** How urgent the read is. Absent: `DEFAULT_URGENCY`. */
-  readonly urgency?: number | undefined;
-  /** The `traceparent` header for the calls, if the request's trace is recorded. */
-  readonly trace?: string | undefined;
+  extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions">,
+    Pick<ShardCallOptions, "after" | "balance" | "urgency" | "trace"> {
   /**
    * The number of reads of this key that the near cache has answered since the last call. Absent: the edge has no near
    * cache.

@@ -36,15 +36,11 @@ export interface ReplicaAddress {
  * Calls to replicas. Expected outcomes are values. A promise rejects only if the transport or the object failed, and
  * `classifyTransportError` reads its error. A call has no deadline of its own: the caller stops waiting.
  */
-export interface ReplicaPort extends OperationPort {
+export interface ReplicaPort {
   read(address: ReplicaAddress, request: ReadRequest): Promise<ReadReply>;
   write(address: ReplicaAddress, request: WriteRequest): Promise<WriteReply>;
   suspect(address: ReplicaAddress, request: SuspectRequest): Promise<void>;
   status(address: ReplicaAddress, request: StatusRequest): Promise<ReplicaStatus>;
-}
-
-/** Calls about several keys, or with several answers. */
-export interface OperationPort {
   batch(address: ReplicaAddress, request: BatchRequest): Promise<BatchReply>;
   fill(address: ReplicaAddress, request: FillRequest): Promise<FillReply>;
   scan(address: ReplicaAddress, request: ScanRequest): Promise<ScanReply>;

@@ -9,7 +9,7 @@ import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { LogPosition, Refusal } from "../../durable/wire/protocol.ts";
 import { epochOf } from "../http/bookmark.ts";
-import type { Operations, ShardClient } from "./operations.ts";
+import type { ShardClient } from "./operations.ts";
 import type { Timers } from "./ports.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
@@ -103,22 +103,21 @@ export function withSessionEpochs(client: ShardClient, deps: SessionEpochDeps): 
     request: Request,
     send: (request: Request) => Promise<Reply>,
   ): Promise<Reply | typeof IMPOSSIBLE> => {
-    const check = await epochs.find(request);
+    const check = epochs.isKnown(request) ? "known" : await epochs.find(request);
     if (check === "impossible") return IMPOSSIBLE;
     // If the epoch is unverified, the leader answers, because it has applied everything that the session can have seen.
     return send(check === "known" ? request : { ...request, level: "strong", after: undefined });
   };
-  const batch: Operations["batch"] = async (operations, options) => {
-    const answer = await ask(options, (request) => client.batch(operations, request));
-    if (!("status" in answer)) return answer;
-    return { items: operations.map(() => answer), from: [], level: undefined, clockMs: 0 };
-  };
   return {
     ...client,
-    read: (read) => (epochs.isKnown(read) ? client.read(read) : ask(read, client.read)),
-    batch: (operations, options) =>
-      epochs.isKnown(options) ? client.batch(operations, options) : batch(operations, options),
-    scan: (query) => (epochs.isKnown(query) ? client.scan(query) : ask(query, client.scan)),
-    count: (query) => (epochs.isKnown(query) ? client.count(query) : ask(query, client.count)),
+    read: (read) => ask(read, client.read),
+    scan: (query) => ask(query, client.scan),
+    count: (query) => ask(query, client.count),
+    async batch(operations, options) {
+      const answer = await ask(options, (request) => client.batch(operations, request));
+      return "status" in answer
+        ? { items: operations.map(() => answer), from: [], level: undefined, clockMs: 0 }
+        : answer;
+    },
   };
 }

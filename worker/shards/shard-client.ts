@@ -3,27 +3,22 @@
 // ports. So the simulator runs it unchanged. The client keeps what it learns as long as the isolate lives, and treats
 // it as a hint.
 
-import type { KeyMutation } from "../../durable/wire/commands.ts";
-import { commandOf, targetsOf } from "../../durable/wire/commands.ts";
-import { PROTOCOL_VERSION, type ReadRequest, type WriteReply } from "../../durable/wire/protocol.ts";
-import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET, RequestBudget } from "../../routing/balancing/request-budget.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { SLOT_COUNT } from "../../routing/slots.ts";
 import type { ShardView } from "../../routing/topology/topology-view.ts";
-import { READ_LEASE_MS } from "../../settings/read-lease.ts";
-import { urgencyField } from "../http/priority.ts";
 import { CallCounts } from "../telemetry/edge-metrics.ts";
-import { boundOf, type CallContext, type CallPlan, type CallTimes } from "./call/call-plan.ts";
+import { batchByShard } from "./batch-by-shard.ts";
+import type { CallContext, CallTimes } from "./call/call-plan.ts";
 import { HealthPings, type HealthPorts } from "./call/health-pings.ts";
 import { type BalancePolicies, ReplicaOrder } from "./call/replica-order.ts";
-import { ShardCall } from "./call/shard-call.ts";
 import { ShardGroup } from "./call/shard-group.ts";
-import { createOperations } from "./create-operations.ts";
-import type { ClientRead, ReadResult, ShardClient, WriteOptions, WriteResult } from "./operations.ts";
-import type { ReplicaAddress, ReplicaPort, Timers } from "./ports.ts";
+import { countShards, purgeShards, scanShards } from "./every-shard.ts";
+import type { ShardClient } from "./operations.ts";
+import type { ReplicaPort, Timers } from "./ports.ts";
 import { withSessionEpochs } from "./session-epochs.ts";
-import type { PolicyFor } from "./shard-requests.ts";
+import { ShardRequests } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
 export interface ShardClientOptions extends CallTimes {
@@ -99,76 +94,43 @@ export interface ShardClientDeps {
   readonly options?: Partial<ShardClientOptions>;
 }
 
-/**
- * How much longer a replica may take for a key that is read everywhere. A write waits until the read replicas of all
- * regions have it, which takes two messages around the world. If one of them has died, the write waits for the end of
- * its lease.
- */
-const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
-
-/**
- * How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election.
- */
-const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
+/** A count that no row matches. It only serves to learn which replica leads. */
+const EMPTY_COUNT = {
+  namespace: "",
+  prefix: "",
+  start: { slot: SLOT_COUNT, key: "" },
+  limit: 1,
+  what: "count",
+} as const;
 
 export function createShardClient(deps: ShardClientDeps): ShardClient {
   const { port, topology } = deps;
   const options = { ...SHARD_CLIENT_DEFAULTS, ...deps.options };
-  const { hedgeAfterMs } = options;
   const order = new ReplicaOrder(deps);
   const groups = new Map<number, ShardGroup>();
   const context = createCallContext(deps, options, order, groups);
-  const anyReplica = (group: ShardGroup, nowMs: number, policy?: BalancePolicy) =>
-    order.anyReplica(group, nowMs, policy);
-  const everywhere = {
-    order: (group: ShardGroup, nowMs: number) => order.nearOrLeader(group, nowMs),
-    ...SETTLING,
-  };
-  const policyFor: PolicyFor = (own, namespace) => order.policyFor(own, namespace);
+  const requests = new ShardRequests({ context, port, topology, order, hedgeAfterMs: options.hedgeAfterMs });
+  let purges = 0;
+  const newId = () => `${deps.random()} ${++purges}`;
 
   const client: ShardClient = {
-    ...createOperations({
-      context,
-      port,
-      topology,
-      anyReplica,
-      strongPlan: (keys) => (order.isReadEverywhere(keys) ? everywhere : { order: leaderOnly }),
-      policyFor,
-      hedgeAfterMs,
-    }),
-
+    read: (read) => requests.read(read),
+    write: (mutation, options) => requests.write(mutation, options),
+    batch: (operations, options) => batchByShard(requests, topology, operations, options),
+    fill: (options) => requests.fill(options),
+    scan: (query) => scanShards(requests, topology, query),
+    count: (query) => countShards(requests, topology, query),
+    purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),
+    part: (slot, key, upload, part) => requests.part(slot, key, upload, part),
+    async leader(shard) {
+      const page = await requests.scan(shard, topology.view, { ...EMPTY_COUNT, level: "strong" });
+      return page.status === "ok" ? page.from : page;
+    },
     breakers() {
       const nowMs = deps.now();
       return [...groups.values()].flatMap(({ members }) =>
         members.map(({ address: { shard, replica }, health }) => ({ shard, replica, state: health.state(nowMs) })),
       );
-    },
-
-    read(read) {
-      const isStrong = read.level === "strong";
-      const isEverywhere = isStrong && order.isReadEverywhere([read]);
-      const plan: CallPlan<ReadResult> = {
-        slot: read.slot,
-        send: (address, epoch) =>
-          port.read(address, readRequest(read, address, epoch, groups.get(address.shard), isEverywhere)),
-        order: isStrong ? leaderOnly : anyReplica,
-        isRepeatable: true,
-        hedgeAfterMs: isStrong ? undefined : hedgeAfterMs,
-        balance: read.balance,
-        urgency: read.urgency,
-      };
-      if (isStrong) return ShardCall.run(context, isEverywhere ? { ...plan, ...everywhere } : plan);
-      const policy = order.policyForKey(read.balance, read.key);
-      const ordered = (group: ShardGroup, nowMs: number) => anyReplica(group, nowMs, policy);
-      return ShardCall.run(context, { ...plan, order: ordered, boundMs: boundOf(read), isPointRead: true });
-    },
-
-    write(mutation, request = {}) {
-      const balance = order.policyForKey(request.balance, mutation.key);
-      const plan = writePlan(port, mutation, { ...request, balance }, options.replyMarginMs);
-      const settling = order.isReadEverywhere([mutation]) ? { ...plan, ...SETTLING } : plan;
-      const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some(({ slot }) => slot !== mutation.slot);
-      return ShardCall.run(context, maySpan ? { ...settling, ...COORDINATING } : settling);
     },
   };
   return withSessionEpochs(client, { ...deps, maybeInstall: context.maybeInstall });
@@ -235,47 +197,6 @@ function createCallContext(
   };
 }
 
-function writePlan(
-  port: ReplicaPort,
-  mutation: KeyMutation,
-  { balance, urgency, trace }: WriteOptions,
-  replyMarginMs: number,
-): CallPlan<WriteResult> {
-  const { slot } = mutation;
-  return {
-    slot,
-    send: (address, epoch, remainingMs): Promise<WriteReply> =>
-      port.write(address, {
-        v: PROTOCOL_VERSION,
-        to: address.name,
-        epoch,
-        slot,
-        mutation,
-        ...urgencyField(urgency),
-        ...traceField(trace),
-        deadlineMs: Math.max(1, remainingMs - replyMarginMs),
-      }),
-    order: leaderOnly,
-    balance,
-    urgency,
-    isRepeatable: isRepeatable(mutation),
-    unknown: (reason, term) => ({ status: "unknown", reason, term }),
-  };
-}
-
-/**
- * Whether applying the mutation twice has the effect of once: the store recognises the repetition, or it changes
- * nothing.
- */
-function isRepeatable(mutation: KeyMutation): boolean {
-  return mutation.idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true;
-}
-
-/** Returns the trace as a field of a request, or no field if there is no trace. */
-export function traceField(trace: string | undefined): { readonly trace?: string } {
-  return trace === undefined ? {} : { trace };
-}
-
 /**
  * Returns the same client, for a request whose trace is recorded. For fills, purges and parts, the trace ends at the
  * edge.
@@ -292,37 +213,3 @@ export function tracedClient(client: ShardClient, trace: string): ShardClient {
 
 /** A failed call to the Directory needs no handling, because a later call asks again. */
 function ignore(): void {}
-
-function leaderOnly(): undefined {
-  return undefined;
-}
-
-function readRequest(
-  read: ClientRead,
-  address: ReplicaAddress,
-  epoch: number,
-  group: ShardGroup | undefined,
-  isEverywhere: boolean,
-): ReadRequest {
-  const isForLeader = read.level === "strong" && !isEverywhere;
-  const after = read.after?.get(address.shard);
-  const region = isForLeader ? undefined : group?.near?.requestedRegion;
-  return {
-    v: PROTOCOL_VERSION,
-    to: address.name,
-    epoch,
-    slot: read.slot,
-    key: read.key,
-    level: read.level,
-    ...(read.after === undefined ? {} : { after: read.after.get(address.shard) }),
-    ...(after !== undefined && group?.isAcknowledged(after) === true ? { isAcknowledged: true } : {}),
-    ...(read.boundMs === undefined ? {} : { boundMs: read.boundMs }),
-    ...(read.maxStaleMs === undefined ? {} : { maxStaleMs: read.maxStaleMs }),
-    ...urgencyField(read.urgency),
-    ...traceField(read.trace),
-    ...(read.omitValue === undefined ? {} : { omitValue: read.omitValue }),
-    ...(read.omitValueOfVersions === undefined ? {} : { omitValueOfVersions: read.omitValueOfVersions }),
-    ...(read.nearCacheHits === undefined ? {} : { nearCacheHits: read.nearCacheHits }),
-    ...(region === undefined ? {} : { region }),
-  };
-}

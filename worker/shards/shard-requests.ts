@@ -1,7 +1,7 @@
-// Requests about several keys, as one shard gets them. Each has its plan for retries (call-plan.ts).
+// The requests that the edge sends to one shard. Each has its plan for retries (call-plan.ts).
 
 import { namespaceOf } from "../../common/keys/keyspace.ts";
-import type { PurgeAttempt } from "../../durable/wire/commands.ts";
+import { commandOf, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
 import {
   type BatchItem,
   type BatchReply,
@@ -13,35 +13,33 @@ import {
   type ScanOk,
   type ScanRequest,
 } from "../../durable/wire/protocol.ts";
-import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import { SLOT_COUNT } from "../../routing/slots.ts";
 import type { TopologyView } from "../../routing/topology/topology-view.ts";
+import { READ_LEASE_MS } from "../../settings/read-lease.ts";
 import { urgencyField } from "../http/priority.ts";
-import { boundOf, type CallContext, type CallPlan } from "./call/call-plan.ts";
-import type { GroupMember } from "./call/group-member.ts";
+import type { CallContext, CallPlan } from "./call/call-plan.ts";
+import type { ReplicaOrder } from "./call/replica-order.ts";
 import { ShardCall } from "./call/shard-call.ts";
-import type { ShardGroup } from "./call/shard-group.ts";
-import type { BatchOperation, FillOptions, FinalRefusal, ShardCallOptions, ShardPurge } from "./operations.ts";
-import type { OperationPort, ReplicaAddress } from "./ports.ts";
+import type {
+  BatchOperation,
+  ClientRead,
+  FillOptions,
+  FinalRefusal,
+  ReadResult,
+  Redirect,
+  ShardCallOptions,
+  ShardPurge,
+  WriteOptions,
+  WriteResult,
+} from "./operations.ts";
+import type { ReplicaAddress, ReplicaPort } from "./ports.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
-
-/**
- * Returns the policy that the request names, or else that of its namespace. Undefined: neither has one, so the client's
- * applies.
- */
-export type PolicyFor = (own: BalancePolicy | undefined, namespace: string) => BalancePolicy | undefined;
 
 export interface ShardRequestDeps {
   readonly context: CallContext;
-  readonly port: OperationPort;
+  readonly port: ReplicaPort;
   readonly topology: TopologyHolder;
-  /** Returns the replicas for a read that any replica may answer, best first. */
-  readonly anyReplica: (group: ShardGroup, nowMs: number, policy?: BalancePolicy) => readonly GroupMember[];
-  /** Returns where a strong read of these keys goes. */
-  readonly strongPlan: (
-    keys: readonly { readonly key: string }[],
-  ) => Pick<CallPlan<never>, "order" | "waitsMs" | "rarelyWaitsMs">;
-  readonly policyFor: PolicyFor;
+  readonly order: ReplicaOrder;
   readonly hedgeAfterMs: number;
 }
 
@@ -52,15 +50,14 @@ export interface UnknownOutcome {
   readonly term: number;
 }
 
-export type ShardBatchResult =
-  | Exclude<BatchReply, { status: "not_leader" | "wrong_owner" }>
-  | FinalRefusal
-  | UnknownOutcome;
+export type ShardBatchResult = Exclude<BatchReply, Redirect> | FinalRefusal | UnknownOutcome;
 
 export type ShardScan = ShardCallOptions &
   Pick<ScanRequest, "namespace" | "prefix" | "start" | "limit" | "what" | "valueBytesMax">;
 
 export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
+
+type ReadPlan = Omit<CallPlan<never>, "slot" | "send" | "unknown" | "afterRetry">;
 
 /** Stands for the slot in calls that name their shard. */
 const NO_SLOT = -1;
@@ -69,6 +66,16 @@ const NO_SLOT = -1;
  * work.
  */
 const SCAN_TIMEOUT_MS = 1_000;
+/**
+ * How much longer a replica may take for a key that is read everywhere. A write waits until the read replicas of all
+ * regions have it, which takes two messages around the world. If one of them has died, the write waits for the end of
+ * its lease.
+ */
+const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
+/**
+ * How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election.
+ */
+const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
 
 /**
  * Makes the requests. Every method with a `view` ends as `unavailable` if a replica shows that the slot owners in
@@ -79,6 +86,51 @@ export class ShardRequests {
 
   constructor(deps: ShardRequestDeps) {
     this.#deps = deps;
+  }
+
+  read(read: ClientRead): Promise<ReadResult> {
+    const { context, port, order } = this.#deps;
+    const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits } = read;
+    const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits };
+    const isForLeader = level === "strong" && !order.isReadEverywhere([read]);
+    return ShardCall.run<ReadResult>(context, {
+      ...this.#readPlan(read, namespaceOf(key), [read]),
+      slot,
+      isPointRead: true,
+      send(address, epoch) {
+        const group = context.groupOfShard(address.shard);
+        const after = read.after?.get(address.shard);
+        return port.read(address, {
+          ...header(address, epoch, read),
+          ...fields,
+          after,
+          isAcknowledged: (after && group?.isAcknowledged(after)) || undefined,
+          region: isForLeader ? undefined : group?.near?.requestedRegion,
+        });
+      },
+    });
+  }
+
+  write(mutation: KeyMutation, options: WriteOptions = {}): Promise<WriteResult> {
+    const { context, port, order } = this.#deps;
+    const { slot, key, idempotency } = mutation;
+    const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some((target) => target.slot !== slot);
+    return ShardCall.run<WriteResult>(context, {
+      // The write may be repeated if the store recognises the repetition, or if that changes nothing.
+      ...writePlan(idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true),
+      ...(order.isReadEverywhere([mutation]) && SETTLING),
+      ...(maySpan && COORDINATING),
+      slot,
+      balance: order.policyFor(options.balance, namespaceOf(key)),
+      urgency: options.urgency,
+      send: (address, epoch, leftMs) =>
+        port.write(address, {
+          ...header(address, epoch, options),
+          slot,
+          mutation,
+          deadlineMs: this.#deadlineMs(leftMs),
+        }),
+    });
   }
 
   batch(
@@ -92,10 +144,7 @@ export class ShardRequests {
     const mutations = operations.filter((operation) => operation.kind !== "get");
     const plan =
       mutations.length === 0
-        ? {
-            ...this.#readPlan(options, namespaceOf(operations[0]?.key ?? "")),
-            ...(options.level === "strong" ? this.#deps.strongPlan(operations) : {}),
-          }
+        ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""), operations)
         : writePlan(mutations.every(hasIdempotency));
     return ShardCall.run<ShardBatchResult>(context, {
       ...plan,
@@ -104,11 +153,11 @@ export class ShardRequests {
       afterRetry: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(refusalAsUnknown) } : reply),
       send: (address, epoch, remainingMs) =>
         port.batch(address, {
-          ...headerWithOptions(address, epoch, options),
+          ...header(address, epoch, options),
           ...freshnessFor(options, address.shard),
           operations,
           replyBytesMax,
-          ...(options.omitValues === undefined ? {} : { omitValues: options.omitValues }),
+          omitValues: options.omitValues,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     });
@@ -120,11 +169,10 @@ export class ShardRequests {
     return ShardCall.run<ScanOk | FinalRefusal>(context, {
       ...this.#readPlan(query, namespace),
       ...this.#target(shard, view),
-      urgency: query.urgency,
       waitsMs: SCAN_TIMEOUT_MS,
       send: (address, epoch) =>
         port.scan(address, {
-          ...headerWithOptions(address, epoch, query),
+          ...header(address, epoch, query),
           slots: slotSet(view.topology.slots, shard, start?.slot ?? 0),
           ...freshnessFor(query, address.shard),
           namespace,
@@ -137,11 +185,7 @@ export class ShardRequests {
     });
   }
 
-  async purge(
-    shard: number,
-    view: TopologyView,
-    { scopes, isSoft, owner, attempt }: ShardPurgeRequest,
-  ): Promise<ShardPurge> {
+  async purge(shard: number, view: TopologyView, request: ShardPurgeRequest): Promise<ShardPurge> {
     const { context, port } = this.#deps;
     const result = await ShardCall.run<ShardPurge["result"]>(context, {
       // A purge can be repeated, because the shard recognizes `attempt`.
@@ -153,10 +197,7 @@ export class ShardRequests {
           // topology while this call waits for a leader. With the newer epoch, a source shard would accept the purge of
           // a slot that it has given away, and the target shard would never get the purge.
           ...header(address, view.epoch),
-          scopes,
-          isSoft,
-          attempt,
-          ...(owner === undefined ? {} : { owner }),
+          ...request,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     });
@@ -176,11 +217,11 @@ export class ShardRequests {
   }
 
   async part(slot: number, key: string, upload: string, part: number): Promise<Uint8Array | undefined | FinalRefusal> {
-    const { anyReplica, context, port } = this.#deps;
+    const { order, context, port } = this.#deps;
     const reply = await ShardCall.run<Extract<PartReply, { status: "ok" }> | FinalRefusal>(context, {
       slot,
       // A part never changes, so the nearby read replica may return it. If it lacks the part, the leader decides.
-      order: (group, nowMs) => (group.near?.isUsable(nowMs) === true ? anyReplica(group, nowMs) : undefined),
+      order: (group, nowMs) => (group.near?.isUsable(nowMs) === true ? order.anyReplica(group, nowMs) : undefined),
       isRepeatable: true,
       send: (address, epoch) => port.part(address, { ...header(address, epoch), slot, key, upload, part }),
     });
@@ -191,20 +232,17 @@ export class ShardRequests {
     return { slot: NO_SLOT, shard, isOutdated: () => this.#deps.topology.view !== view };
   }
 
-  #readPlan(
-    options: ShardCallOptions,
-    namespace: string,
-  ): Pick<CallPlan<never>, "order" | "boundMs" | "balance" | "isRepeatable" | "hedgeAfterMs"> {
-    const { anyReplica, policyFor, hedgeAfterMs } = this.#deps;
-    const balance = policyFor(options.balance, namespace);
-    const isStrong = options.level === "strong";
-    return {
-      order: isStrong ? leaderOnly : (group, nowMs) => anyReplica(group, nowMs, balance),
-      boundMs: boundOf(options),
-      balance,
-      isRepeatable: true,
-      hedgeAfterMs: isStrong ? undefined : hedgeAfterMs,
-    };
+  /** `keys`: what the request reads. Absent for a scan, whose strong form only the leader answers. */
+  #readPlan(options: ShardCallOptions, namespace: string, keys?: readonly { readonly key: string }[]): ReadPlan {
+    const { order, hedgeAfterMs } = this.#deps;
+    const balance = order.policyFor(options.balance, namespace);
+    const plan = { balance, urgency: options.urgency, isRepeatable: true };
+    if (options.level !== "strong") {
+      const boundMs = options.level === "bounded" ? (options.boundMs ?? 0) : undefined;
+      return { ...plan, order: (group, nowMs) => order.anyReplica(group, nowMs, balance), boundMs, hedgeAfterMs };
+    }
+    if (keys === undefined || !order.isReadEverywhere(keys)) return { ...plan, order: leaderOnly };
+    return { ...plan, ...SETTLING, order: (group, nowMs) => order.nearOrLeader(group, nowMs) };
   }
 
   #deadlineMs(remainingMs: number): number {
@@ -224,12 +262,8 @@ function leaderOnly(): undefined {
   return undefined;
 }
 
-function header(address: ReplicaAddress, epoch: number) {
-  return { v: PROTOCOL_VERSION, to: address.name, epoch };
-}
-
-function headerWithOptions(address: ReplicaAddress, epoch: number, { urgency, trace }: ShardCallOptions) {
-  return { ...header(address, epoch), ...urgencyField(urgency), ...(trace === undefined ? {} : { trace }) };
+function header(address: ReplicaAddress, epoch: number, { urgency, trace }: WriteOptions = {}) {
+  return { v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace };
 }
 
 function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number): Freshness {

@@ -1,7 +1,7 @@
 // The counts of one isolate. A request only costs `noteRequest`: one look-up and a few additions. The sums by label are
 // computed when the metrics are read.
 
-import { addedReadings, countOf, Histogram, type HistogramReading } from "../../common/telemetry/histogram.ts";
+import { addedReadings, countOf, Histogram } from "../../common/telemetry/histogram.ts";
 import type { BreakerState } from "../../routing/health/replica-health.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
@@ -28,7 +28,7 @@ interface RequestSeries {
   readonly durationMs: Histogram;
 }
 
-/** Counts that the shard client and NearCache raise themselves. They are plain numbers, because every request raises some. */
+/** Counters that the shard client and the near cache increment. */
 export class CallCounts {
   first = 0;
   hedge = 0;
@@ -38,7 +38,8 @@ export class CallCounts {
   refused = 0;
   /** Calls that the replica or the platform shed. */
   overloaded = 0;
-  keptBack = 0;
+  /** Requests that the edge rejected itself, because their replica is shedding load. */
+  shed = 0;
   nearCacheHits = 0;
 }
 
@@ -93,7 +94,7 @@ export class EdgeMetrics {
     for (const kind of ["silent", "refused", "overloaded"] as const) {
       set.add("halo_edge_calls_failed_total", { kind }, calls[kind]);
     }
-    set.add("halo_edge_shed_total", {}, calls.keptBack);
+    set.add("halo_edge_shed_total", {}, calls.shed);
     set.add("halo_edge_near_cache_hits_total", {}, calls.nearCacheHits);
     for (const { shard, replica, state } of breakers) {
       set.add("halo_edge_breaker_state", { shard: `${shard}`, replica: `${replica}` }, BREAKER_VALUES[state]);
@@ -110,46 +111,33 @@ export class EdgeMetrics {
   }
 
   #addRequests(set: FamilySet): void {
-    const requests = new Sums();
-    const reads = { hit: 0, miss: 0 };
-    const durations = new Map<
-      string,
-      { labels: Record<"operation" | "level" | "role" | "class", string>; reading: HistogramReading }
-    >();
-    for (const { operation, level, role, status, durationMs } of this.#series.values()) {
-      const { reading } = durationMs;
-      const count = countOf(reading);
-      requests.add(operation, `${status}`, count);
-      if (READS.has(operation)) {
-        if (status === NOT_FOUND) reads.miss += count;
-        else if (status < 300 || status === NOT_MODIFIED) reads.hit += count;
-      }
-      const statusClass = `${Math.floor(status / 100)}xx`;
-      const id = `${operation} ${level} ${role} ${statusClass}`;
-      const known = durations.get(id);
-      const labels = { operation, level, role, class: statusClass };
-      durations.set(id, { labels, reading: known === undefined ? reading : addedReadings(known.reading, reading) });
+    const series = [...this.#series.values()];
+    for (const [{ operation, status }, reading] of summed(
+      series,
+      ({ operation, status }) => `${operation} ${status}`,
+    )) {
+      set.add("halo_edge_requests_total", { operation, status: `${status}` }, countOf(reading));
     }
-    for (const [operation, status, count] of requests.list()) {
-      set.add("halo_edge_requests_total", { operation, status }, count);
+    const reads = { hit: 0, miss: 0 };
+    for (const { status, durationMs } of series.filter(({ operation }) => READS.has(operation))) {
+      if (status === NOT_FOUND) reads.miss += countOf(durationMs.reading);
+      else if (status < 300 || status === NOT_MODIFIED) reads.hit += countOf(durationMs.reading);
     }
     for (const result of ["hit", "miss"] as const) set.add("halo_edge_reads_total", { result }, reads[result]);
-    for (const { labels, reading } of durations.values()) {
-      set.add("halo_edge_request_duration_seconds", labels, secondsOf(reading));
+    for (const [first, reading] of summed(series, (one) => Object.values(durationLabels(one)).join(" "))) {
+      set.add("halo_edge_request_duration_seconds", durationLabels(first), secondsOf(reading));
     }
   }
 }
 
-/** Adds up numbers by a pair of names. */
-class Sums {
-  readonly #sums = new Map<string, [string, string, number]>();
+function durationLabels({ operation, level, role, status }: RequestSeries) {
+  return { operation, level, role, class: `${Math.floor(status / 100)}xx` };
+}
 
-  add(first: string, second: string, value: number): void {
-    const id = `${first} ${second}`;
-    this.#sums.set(id, [first, second, (this.#sums.get(id)?.[2] ?? 0) + value]);
-  }
-
-  list(): Iterable<[string, string, number]> {
-    return this.#sums.values();
-  }
+/** Groups the series by `idOf`. Returns the first series of each group, with the sum of the group's durations. */
+function summed(series: readonly RequestSeries[], idOf: (one: RequestSeries) => string) {
+  return [...Map.groupBy(series, idOf).values()].map((group) => {
+    const sum = group.map(({ durationMs }) => durationMs.reading).reduce((one, other) => addedReadings(one, other));
+    return [group[0] as RequestSeries, sum] as const;
+  });
 }

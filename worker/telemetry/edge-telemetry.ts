@@ -4,18 +4,20 @@
 // The runtime's clock moves only with I/O. So a latency is the time from the request's arrival to the last answer that
 // it waited for, without the CPU time after that.
 
+import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { TelemetryConfig } from "../../common/telemetry/config.ts";
+import { otlpTraces } from "../../common/telemetry/otlp-json.ts";
 import { OtlpPush, type OtlpPushDeps } from "../../common/telemetry/otlp-push.ts";
 import { type SlowEntry, SlowLog } from "../../common/telemetry/slow-log.ts";
-import { otlpTraces, resourceOf } from "../../common/telemetry/span-form.ts";
 import { logForm, newId, parseTraceparent, type Span, traceparent } from "../../common/telemetry/trace-context.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import type { ReplicaRole } from "../../durable/wire/protocol.ts";
+import { keyOf } from "../http/key.ts";
 import { SERVED_BY } from "../http/served-by.ts";
 import type { RequestNote } from "../v1/kv/kv-context.ts";
 import { type BreakerView, EdgeMetrics } from "./edge-metrics.ts";
 import { type Family, FamilySet } from "./families.ts";
-import { otlpMetrics } from "./otel-form.ts";
+import { otlpMetrics } from "./otlp-metrics.ts";
 
 /** The most spans that wait for the next push. Further spans are only logged. */
 export const SPANS_MAX = 512;
@@ -35,7 +37,6 @@ const ROLES: ReadonlySet<string> = new Set<ReplicaRole>(["leader", "follower", "
 /** The name under which the metrics count requests that were denied access, in place of an operation. */
 const DENIED = "denied";
 
-const SHARD_MEMBER = "shard=";
 const SERVER_TIMING = "Server-Timing";
 
 /** Workers Analytics Engine, which receives one data point for each request. */
@@ -61,7 +62,7 @@ export interface EdgeTelemetryDeps {
 }
 
 /** The dependencies of an edge that sends its telemetry nowhere. */
-export const UNSEEN: Omit<EdgeTelemetryDeps, "config" | "cluster" | "now" | "random"> = {
+export const NO_EXPORT: Omit<EdgeTelemetryDeps, "config" | "cluster" | "now" | "random"> = {
   isolate: "",
   version: "",
   log: () => undefined,
@@ -85,7 +86,11 @@ export interface ActiveTrace {
 }
 
 /** Returns the namespace and key of a request, for the slow log. Both are null if the request is not about one key. */
-export type KeyOfRequest = (request: Request) => Pick<SlowEntry, "namespace" | "key">;
+function keyOfRequest(request: Request): Pick<SlowEntry, "namespace" | "key"> {
+  const key = keyOf(request.url);
+  if (!key.ok) return { namespace: null, key: null };
+  return { namespace: request.headers.get("Halo-Namespace") ?? DEFAULT_NAMESPACE, key: key.value };
+}
 
 export class EdgeTelemetry {
   readonly metrics = new EdgeMetrics();
@@ -95,14 +100,12 @@ export class EdgeTelemetry {
   readonly #push: OtlpPush | undefined;
   readonly #spans: Span[] = [];
   readonly #stateOf: () => EdgeState;
-  readonly #keyOf: KeyOfRequest;
   #logSecond = 0;
   #logLines = 0;
 
-  constructor(deps: EdgeTelemetryDeps, stateOf: () => EdgeState, keyOf: KeyOfRequest) {
+  constructor(deps: EdgeTelemetryDeps, stateOf: () => EdgeState) {
     this.#deps = deps;
     this.#stateOf = stateOf;
-    this.#keyOf = keyOf;
     this.isolate = deps.isolate;
     this.slowLog = new SlowLog(deps.config.slowMs);
     const { otlp } = deps.config;
@@ -134,7 +137,7 @@ export class EdgeTelemetry {
     const seen: Observed = { operation, request, startedMs, trace, note: {} };
     // Hono has already turned an error of the handler into a response.
     const response = await handle(seen.note, trace);
-    const ms = this.#note(seen, response.status, response);
+    const ms = this.#note(seen, response);
     return this.#deps.config.hasServerTiming ? timed(response, ms, trace, seen.note) : response;
   }
 
@@ -156,7 +159,8 @@ export class EdgeTelemetry {
     return set.families;
   }
 
-  #note(seen: Observed, status: number, response: Response): number {
+  #note(seen: Observed, response: Response): number {
+    const { status } = response;
     const { operation, note, startedMs, trace } = seen;
     const nowMs = this.#deps.now();
     // The clock may have been set back.
@@ -164,17 +168,11 @@ export class EdgeTelemetry {
     const level = note.level ?? "";
     const role = roleOf(note, status);
     this.metrics.noteRequest(operation, level, role, status, ms);
-    const { analytics } = this.#deps;
-    if (analytics !== undefined) {
-      analytics.writeDataPoint({
-        indexes: [operation],
-        blobs: [operation, level, role, `${status}`],
-        doubles: [ms, 1],
-      });
-    }
+    const blobs = [operation, level, role, `${status}`];
+    this.#deps.analytics?.writeDataPoint({ indexes: [operation], blobs, doubles: [ms, 1] });
     const isSlow = this.slowLog.isSlow(ms) && !UNTIMED.has(operation);
-    if (isSlow) this.#noteSlow(seen, status, shardOf(response), nowMs, ms);
-    if (trace !== undefined) this.#noteSpan(seen, trace, status, role, shardOf(response), nowMs);
+    if (isSlow) this.#noteSlow(seen, response, nowMs, ms);
+    if (trace !== undefined) this.#noteSpan(seen, trace, response, nowMs);
     const push = this.#push?.maybePush(nowMs);
     if (push !== undefined) this.#deps.background(push);
     return ms;
@@ -191,28 +189,18 @@ export class EdgeTelemetry {
     return { traceId, spanId, parentSpanId: parent?.spanId, traceparent: traceparent(traceId, spanId) };
   }
 
-  #noteSlow(
-    { operation, request, note, trace }: Observed,
-    status: number,
-    shard: number | null,
-    atMs: number,
-    ms: number,
-  ) {
+  #noteSlow({ operation, request, note, trace }: Observed, response: Response, atMs: number, ms: number): void {
+    const [status, shard] = [response.status, shardOf(response)];
     this.metrics.slowRequests++;
     const traceId = trace?.traceId ?? null;
     const entry = { atMs, ms, operation, shard, replica: "edge", level: note.level ?? null, traceId };
-    this.slowLog.note({ ...entry, ...this.#keyOf(request), status: `${status}` });
+    this.slowLog.note({ ...entry, ...keyOfRequest(request), status: `${status}` });
     this.#log({ event: "slow_request", operation, ms, shard, status, trace_id: traceId }, atMs);
   }
 
-  #noteSpan(
-    { operation, request, note, startedMs }: Observed,
-    { traceId, spanId, parentSpanId }: ActiveTrace,
-    status: number,
-    role: string,
-    shard: number | null,
-    endMs: number,
-  ): void {
+  #noteSpan({ operation, request, note, startedMs }: Observed, trace: ActiveTrace, response: Response, endMs: number) {
+    const { traceId, spanId, parentSpanId } = trace;
+    const [status, role, shard] = [response.status, roleOf(note, response.status), shardOf(response)];
     const span: Span = {
       traceId,
       spanId,
@@ -256,12 +244,12 @@ export class EdgeTelemetry {
 
   #resource() {
     const { cluster, isolate, version } = this.#deps;
-    return resourceOf({
+    return {
       "service.name": "halo-edge",
       "service.namespace": cluster,
       "service.instance.id": isolate,
       "service.version": version,
-    });
+    };
   }
 }
 
@@ -285,10 +273,8 @@ function roleOf({ role }: RequestNote, status: number): string {
 }
 
 function shardOf(response: Response): number | null {
-  const served = response.headers.get(SERVED_BY) ?? "";
-  const start = served.indexOf(SHARD_MEMBER);
-  const shard = start === -1 ? Number.NaN : Number.parseInt(served.slice(start + SHARD_MEMBER.length), 10);
-  return Number.isSafeInteger(shard) ? shard : null;
+  const shard = /shard=(\d+)/.exec(response.headers.get(SERVED_BY) ?? "")?.[1];
+  return shard === undefined ? null : Number(shard);
 }
 
 /**

@@ -1,5 +1,5 @@
-// Pure. The current values of metrics from the edge and the replicas, under the names of the catalogue. otel-form.ts
-// turns them into Prometheus text or an OTLP push.
+// Pure. The current values of metrics from the edge and the replicas, under the names of the catalogue. metrics-text.ts
+// and otlp-metrics.ts serialise them.
 
 import type { HistogramReading } from "../../common/telemetry/histogram.ts";
 import { type LabelsOf, METRICS, type Metric, type MetricName } from "./catalogue.ts";
@@ -26,11 +26,9 @@ export class FamilySet {
 
   add<Name extends MetricName>(name: Name, labels: LabelsOf<Name>, value: ValueOf<Name> | undefined): void {
     if (value === undefined) return;
-    const { startMs } = this;
-    const point = startMs === undefined ? { labels, value } : { labels, value, startMs };
-    const points = this.#points.get(name);
-    if (points === undefined) this.#points.set(name, [point]);
-    else points.push(point);
+    const points = this.#points.get(name) ?? [];
+    points.push({ labels, value, startMs: this.startMs });
+    this.#points.set(name, points);
   }
 
   /** The metrics, in the order of the catalogue. */

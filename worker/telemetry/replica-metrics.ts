@@ -5,9 +5,7 @@ import type { MetricName } from "./catalogue.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
 /** The status of a replica, or why there is none. */
-export type ReplicaReport =
-  | ReplicaStatus
-  | { readonly replica: number; readonly region: string; readonly error: string };
+type ReplicaReport = ReplicaStatus | { readonly replica: number; readonly region: string; readonly error: string };
 
 export interface ShardReport {
   readonly shard: number;
@@ -20,7 +18,7 @@ type PlainCounter = Extract<MetricName, `halo_replica_${string}_total`>;
 const COUNTERS: readonly (readonly [counter: string, metric: Exclude<PlainCounter, "halo_replica_reads_total">])[] = [
   ["requests", "halo_replica_requests_total"],
   ["client_requests", "halo_replica_client_requests_total"],
-  ["reads_copied", "halo_replica_near_cache_hits_total"],
+  ["near_cache_hits", "halo_replica_near_cache_hits_total"],
   ["mutations", "halo_replica_mutations_total"],
   ["batches", "halo_replica_batches_total"],
   ["elections", "halo_replica_elections_total"],
@@ -36,7 +34,7 @@ const COUNTERS: readonly (readonly [counter: string, metric: Exclude<PlainCounte
   ["slow", "halo_replica_slow_requests_total"],
   ["slots_given", "halo_replica_slots_migrated_out_total"],
   ["slots_taken", "halo_replica_slots_migrated_in_total"],
-  ["moves_broken_off", "halo_replica_migrations_aborted_total"],
+  ["migrations_aborted", "halo_replica_migrations_aborted_total"],
   ["rpcs_sent", "halo_replica_rpcs_sent_total"],
   ["rows_written", "halo_replica_rows_written_total"],
   ["rows_read", "halo_replica_rows_read_total"],

@@ -1,16 +1,15 @@
-// Pushes the metrics of replicas to a collector, by OTLP. It makes no calls to replicas: the sweep already asks every
-// replica for its status, without waking sleeping groups, and these statuses are pushed. A scrape of /metrics returns
+// Pushes the metrics of replicas to a collector, by OTLP. It makes no calls to replicas: the health check already asks every
+// replica for its status, without waking quiescent groups, and these statuses are pushed. A scrape of /metrics returns
 // the same metrics at any time.
 
 import type { OtlpConfig } from "../../common/telemetry/config.ts";
 import { OtlpPush, type OtlpPushDeps } from "../../common/telemetry/otlp-push.ts";
-import { resourceOf } from "../../common/telemetry/span-form.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
 import type { HealthCheckPorts } from "../health-check/health-check.ts";
 import { FamilySet } from "./families.ts";
-import { otlpMetrics } from "./otel-form.ts";
+import { otlpMetrics } from "./otlp-metrics.ts";
 import { addReplicas, type ShardReport } from "./replica-metrics.ts";
 
 /**
@@ -19,8 +18,8 @@ import { addReplicas, type ShardReport } from "./replica-metrics.ts";
  */
 export const SHARDS_PER_PUSH = 16;
 
-/** Wraps the ports of a sweep, and keeps the statuses that it receives. */
-export class Overheard {
+/** Wraps the ports of a health check, and keeps the statuses that it receives. */
+export class StatusRecorder {
   readonly ports: HealthCheckPorts;
   #view: TopologyView | undefined;
   readonly #answers = new Map<string, ReplicaStatus | undefined>();
@@ -41,7 +40,7 @@ export class Overheard {
     };
   }
 
-  /** The statuses by shard. Shards that the sweep did not ask are left out. */
+  /** The statuses by shard. Shards that the health check did not ask are left out. */
   get reports(): readonly ShardReport[] {
     const asked = (this.#view?.shards ?? []).filter(({ replicas }) =>
       replicas.some(({ name }) => this.#answers.has(name)),
@@ -68,12 +67,12 @@ export async function pushReplicas(
   reports: readonly ShardReport[],
   nowMs: number,
 ): Promise<boolean> {
-  const resource = resourceOf({
+  const resource = {
     "service.name": "halo-replicas",
     "service.namespace": cluster,
     "service.instance.id": cluster,
     "service.version": version,
-  });
+  };
   let isOk = true;
   for (let at = 0; at < reports.length; at += SHARDS_PER_PUSH) {
     const push = new OtlpPush(otlp, {

@@ -10,7 +10,7 @@ import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
 import type { BatchOperation, FinalRefusal } from "../shards/operations.ts";
 import type { KvDeps, WaitUntil } from "./kv/kv-context.ts";
-import { endingFillsIn, endingRefusedFills } from "./kv/refused-fill.ts";
+import { endingFillsIn, isRefused } from "./kv/refused-fill.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { batchOperationOf } from "./schemas/mutations.ts";
 import { operationSchema } from "./schemas/operations.ts";
@@ -71,10 +71,11 @@ export const batchRoutes = [
         return item;
       });
       // Only writes have leases, and the results of reads are encoded later.
-      const statuses = list.map((item) => ({
-        status: "kind" in item && item.kind === "entry" ? 200 : resultOf(item).status,
-      }));
-      await endingRefusedFills(deps.client, namespace, body.operations, statuses, waitUntil);
+      const refused = list.map(
+        (item) => !("kind" in item && item.kind === "entry") && isRefused(resultOf(item).status),
+      );
+      const leases = { operations: body.operations.filter((_, index) => refused[index]) };
+      await endingFillsIn(deps.client, namespace, leases, waitUntil);
       const hasWritten = operations.some(({ kind }) => kind !== "get");
       const headers = manyHeaders(deps, many, from, level, hasWritten);
       return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);

@@ -1,6 +1,7 @@
 // POST /v1/counters/{key}: adds to a number that is stored as decimal text, and returns the sum.
 
 import * as z from "zod/mini";
+import { defined } from "../../client/options/given.ts";
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
@@ -8,7 +9,7 @@ import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
-import { mutationProblem, trimmed } from "./schemas/mutations.ts";
+import { mutationProblem } from "./schemas/mutations.ts";
 import { counterFields, counterOf } from "./schemas/operations.ts";
 import { named, time, version } from "./schemas/schema-parts.ts";
 
@@ -40,7 +41,7 @@ export const counterRoutes = [
       const conditions = readConditions(c.req.raw.headers);
       const lifetime = readLifetime(c.req.raw.headers);
       const counter = c.req.valid("json");
-      const mutation = trimmed({
+      const mutation = defined({
         kind: "increment" as const,
         ...target,
         ...conditions,

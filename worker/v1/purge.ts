@@ -8,8 +8,8 @@ import { tagsOf } from "../../common/http/tags.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { PURGE_SCOPES_MAX } from "../../common/keys/limits.ts";
 import type { PurgeScope } from "../../durable/wire/commands.ts";
-import { BATCH_OPERATIONS_MAX, type BatchMutation, type Provenance } from "../../durable/wire/protocol.ts";
-import { type AccessDeps, FORBIDDEN } from "../audit/audit.ts";
+import { BATCH_OPERATIONS_MAX, type BatchMutation } from "../../durable/wire/protocol.ts";
+import { FORBIDDEN } from "../audit/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
 import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
@@ -24,7 +24,7 @@ import {
 } from "../router/replies.ts";
 import { type EdgeContext, route } from "../router/route.ts";
 import { NAMESPACE } from "../router/route-headers.ts";
-import type { Forbidden, ShardPurge } from "../shards/operations.ts";
+import type { ShardPurge } from "../shards/operations.ts";
 import { requestIdOf } from "./kv/idempotency.ts";
 import type { KvDeps } from "./kv/kv-context.ts";
 import { problemOfOutcome } from "./kv/outcomes.ts";
@@ -55,19 +55,13 @@ const purgeSchema = named(
       z.refine(
         ({ keys, tags, prefixes, all, locksAndLimits }) =>
           [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
-        {
-          error: "expected keys, tags, prefixes, all or locksAndLimits",
-        },
+        "expected keys, tags, prefixes, all or locksAndLimits",
       ),
-      z.refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), {
-        error: "expected no soft beside locksAndLimits",
-      }),
+      z.refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), "expected no soft beside locksAndLimits"),
       z.refine(
         ({ tags = [], prefixes = [], all, locksAndLimits }) =>
           tags.length + prefixes.length + (all ? 1 : 0) + (locksAndLimits ? 1 : 0) <= PURGE_SCOPES_MAX,
-        {
-          error: `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
-        },
+        `expected at most ${PURGE_SCOPES_MAX} tags and prefixes together`,
       ),
     ),
 );
@@ -78,12 +72,8 @@ const purgeReplySchema = named(
   }),
 );
 
-interface ShardReport {
-  readonly shard: number;
-  /** `done`, or the slug of what went wrong. */
-  readonly status: string;
-  readonly detail?: string | undefined;
-}
+/** `status` is `done`, or the slug of what went wrong. */
+type ShardReport = z.infer<typeof purgeReplySchema>["shards"][number];
 
 interface Purged {
   readonly shards: readonly ShardReport[];
@@ -129,8 +119,14 @@ export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSche
     ...(all === true ? [{ kind: "prefix" as const, ...of, prefix: "" }] : []),
     ...(locksAndLimits === true ? [{ kind: "locks" as const, ...of }] : []),
   ];
-  const refused = refusalOf(deps, namespace, keys, scopes);
-  const record = (outcome: string) => audited(deps, namespace, keys.length, scopes, soft === true, outcome);
+  // All keys and scopes are checked before any is purged, so that a purge is never refused half-way.
+  const refusals = keys.map((key) => keyRefusal(deps.principal, "purge", targetIn(namespace, key).key));
+  const refused = refusals.find((refusal) => refusal !== undefined) ?? purgeRefusal(deps.principal, scopes);
+  // The audit record has only the number of keys, because they are user data and there may be a thousand.
+  const audited = { keys: keys.length, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft: soft === true };
+  // Freeing locks is an administrator's act. Its own action puts it into their log, where purges cannot displace it.
+  const action = locksAndLimits === true ? "purge.locks" : "purge";
+  const record = (outcome: string) => deps.audit(deps.principal, action, namespace, audited, outcome);
   if (refused !== undefined) {
     await record(FORBIDDEN);
     return refusalReply(refused);
@@ -146,49 +142,17 @@ export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSche
     await new Promise<void>((resolve) => deps.timers.after(PROXY_PURGE_WAIT_MS, resolve));
   const { shards, failedKeys } = purged;
   if (isWhole(purged)) return jsonReply({ shards }, {});
-  const wanting = shards.filter(({ status }) => status !== "done");
-  if (failedKeys.length === 0 && wanting.every(({ status }) => status === "table-full")) {
+  const failed = shards.filter(({ status }) => status !== "done");
+  if (failedKeys.length === 0 && failed.every(({ status }) => status === "table-full")) {
     const full = problem(
       "table-full",
-      `${wanting[0]?.detail}; what is marked as done is done. Send the purge again later`,
+      `${failed[0]?.detail}; what is marked as done is done. Send the purge again later`,
     );
     return problemReply(full, { "Retry-After": String(TABLE_RETRY_AFTER_SECONDS) }, { shards });
   }
   const detail = "not every shard has confirmed; what is marked as done is done. Send the purge again";
   const members = failedKeys.length === 0 ? { shards } : { shards, keys: failedKeys };
   return problemReply(problem("purge-incomplete", detail), { "Retry-After": "1" }, members);
-}
-
-/** Checks all keys and scopes before any of them is purged, so that a purge is never refused half-way. */
-function refusalOf(
-  { principal }: AccessDeps,
-  namespace: string,
-  keys: readonly string[],
-  scopes: readonly PurgeScope[],
-): Forbidden | undefined {
-  for (const key of keys) {
-    const refusal = keyRefusal(principal, "purge", targetIn(namespace, key).key);
-    if (refusal !== undefined) return refusal;
-  }
-  return purgeRefusal(principal, scopes);
-}
-
-/**
- * Writes the purge to the audit log. The record has the number of keys, not the keys, because they are user data and
- * there may be a thousand.
- */
-function audited(
-  { audit, principal }: AccessDeps,
-  namespace: string,
-  keys: number,
-  scopes: readonly PurgeScope[],
-  soft: boolean,
-  outcome: string,
-): Promise<void> {
-  const detail = { keys, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft };
-  // Freeing locks is an administrator's act. Its own action puts it into their log, where frequent purges cannot displace it.
-  const action = scopes.some(({ kind }) => kind === "locks") ? "purge.locks" : "purge";
-  return audit(principal, action, namespace, detail, outcome);
 }
 
 async function purgeAll(
@@ -216,12 +180,10 @@ async function purgeAll(
   });
   const reports = purged.map(reportOf);
   const known = new Set(reports.map(({ shard }) => shard));
-  const onlyKeys = (byKey?.from ?? []).filter(({ shard }) => !known.has(shard)).map(doneBy);
+  const onlyKeys = (byKey?.from ?? [])
+    .filter(({ shard }) => !known.has(shard))
+    .map(({ shard }) => ({ shard, status: "done" }));
   return { shards: [...reports, ...onlyKeys].sort((left, right) => left.shard - right.shard), failedKeys };
-}
-
-function doneBy({ shard }: Provenance): ShardReport {
-  return { shard, status: "done" };
 }
 
 function reportOf({ shard, result }: ShardPurge): ShardReport {

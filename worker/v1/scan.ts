@@ -10,9 +10,9 @@ import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { type CursorScope, decodeCursor, encodeCursor } from "./schemas/cursor.ts";
+import { fieldsOfEntry } from "./schemas/results.ts";
 import { named, queryFlag, queryNumber } from "./schemas/schema-parts.ts";
 import { type ApiScanItem, scanReplySchema } from "./schemas/schemas.ts";
-import { valueOfBytes } from "./schemas/values.ts";
 
 /** The most items in one page of a scan. */
 export const SCAN_LIMIT_MAX = 1_000;
@@ -86,17 +86,6 @@ export const scanRoutes = [
   }),
 ];
 
-function itemOf({ key, version, size, contentType, modifiedMs, expiresMs, extras, value }: ScanItem): ApiScanItem {
-  const { tags, metadata } = extras ?? {};
-  return {
-    key: userKey(key).key,
-    version,
-    size,
-    contentType,
-    modifiedMs,
-    expiresMs,
-    tags: tags === undefined ? undefined : [...tags],
-    metadata,
-    value: value === undefined ? undefined : valueOfBytes(value),
-  };
+function itemOf(item: ScanItem): ApiScanItem {
+  return { key: userKey(item.key).key, ...fieldsOfEntry(item) };
 }

@@ -8,6 +8,7 @@ import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../
 import { hasScope, OBSERVING, type Principal } from "../../settings/principal.ts";
 import { keyRefusal } from "../auth/guarded-client.ts";
 import type { EdgeDeps } from "../router/context.ts";
+import { uncachedReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { classifyTransportError } from "../shards/call/transport-errors.ts";
 import type { ReplicaAddress } from "../shards/ports.ts";
@@ -32,18 +33,6 @@ export type ReplicaReport =
   | ReplicaStatus
   | { readonly name: string; readonly replica: number; readonly region: string; readonly error: string };
 
-export interface ClusterReport {
-  readonly cluster: string;
-  readonly epoch: number;
-  /** The result of the last health check. Null: the Directory did not answer. */
-  readonly health: HealthView | null;
-  readonly shards: readonly {
-    readonly shard: number;
-    readonly weight: number;
-    readonly replicas: readonly ReplicaReport[];
-  }[];
-}
-
 export const statusRoutes = [
   route({
     method: "GET",
@@ -64,18 +53,14 @@ export const statusRoutes = [
     },
     async handler(c) {
       const { deps } = c.var;
-      const { shards, ...report } = await clusterReport(deps);
-      const seen = shards.map((shard) => ({
+      const { topology, epoch } = deps.topology.view;
+      const [health, reports] = await Promise.all([healthReport(deps), shardReports(deps)]);
+      const shards = reports.map((shard) => ({
         ...shard,
         replicas: shard.replicas.map((replica) => seenBy(deps.principal, replica)),
       }));
-      return new Response(`${JSON.stringify({ ...report, shards: seen }, null, 2)}\n`, {
-        headers: {
-          "Content-Type": "application/json",
-          "Cache-Control": "no-store",
-          "X-Content-Type-Options": "nosniff",
-        },
-      });
+      const status = { cluster: topology.cluster, epoch, health, shards };
+      return uncachedReply(`${JSON.stringify(status, null, 2)}\n`, "application/json");
     },
   }),
 ];
@@ -96,27 +81,18 @@ function seenBy(principal: Principal, report: ReplicaReport): ReplicaReport {
   };
 }
 
-async function clusterReport(deps: StatusDeps): Promise<ClusterReport> {
-  const { topology, epoch } = deps.topology.view;
-  const [health, shards] = await Promise.all([healthReport(deps), shardReports(deps)]);
-  return { cluster: topology.cluster, epoch, health, shards };
-}
-
 /** Asks all replicas in parallel. */
-export function shardReports(deps: StatusDeps): Promise<ClusterReport["shards"]> {
+export function shardReports(deps: StatusDeps) {
   return Promise.all(
     deps.topology.view.shards.map(async ({ shard, weight, replicas }) => ({
       shard,
       weight,
-      replicas: await Promise.all(
-        replicas.map(({ replica, generation, region, name }) =>
-          replicaReport(deps, { shard, replica, generation, region, name }),
-        ),
-      ),
+      replicas: await Promise.all(replicas.map((placed) => replicaReport(deps, { ...placed, shard }))),
     })),
   );
 }
 
+/** Returns the result of the last health check. Null: the Directory did not answer. */
 export function healthReport({ readHealth, timers }: StatusDeps): Promise<HealthView | null> {
   if (readHealth === undefined) return Promise.resolve(null);
   return inTime(readHealth(), STATUS_DEADLINE_MS, timers, () => null);
@@ -129,9 +105,10 @@ export function replicaReport(
 ): Promise<ReplicaReport> {
   const { name, replica, region } = address;
   const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...options });
-  return inTime(status, STATUS_DEADLINE_MS, timers, (error) => {
-    const reason =
-      error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind;
-    return { name, replica, region, error: reason };
-  });
+  return inTime(status, STATUS_DEADLINE_MS, timers, (error) => ({ name, replica, region, error: reasonOf(error) }));
+}
+
+/** Says why a replica did not answer. `error` is undefined after a timeout. */
+export function reasonOf(error: unknown): string {
+  return error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind;
 }

@@ -2,7 +2,7 @@
 // shard of its first key, which involves the other shards (docs/understand/transactions.md).
 
 import * as z from "zod/mini";
-import { type Parsed, type Problem, parsed, problem, refused } from "../../common/http/problem.ts";
+import { type Parsed, type Problem, problem, refused } from "../../common/http/problem.ts";
 import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_KEYS_MAX,
@@ -20,12 +20,12 @@ import {
 } from "../../durable/wire/commands.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import type { ReplyHeaders } from "../router/replies.ts";
-import { jsonListReply, orThrow, problemReply } from "../router/replies.ts";
+import { jsonListReply, orThrow, ProblemError, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { PROVENANCE, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { problemOfFailure } from "./kv/outcomes.ts";
-import { change, failureReply } from "./kv/write-reply.ts";
+import { change, failureReply, type WriteOk } from "./kv/write-reply.ts";
 import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
 import { transactionOperationSchema } from "./schemas/operations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
@@ -86,19 +86,11 @@ export const transactionRoutes = [
         all("then", onSuccess, (one) => operationOf(namespace, one)),
         all("else", onFailure, (one) => operationOf(namespace, one)),
       );
-      if (!mutation.ok) return problemReply(mutation.problem);
-      return change(
-        c,
-        mutation.value,
-        ({ outcome: { succeeded, results } }, headers) =>
-          jsonListReply(
-            deps.memory,
-            { name: "results", list: [...results], jsonOf: resultOfOutcome },
-            { succeeded },
-            headers,
-          ),
-        abortedReply,
-      );
+      const committedReply = ({ outcome }: WriteOk<TransactionMutation>, headers: ReplyHeaders) => {
+        const results = { name: "results", list: [...outcome.results], jsonOf: resultOfOutcome };
+        return jsonListReply(deps.memory, results, { succeeded: outcome.succeeded }, headers);
+      };
+      return change(c, mutation, committedReply, abortedReply);
     },
   }),
 ];
@@ -112,28 +104,20 @@ function abortedReply(failure: Failure, headers: ReplyHeaders): Response {
   });
 }
 
+/** Throws a `ProblemError` if the transaction is empty or exceeds a limit. */
 function transactionOf(
-  compare: Parsed<TransactionMutation["compare"]>,
-  onSuccess: Parsed<readonly TransactionOperation[]>,
-  onFailure: Parsed<readonly TransactionOperation[]>,
-): Parsed<TransactionMutation> {
-  if (!compare.ok) return compare;
-  if (!onSuccess.ok) return onSuccess;
-  if (!onFailure.ok) return onFailure;
-  const targets = [...compare.value, ...onSuccess.value, ...onFailure.value];
-  const [first] = targets;
-  if (first === undefined) return refused("malformed-body", "expected a comparison, or an operation in then or else");
-  const { slot, key } = first;
-  const mutation: TransactionMutation = {
-    kind: "transaction",
-    slot,
-    key,
-    compare: compare.value,
-    onSuccess: onSuccess.value,
-    onFailure: onFailure.value,
-  };
+  compare: TransactionMutation["compare"],
+  onSuccess: readonly TransactionOperation[],
+  onFailure: readonly TransactionOperation[],
+): TransactionMutation {
+  const first = compare[0] ?? onSuccess[0] ?? onFailure[0];
+  if (first === undefined) {
+    throw new ProblemError(problem("malformed-body", "expected a comparison, or an operation in then or else"));
+  }
+  const mutation = { kind: "transaction", slot: first.slot, key: first.key, compare, onSuccess, onFailure } as const;
   const found = keysProblem(mutation) ?? sizeProblem(mutation) ?? mutationProblem(mutation);
-  return found === undefined ? parsed(mutation) : { ok: false, problem: found };
+  if (found !== undefined) throw new ProblemError(found);
+  return mutation;
 }
 
 function keysProblem(mutation: TransactionMutation): Problem | undefined {
@@ -167,19 +151,12 @@ function sizeProblem(mutation: TransactionMutation): Problem | undefined {
   );
 }
 
-/** Reads each element of a list. At the first invalid element, returns its position and its problem. */
-function all<From, To>(name: string, list: readonly From[], read: (one: From) => Parsed<To>): Parsed<readonly To[]> {
-  const found: To[] = [];
-  for (const [at, one] of list.entries()) {
-    if (at >= TRANSACTION_OPERATIONS_MAX) {
-      return refused(
-        "too-many-operations",
-        `${name}[${at}]: expected at most ${TRANSACTION_OPERATIONS_MAX} in one list`,
-      );
-    }
-    const result = read(one);
-    if (!result.ok) return refused(result.problem.slug, `${name}[${at}]: ${result.problem.detail}`);
-    found.push(result.value);
-  }
-  return parsed(found);
+/** Reads each element of a list. At the first invalid element, throws a `ProblemError` that has its position. */
+function all<From, To>(name: string, list: readonly From[], read: (one: From) => Parsed<To>): readonly To[] {
+  const tooMany = refused<To>("too-many-operations", `expected at most ${TRANSACTION_OPERATIONS_MAX} in one list`);
+  return list.map((one, at) => {
+    const result = at < TRANSACTION_OPERATIONS_MAX ? read(one) : tooMany;
+    if (result.ok) return result.value;
+    throw new ProblemError(problem(result.problem.slug, `${name}[${at}]: ${result.problem.detail}`));
+  });
 }

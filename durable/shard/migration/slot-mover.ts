@@ -225,7 +225,7 @@ export class SlotMover {
     else this.#noCapacity.delete(slot);
     if (error === undefined) this.#failedFreezes.delete(slot);
     else {
-      telemetry.count("moves_broken_off");
+      telemetry.count("migrations_aborted");
       const doublings = Math.min(this.#failedFreezes.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
       const retryMs = error instanceof NoCapacity ? NO_CAPACITY_RETRY_MS : RETRY_MS * 2 ** doublings;
       this.#notBeforeMs.set(slot, nowMs + retryMs);
@@ -406,7 +406,7 @@ export class SlotMover {
       if (reply === undefined) return false;
       // The Directory has never planned one of these moves, so the tasks are planned again. The counter shows that this
       // happened.
-      if (reply.status === "invalid") this.#deps.telemetry.count("moves_broken_off");
+      if (reply.status === "invalid") this.#deps.telemetry.count("migrations_aborted");
       else port.learned(reply.topology);
     }
     return true;

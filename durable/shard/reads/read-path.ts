@@ -296,7 +296,7 @@ export class ReadPath {
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
     hits.note(request.key, found !== undefined, nowMs, request.nearCacheHits);
     telemetry.count(found === undefined ? "reads_missed" : "reads_hit");
-    if (request.nearCacheHits !== undefined) telemetry.count("reads_copied", request.nearCacheHits);
+    if (request.nearCacheHits !== undefined) telemetry.count("near_cache_hits", request.nearCacheHits);
     const from = this.#deps.guard.provenance(request.epoch);
     let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from };
     const { region, nearCacheHits = 0 } = request;

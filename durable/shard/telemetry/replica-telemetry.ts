@@ -18,7 +18,7 @@ const NO_COUNTS = {
   reads_hit: 0,
   reads_missed: 0,
   /** Number of reads that edges answered from their near caches, as far as edges have reported them. */
-  reads_copied: 0,
+  near_cache_hits: 0,
   /** Number of calls that edges made for clients. The Workers got at least as many requests. */
   client_requests: 0,
   requests_shed: 0,
@@ -42,7 +42,7 @@ const NO_COUNTS = {
   rows_evicted: 0,
   slots_given: 0,
   slots_taken: 0,
-  moves_broken_off: 0,
+  migrations_aborted: 0,
 };
 
 type Counter = keyof typeof NO_COUNTS;

@@ -7,7 +7,7 @@ import type { HttpReply } from "../../../tools/load/http-reply.ts";
 import type { LoadTarget } from "../../../tools/load/workload.ts";
 import type { Endpoint } from "../../../tools/local/status.ts";
 import { pause } from "../../../tools/local/until.ts";
-import { parseServedBy } from "../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../support/served-by.ts";
 import { type History, type Level, LOWER_LEVELS, nowNs } from "./history.ts";
 
 /**

@@ -5,7 +5,7 @@ import type { UnderlyingSource } from "node:stream/web";
 import { Halo } from "../../../client/index.ts";
 import type { ClientOptions } from "../../../client/options/options.ts";
 import type { Region } from "../../../routing/regions/region.ts";
-import { placeIn, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { locationOf, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { type ClassName, Scope, type ScopePorts } from "./isolate.ts";
 import { type Caller, type Commit, type CrashPoint, ObjectHost } from "./object-host.ts";
 import type { VirtualTime } from "./virtual-time.ts";
@@ -69,7 +69,7 @@ export class Deployment {
   }
 
   fetch(url: string, init: RequestInit, region = this.home): Promise<Response> {
-    const request = Object.assign(new Request(url, init), { cf: placeIn(region) });
+    const request = Object.assign(new Request(url, init), { cf: locationOf(region) });
     const { body } = init;
     const size = body instanceof Blob ? body.size : body instanceof Uint8Array ? body.length : undefined;
     if (size !== undefined) request.headers.set("Content-Length", String(size));

@@ -46,8 +46,8 @@ describe("a screen", () => {
 
   test("shows each namespace's hit ratio, and the share that copies at the edge answered", () => {
     const hits = [
-      { namespace: "", reads: 3_000, hits: 2_999, copied: 1_500 },
-      { namespace: "sessions", reads: 1_000, hits: 1, copied: 0 },
+      { namespace: "", reads: 3_000, hits: 2_999, nearCacheHits: 1_500 },
+      { namespace: "sessions", reads: 1_000, hits: 1, nearCacheHits: 0 },
     ];
     const lines = screenLines(moment({ view: clusterView({ hits }) }), PLAIN, 24).map((line) => line.split(/ {2,}/));
     expect(lines).toContainEqual(["(default)", "3,000", "100.0 %", "50.0 %"]);
@@ -58,7 +58,7 @@ describe("a screen", () => {
   test("fits the terminal's height, and says how many shards it leaves out", () => {
     const shards = Array.from({ length: 100 }, (_, shard) => shardView({ shard }));
     const changes = Array.from({ length: 100 }, (_, at) => ({ atMs: at, kind: "epoch" as const, text: `epoch ${at}` }));
-    const hits = shards.map(({ shard }) => ({ namespace: `n${shard}`, reads: 1, hits: 1, copied: 0 }));
+    const hits = shards.map(({ shard }) => ({ namespace: `n${shard}`, reads: 1, hits: 1, nearCacheHits: 0 }));
     const view = clusterView({ shards, hits });
     for (const height of [5, 10, 24, 50]) {
       expect(screenLines(moment({ view, changes }), PLAIN, height).length).toBeLessThanOrEqual(height);

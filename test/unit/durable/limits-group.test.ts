@@ -150,7 +150,7 @@ describe("a rate limit is exact", () => {
     const target = await shards.move(KEY, other);
     isMoved = true;
     await shards.clock.until(callers);
-    expect(source.replica.status().counters.moves_broken_off).toBe(0);
+    expect(source.replica.status().counters.migrations_aborted).toBe(0);
     expect(await remainingAt(target)).toBe(MINUTE.limit - allowed);
   });
 

@@ -164,7 +164,7 @@ describe("a leader that is to give a slot away", () => {
     expect(elsewhere.topology.slots[slot]).toBe(1);
     expect(elsewhere.store.read(slot, key, 0)?.value).toEqual(new TextEncoder().encode("one"));
     expect(slotsOf(leader)).toMatchObject({ pending: 0 });
-    expect(leader.replica.status().counters).toMatchObject({ slots_given: 1, moves_broken_off: 0 });
+    expect(leader.replica.status().counters).toMatchObject({ slots_given: 1, migrations_aborted: 0 });
     // The group falls asleep without a timer.
     await clock.pass(20_000);
     expect(leader.replica.status().quiesced).toBe(true);
@@ -220,7 +220,7 @@ describe("a leader that is to give a slot away", () => {
     expect(elsewhere.steps).toEqual(["import", "rows 1", "rows 2", "seal", "own"]);
     expect(elsewhere.calls).toBe(3);
     expect(elsewhere.store.read(slot, key, 0)?.value).toEqual(new TextEncoder().encode("two"));
-    expect(leader.replica.status().counters.moves_broken_off).toBe(0);
+    expect(leader.replica.status().counters.migrations_aborted).toBe(0);
   });
 
   test("moves several slots with as many calls and log entries as one slot needs", async () => {
@@ -237,7 +237,7 @@ describe("a leader that is to give a slot away", () => {
     ] as const) {
       expect(elsewhere.store.read(slotOf(name), name, 0)?.value).toEqual(new TextEncoder().encode(text));
     }
-    expect(leader.replica.status().counters).toMatchObject({ slots_given: 2, moves_broken_off: 0 });
+    expect(leader.replica.status().counters).toMatchObject({ slots_given: 2, migrations_aborted: 0 });
     // Calls: import, seal, own. Entries: begin, freeze, out.
     expect(elsewhere.calls).toBe(3);
     expect(leader.replica.status().lastIndex - lastIndex).toBe(3);
@@ -362,7 +362,7 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.steps.includes("seal"));
     const waiting = leader.put(key, "two", { epoch: 1, deadlineMs: 4 * FREEZE_MS_MAX });
     expect(await clock.until(waiting)).toMatchObject({ status: "ok", outcome: { kind: "stored" } });
-    expect(leader.replica.status().counters.moves_broken_off).toBeGreaterThan(0);
+    expect(leader.replica.status().counters.migrations_aborted).toBeGreaterThan(0);
     elsewhere.isSilentTo = () => false;
     await clock.when(() => elsewhere.reports.length > 0);
     expect(elsewhere.topology.slots[slotOf(key)]).toBe(1);
@@ -424,7 +424,7 @@ describe("a leader that is to give a slot away", () => {
       elsewhere.plan(key);
       await clock.when(() => elsewhere.reports.length > 0);
       const { counters, moves } = leader.replica.status();
-      expect(counters.moves_broken_off).toBe(0);
+      expect(counters.migrations_aborted).toBe(0);
       expect(moves?.longestPauseMs).toBeLessThan(2 * TIMEOUT_MS);
       // No timer is left for the replicas that were not called.
       await clock.pass(20_000);
@@ -440,7 +440,7 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.reports.length > 0);
     await clock.pass(2_000);
     expect(elsewhere.steps).toEqual(["import", "rows 1", "seal", "own"]);
-    expect(leader.replica.status().counters.moves_broken_off).toBe(0);
+    expect(leader.replica.status().counters.migrations_aborted).toBe(0);
   });
 
   test("freezes a slot for a limited time, however many replicas of its target are silent", async () => {
@@ -463,7 +463,7 @@ describe("a leader that is to give a slot away", () => {
     };
     elsewhere.isSilentTo = (step) => step === "seal";
     elsewhere.plan(key);
-    await clock.when(() => leader.replica.status().counters.moves_broken_off === 4);
+    await clock.when(() => leader.replica.status().counters.migrations_aborted === 4);
     const [one = 0, two = 0, three = 0, four = 0] = sealedMs;
     expect(two - one).toBeGreaterThanOrEqual(FREEZE_MS_FIRST + 2 * RETRY_MS);
     expect(three - two).toBeGreaterThanOrEqual(FREEZE_MS_MAX + 4 * RETRY_MS);

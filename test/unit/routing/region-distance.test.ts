@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { measuredRoundTripMs } from "../../../routing/regions/measured-round-trips.ts";
 import { REGIONS, type Region } from "../../../routing/regions/region.ts";
-import { placeIn, regionNear, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { locationOf, regionNear, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { measuredRoundTripMs } from "../../support/measured-round-trips.ts";
 
 describe("the estimated round trip", () => {
   test("is the same both ways, and shortest at home", () => {
@@ -34,7 +34,7 @@ describe("the measured round trip", () => {
 
 describe("the region near a place", () => {
   test.each(REGIONS)("in %s is that region", (region) => {
-    expect(regionNear(placeIn(region))).toBe(region);
+    expect(regionNear(locationOf(region))).toBe(region);
   });
 
   test.each<[string, string, string, Region]>([

@@ -64,7 +64,7 @@ describe("a shard that is added", () => {
     for (const { slot, from, to, epoch } of GROWN.moves ?? []) {
       expect([from, to, epoch]).toEqual([SEED.slots[slot], 4, 1]);
     }
-    expect(new TopologyView(GROWN).movesTo(4)).toHaveLength(204);
+    expect(GROWN.moves?.filter(({ to }) => to === 4)).toHaveLength(204);
     expect(new TopologyView(GROWN).movesFrom(0)).toEqual(GROWN.moves?.filter(({ from }) => from === 0));
   });
 

@@ -9,10 +9,10 @@ import type { BootstrapRegions, RegionCorrection } from "../../../durable/wire/b
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { FIRST_READ_REPLICA } from "../../../routing/regions/read-replicas.ts";
-import { placeIn } from "../../../routing/regions/region-distance.ts";
+import { locationOf } from "../../../routing/regions/region-distance.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { createHandler } from "../../../worker/handler.ts";
-import { parseServedBy } from "../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../support/served-by.ts";
 import { put, shardOf, stubOf, TOKEN, until } from "../replica/cluster.ts";
 import { call, jsonOf } from "./edge.ts";
 
@@ -32,7 +32,7 @@ test("beside the voters, it asks them, and gets no read replica", async () => {
   for (let read = 0; read < READS; read += 1) {
     const request = new Request(`https://halo.test/v1/kv/{k}${read}`, {
       headers,
-      cf: { ...placeIn("weur") },
+      cf: { ...locationOf("weur") },
     } as RequestInit);
     const response = await createHandler().fetch(request, edited, createExecutionContext());
     await response.body?.cancel();

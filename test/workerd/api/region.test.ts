@@ -5,7 +5,7 @@ import { exports } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import type { HaloBinding } from "../../../client/transport.ts";
 import { FIRST_READ_REPLICA, readReplicaPlacedIn } from "../../../routing/regions/read-replicas.ts";
-import { parseServedBy } from "../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../support/served-by.ts";
 import { TOKEN, until } from "../replica/cluster.ts";
 
 afterEach(async () => {

@@ -17,7 +17,8 @@ import { buildTopology } from "../../../routing/topology/topology.ts";
 import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
-import { parseServedBy, SERVED_BY } from "../../../worker/http/served-by.ts";
+import { SERVED_BY } from "../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../support/served-by.ts";
 
 export const TOKEN = "token-of-the-tests";
 

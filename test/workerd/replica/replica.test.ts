@@ -2,7 +2,7 @@
 
 import { abortAllDurableObjects, evictAllDurableObjects, reset, runInDurableObject } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { parseServedBy } from "../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../support/served-by.ts";
 import { leaderOf, put, request, shardOf, statusesOf, stubOf, text, until } from "./cluster.ts";
 
 afterEach(async () => {

@@ -79,7 +79,7 @@ function hitLines({ hits }: ClusterView, { title }: Paints): string[] {
       one.namespace || "(default)",
       formatCount(one.reads),
       formatShare(one.hits, one.reads),
-      formatShare(one.copied, one.reads),
+      formatShare(one.nearCacheHits, one.reads),
     ]);
   return ["", ...tableLines(HIT_COLUMNS, rows, title)];
 }

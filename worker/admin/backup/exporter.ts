@@ -58,10 +58,10 @@ export function readExportPage(
  */
 export async function* exportSegment(
   deps: ExporterDeps,
-  wish: ExportOptions,
+  options: ExportOptions,
   first: ScanPage,
 ): AsyncGenerator<Uint8Array, void> {
-  const writer = new SegmentWriter(deps, wish);
+  const writer = new SegmentWriter(deps, options);
   yield writer.header();
   let page: ScanPage | FinalRefusal = first;
   for (;;) {
@@ -70,7 +70,7 @@ export async function* exportSegment(
       yield await writer.end(ended);
       return;
     }
-    page = await readExportPage(deps.client, wish.scope, writer.passed);
+    page = await readExportPage(deps.client, options.scope, writer.passed);
   }
 }
 
@@ -99,16 +99,16 @@ class SegmentWriter {
   /** All entries up to this position are in the segment. */
   passed: RowPosition | undefined;
   readonly #deps: ExporterDeps;
-  readonly #wish: ExportOptions;
+  readonly #options: ExportOptions;
   readonly #digest = new SegmentDigest();
   #bytes = 0;
   #entries = 0;
   #blockEntries = 0;
 
-  constructor(deps: ExporterDeps, wish: ExportOptions) {
+  constructor(deps: ExporterDeps, options: ExportOptions) {
     this.#deps = deps;
-    this.#wish = wish;
-    this.passed = wish.start;
+    this.#options = options;
+    this.passed = options.start;
   }
 
   /**
@@ -120,7 +120,7 @@ class SegmentWriter {
   }
 
   header(): Uint8Array {
-    const { cluster, scope, cursor, settings } = this.#wish;
+    const { cluster, scope, cursor, settings } = this.#options;
     const header: ExportHeader = {
       halo: "export",
       version: FORMAT_VERSION,
@@ -162,7 +162,7 @@ class SegmentWriter {
   }
 
   async end(ending: string): Promise<Uint8Array> {
-    const { scope, cursor } = this.#wish;
+    const { scope, cursor } = this.#options;
     const next = this.passed === undefined ? cursor : encodeExportCursor(scope, this.passed);
     const end = {
       type: "end",

@@ -15,7 +15,7 @@ import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
 import type { RetryingWriter } from "../../shards/retrying-write.ts";
 import { type ReceivedValue, Upload } from "../../v1/kv/large-value.ts";
-import { trimmed } from "../../v1/schemas/mutations.ts";
+import { defined } from "../../../client/options/given.ts";
 import { resultOfItem } from "../../v1/schemas/results.ts";
 import { bytesOfValue } from "../../v1/schemas/values.ts";
 import type { ImportMode, ImportReply } from "../admin-schemas.ts";
@@ -59,7 +59,7 @@ export interface ImportProgress extends ImportReply {
 
 export class Importer {
   readonly #deps: ImporterDeps;
-  readonly #wish: ImportOptions;
+  readonly #options: ImportOptions;
   #isApplying: boolean;
   #hasBegun = false;
   #upload: { readonly line: PartLine; readonly upload: Upload; next: number } | undefined;
@@ -74,10 +74,10 @@ export class Importer {
     confirmed: undefined,
   };
 
-  constructor(deps: ImporterDeps, wish: ImportOptions) {
+  constructor(deps: ImporterDeps, options: ImportOptions) {
     this.#deps = deps;
-    this.#wish = wish;
-    this.#isApplying = wish.resume === undefined;
+    this.#options = options;
+    this.#isApplying = options.resume === undefined;
   }
 
   get progress(): ImportProgress {
@@ -106,7 +106,7 @@ export class Importer {
       this.#count({ entries });
     } else {
       this.#count({ entries, resumed: entries });
-      this.#isApplying = sha256 === this.#wish.resume;
+      this.#isApplying = sha256 === this.#options.resume;
       // If this block ends with a part of a value, the value would be stored without that part, which is skipped here.
       if (this.#isApplying && lines.at(-1)?.type === "part") {
         return problem("malformed-import", "resume: this block ends within a value; name an earlier one");
@@ -131,7 +131,7 @@ export class Importer {
       const value = await this.#valueOf(line);
       if (!value.ok) return value.problem;
       // Race: a delayed attempt may arrive after the import has ended, and the key was written or deleted again.
-      const idempotency = { id: `${this.#wish.id} ${digest.slice(0, DIGEST_CHARS)} ${at}`, fingerprint: "import" };
+      const idempotency = { id: `${this.#options.id} ${digest.slice(0, DIGEST_CHARS)} ${at}`, fingerprint: "import" };
       if (isExpired(line, this.#deps.now())) this.#count({ expired: 1 });
       else puts.push({ line, mutation: { ...mutationOf(line, target.value, value.value), idempotency } });
     }
@@ -176,7 +176,7 @@ export class Importer {
     for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await this.#pause(attempt);
       const conditional =
-        this.#wish.mode === "if-newer" ? await this.#newer(open) : open.map((put) => this.#onlyIf(put));
+        this.#options.mode === "if-newer" ? await this.#newer(open) : open.map((put) => this.#onlyIf(put));
       if ("slug" in conditional) {
         failure = conditional;
         if (PASSING.has(failure.slug)) continue;
@@ -211,7 +211,7 @@ export class Importer {
   }
 
   #onlyIf(put: Put): Put {
-    return this.#wish.mode === "overwrite" ? put : withConditions(put, { ifNoneMatch: "any" });
+    return this.#options.mode === "overwrite" ? put : withConditions(put, { ifNoneMatch: "any" });
   }
 
   /**
@@ -306,5 +306,5 @@ function mutationOf(line: ExportEntry, target: KeyTarget, { value, parts }: Rece
   const { contentType, metadata, sourceVersion } = line;
   const tags = line.tags === undefined ? undefined : tagsOf(line.tags);
   const mutation = { kind: "put" as const, ...target, value, contentType, parts, tags, metadata, sourceVersion };
-  return trimmed({ ...mutation, ...lifetimeOf(line) });
+  return defined({ ...mutation, ...lifetimeOf(line) });
 }

@@ -3,6 +3,7 @@
 // cron triggers and logs are not counted at all. docs/operate/cost.md says how accurate the estimate is.
 
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import type { CostView } from "../admin-schemas.ts";
 import prices from "./list-prices.json" with { type: "json" };
 
 const DAY_MS = 86_400_000;
@@ -17,46 +18,10 @@ export const PERIOD_MS_MIN = 60_000;
 /** CPU time of a GET or PUT at the edge, rounded up from `npm run bench -- peers`. */
 export const CPU_MS_PER_REQUEST = 0.5;
 
-export type CostWhat =
-  | "worker_requests"
-  | "worker_cpu"
-  | "object_requests"
-  | "object_duration"
-  | "rows_read"
-  | "rows_written"
-  | "storage";
-
-export interface CostLine {
-  readonly what: CostWhat;
-  /** Amount per day, in the unit below. */
-  readonly units: number;
-  readonly unit: string;
-  /** Cost per day in US dollars. */
-  readonly usd: number;
-}
-
-/** One of the most expensive items of the bill, and how to reduce it. */
-export interface CostCause {
-  readonly what: CostWhat;
-  /** Share of the whole cost, from 0 to 1. */
-  readonly share: number;
-  readonly advice: string;
-}
-
-export interface Cost {
-  /** Cost of 30 days at the present rate, in US dollars. */
-  readonly month: number;
-  /** The most expensive items first, CAUSES_MAX at most. */
-  readonly causes: readonly CostCause[];
-  /** When the oldest of the counts began, by the clock of its replica. Null: no replica has answered. */
-  readonly sinceMs: number | null;
-  readonly perDay: Readonly<Record<CostWhat | "total", number>>;
-  /** US dollars for a million requests of clients, at the current mix. Null: there were no requests. */
-  readonly perMillion: number | null;
-  readonly requestsPerDay: number;
-  readonly lines: readonly CostLine[];
-  readonly prices: { readonly asOf: string; readonly plan: string; readonly sources: readonly string[] };
-}
+/** The schema in admin-schemas.ts describes the fields. */
+type Cost = Omit<CostView, "today" | "unanswered">;
+type CostWhat = Exclude<keyof Cost["perDay"], "total">;
+type CostLine = Cost["lines"][number] & { readonly what: CostWhat };
 
 /** Cost since midnight UTC in US dollars, at the present rate. */
 export function costOfToday({ perDay }: Pick<Cost, "perDay">, nowMs: number): number {
@@ -69,11 +34,10 @@ export function costOf(replicas: readonly ReplicaStatus[]): Cost {
   let storedBytes = 0;
   for (const { startedMs, nowMs: countedMs, counters, storedBytes: stored = 0 } of replicas) {
     storedBytes += stored;
-    if (startedMs === undefined || countedMs === undefined) continue;
     sinceMs = Math.min(sinceMs ?? startedMs, startedMs);
     const days = Math.max(PERIOD_MS_MIN, countedMs - startedMs) / DAY_MS;
     const perDay = (...names: string[]) => names.reduce((sum, name) => sum + (counters[name] ?? 0), 0) / days;
-    daily.clientRequests += perDay("client_requests", "reads_copied");
+    daily.clientRequests += perDay("client_requests", "near_cache_hits");
     daily.requests += perDay("requests");
     daily.activeMs += perDay("active_ms");
     daily.rowsRead += perDay("rows_read");
@@ -81,7 +45,7 @@ export function costOf(replicas: readonly ReplicaStatus[]): Cost {
   }
   const cpuMs = daily.clientRequests * CPU_MS_PER_REQUEST;
   const gbSeconds = (daily.activeMs / 1_000) * prices.objectGb;
-  const lines: readonly CostLine[] = [
+  const lines = [
     line("worker_requests", daily.clientRequests, "requests", prices.workerMillionRequests / MILLION),
     line("worker_cpu", cpuMs, "ms", prices.workerMillionCpuMs / MILLION),
     line("object_requests", daily.requests, "requests", prices.objectMillionRequests / MILLION),
@@ -142,7 +106,7 @@ function causesOf(
   total: number,
   replicas: readonly ReplicaStatus[],
   requestsPerDay: number,
-): readonly CostCause[] {
+): Cost["causes"] {
   const shards = new Set(replicas.map(({ shard }) => shard)).size;
   const needed = Math.max(1, Math.ceil(requestsPerDay / (DAY_MS / 1_000) / SHARD_REQUESTS_PER_SECOND));
   const hasIdleShards = shards > needed;
@@ -150,7 +114,7 @@ function causesOf(
     what === "object_duration" && hasIdleShards
       ? `use fewer shards: ${needed} of ${shards} would be enough for these requests`
       : ADVICE[what];
-  return [...lines]
+  return lines
     .filter(({ usd }) => usd > 0)
     .sort((one, other) => other.usd - one.usd)
     .slice(0, CAUSES_MAX)

@@ -9,7 +9,7 @@ import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import { type BackgroundReply, backgroundReplySchema, backgroundSchema, PAUSE_MS_DEFAULT } from "../admin-schemas.ts";
-import { readTopology } from "./cluster-view.ts";
+import { addressesIn, readTopology } from "./cluster-view.ts";
 
 export const backgroundRoutes = [
   route({
@@ -50,8 +50,7 @@ async function pause(deps: EdgeDeps, forMs: number): Promise<BackgroundReply | u
     await audit(principal, "background", "cluster", told, "unavailable");
     return undefined;
   }
-  const { shards } = await readTopology(deps);
-  const addresses = shards.flatMap((shard) => shard.replicas.map((replica) => ({ ...replica, shard: shard.shard })));
+  const addresses = addressesIn(await readTopology(deps));
   const unreachable = await Promise.all(
     addresses.map((address) => {
       const telling = replicas.pauseBackground(address, forMs).then(() => []);

@@ -17,6 +17,7 @@ import {
 } from "../../../routing/topology/topology-view.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
 import type { EdgeDeps } from "../../router/context.ts";
+import type { ReplicaAddress } from "../../shards/ports.ts";
 import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
 import { progressOf } from "./topology.ts";
@@ -31,12 +32,9 @@ export interface Findings {
 }
 
 export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
-  const { topology, health } = await readDirectory(deps);
-  const replicas = topology.shards.flatMap((shard) =>
-    shard.replicas.map((placed) => ({ ...placed, shard: shard.shard })),
-  );
+  const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
   const options = { wantsColo: true, isolate: isolateId() } as const;
-  const reports = await Promise.all(replicas.map((address) => replicaReport(deps, address, options)));
+  const reports = await Promise.all(addressesIn(topology).map((address) => replicaReport(deps, address, options)));
   const byName = new Map(reports.map((report) => [report.name, report]));
   return {
     version: VERSION,
@@ -62,17 +60,13 @@ export async function readTopology({ admin, topology, timers }: EdgeDeps): Promi
   return isFirst ? new TopologyView(document) : topology.view;
 }
 
-async function readDirectory(deps: EdgeDeps): Promise<{ topology: TopologyView; health: HealthView | null }> {
-  const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
-  return { topology, health };
+/** Returns the addresses of all replicas that the topology lists. */
+export function addressesIn({ shards }: TopologyView): readonly ReplicaAddress[] {
+  return shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
 }
 
 /** Builds the part of the view that depends only on the findings. */
-export function clusterViewOf({
-  view,
-  reports,
-  health,
-}: Findings): Omit<ClusterView, "version" | "defaults" | "atMs" | "background"> {
+export function clusterViewOf({ view, reports, health }: Findings) {
   const { topology, epoch } = view;
   const unreachable = new Set(health?.healthCheck?.unreachable.map(({ name }) => name));
   const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, unreachable));

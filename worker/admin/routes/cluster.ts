@@ -16,10 +16,7 @@ export const clusterRoutes = [
     responses: {
       200: { description: "The body describes the cluster as this edge sees it.", body: clusterViewSchema },
     },
-    async handler(c) {
-      const { deps } = c.var;
-      return jsonReply(await readClusterView(deps), {});
-    },
+    handler: async (c) => jsonReply(await readClusterView(c.var.deps)),
   }),
   route({
     method: "GET",

@@ -53,7 +53,7 @@ export const eventRoutes = [
       const stream = deps.streams.open(deps.principal.id, deps.now());
       if (stream === undefined) {
         const { max, ofOneMax } = deps.streams.limits;
-        const detail = `this isolate serves at most ${ofOneMax} streams of one token, and ${max} in all; come again, or read /admin/v1/cluster`;
+        const detail = `this isolate serves at most ${ofOneMax} streams of one token, and ${max} in all; retry later, or read /admin/v1/cluster`;
         return problemReply(problem("too-many-streams", detail), { "Retry-After": "5" });
       }
       const watch = new Watch(deps, stream, intervalMs);

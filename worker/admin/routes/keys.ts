@@ -2,7 +2,7 @@
 
 import { parseKey } from "../../../common/keys/keyspace.ts";
 import { inTime } from "../../../common/time/in-time.ts";
-import { PROTOCOL_VERSION, type ReadEntry, type Refusal } from "../../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION, type ReadEntry, type Refusal, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { keyRefusal } from "../../auth/guarded-client.ts";
@@ -13,10 +13,9 @@ import { jsonReply, orThrow, problemOfRefusal, refusalReply } from "../../router
 import { route } from "../../router/route.ts";
 import { NAMESPACE } from "../../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
-import { classifyTransportError } from "../../shards/call/transport-errors.ts";
 import { readTarget } from "../../v1/kv/key-request.ts";
 import { valueOfBytes } from "../../v1/schemas/values.ts";
-import { replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
+import { reasonOf, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import {
   type HotKeysReply,
   hotKeysReplySchema,
@@ -24,7 +23,7 @@ import {
   type KeyView,
   keyViewSchema,
 } from "../admin-schemas.ts";
-import { readTopology } from "./cluster-view.ts";
+import { addressesIn, readTopology } from "./cluster-view.ts";
 
 type ReplicaOfKey = KeyView["replicas"][number];
 
@@ -84,8 +83,7 @@ export const keyRoutes = [
     responses: { 200: { description: "The body lists the hot keys, busiest first.", body: hotKeysReplySchema } },
     async handler(c) {
       const { deps } = c.var;
-      const { shards } = await readTopology(deps);
-      const addresses = shards.flatMap(({ shard, replicas }) => replicas.map((replica) => ({ ...replica, shard })));
+      const addresses = addressesIn(await readTopology(deps));
       const reports = await Promise.all(addresses.map((address) => replicaReport(deps, address)));
       const keys = reports.flatMap((report) => ("error" in report ? [] : hotKeysOf(report)));
       const reply: HotKeysReply = { keys: keys.sort((one, other) => other.perSecond - one.perSecond) };
@@ -124,17 +122,14 @@ function askReplica(
   const nothing = { name, role: null, appliedIndex: null, version: null };
   const request = { v: PROTOCOL_VERSION, to: name, epoch, slot, key, level: "eventual", omitValue: true } as const;
   const asked = port.read({ ...replica, shard }, request).then((answer): ReplicaOfKey => {
-    if (answer.status !== "ok") return { ...nothing, error: wordOf(answer) };
+    if (answer.status !== "ok") return { ...nothing, error: describeRefusal(answer) };
     const { role, index } = answer.from;
     return { name, role, appliedIndex: index, version: answer.entry?.version ?? null, error: null };
   });
-  return inTime(asked, STATUS_DEADLINE_MS, timers, (error) => ({
-    ...nothing,
-    error: error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind,
-  }));
+  return inTime(asked, STATUS_DEADLINE_MS, timers, (error) => ({ ...nothing, error: reasonOf(error) }));
 }
 
-function wordOf(refusal: Refusal): string {
+function describeRefusal(refusal: Refusal): string {
   switch (refusal.status) {
     case "not_leader":
       return "does not answer reads: it is catching up";
@@ -145,25 +140,12 @@ function wordOf(refusal: Refusal): string {
   }
 }
 
-function hotKeysOf({
-  shard,
-  replica,
-  hotKeys = [],
-}: Extract<Awaited<ReturnType<typeof replicaReport>>, { term: number }>) {
+function hotKeysOf({ shard, replica, hotKeys }: ReplicaStatus) {
   return hotKeys.flatMap(({ key: stored, readsPerSecond, writesPerSecond }): HotKeysReply["keys"] => {
     const name = parseKey(stored);
     // Leaves out parts of large values and Halo's own keys: their names mean nothing to operators.
     if (name === undefined || name.kind === "audit" || name.kind === "quota") return [];
-    return [
-      {
-        ...name,
-        kind: name.kind,
-        shard,
-        replica,
-        perSecond: readsPerSecond + writesPerSecond,
-        readsPerSecond,
-        writesPerSecond,
-      },
-    ];
+    const perSecond = readsPerSecond + writesPerSecond;
+    return [{ ...name, kind: name.kind, shard, replica, perSecond, readsPerSecond, writesPerSecond }];
   });
 }

@@ -9,10 +9,10 @@
 import * as z from "zod/mini";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { prefersOpenMetrics } from "../../http/accept.ts";
+import { uncachedReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { FamilySet } from "../../telemetry/families.ts";
-import { OPENMETRICS_CONTENT_TYPE, openMetricsText } from "../../telemetry/openmetrics.ts";
-import { PROMETHEUS_CONTENT_TYPE, prometheusText } from "../../telemetry/otel-form.ts";
+import { CONTENT_TYPES, metricsText } from "../../telemetry/metrics-text.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
 import { shardReports } from "../../v1/status.ts";
 
@@ -40,18 +40,8 @@ export const metricsRoutes = [
       const replicas = new FamilySet();
       if (query.replicas !== "none") addReplicas(replicas, await shardReports(deps));
       const edge = { families: telemetry.families(deps.now()), constants: { isolate: telemetry.isolate } };
-      const isOpen = prefersOpenMetrics(c.req.raw.headers.get("Accept"));
-      const text = isOpen
-        ? openMetricsText([edge, replicas])
-        : `${prometheusText(edge.families, edge.constants)}${prometheusText(replicas.families)}`;
-      return new Response(text, {
-        headers: {
-          "Content-Type": isOpen ? OPENMETRICS_CONTENT_TYPE : PROMETHEUS_CONTENT_TYPE,
-          Vary: "Accept",
-          "Cache-Control": "no-store",
-          "X-Content-Type-Options": "nosniff",
-        },
-      });
+      const format = prefersOpenMetrics(c.req.raw.headers.get("Accept")) ? "openmetrics" : "prometheus";
+      return uncachedReply(metricsText(format, [edge, replicas]), CONTENT_TYPES[format], { Vary: "Accept" });
     },
   }),
 ];

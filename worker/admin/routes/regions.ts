@@ -9,7 +9,7 @@ import { route } from "../../router/route.ts";
 import { replicaReport } from "../../v1/status.ts";
 import { type RegionsView, regionsSchema } from "../admin-schemas.ts";
 import { readReplicasUsd } from "../cost/cost-meter.ts";
-import { readTopology } from "./cluster-view.ts";
+import { addressesIn, readTopology } from "./cluster-view.ts";
 import { type FoundReadReplica, findReadReplicas } from "./read-replicas.ts";
 
 export const regionRoutes = [
@@ -22,8 +22,7 @@ export const regionRoutes = [
     responses: { 200: { description: "The body describes the cluster's regions.", body: regionsSchema } },
     async handler(c) {
       const { deps } = c.var;
-      const { shards } = await readTopology(deps);
-      const voters = shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
+      const voters = addressesIn(await readTopology(deps));
       const [reports, found] = await Promise.all([
         Promise.all(voters.map((address) => replicaReport(deps, address))),
         findReadReplicas(deps),

@@ -1,6 +1,7 @@
 // Transfers the leadership of a shard to another replica, and replaces a replica.
 
 import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
+import { pause } from "../../../common/time/in-time.ts";
 import type { Provenance } from "../../../durable/wire/protocol.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import type { EdgeDeps } from "../../router/context.ts";
@@ -93,7 +94,7 @@ async function transferTo(
       if (isAsked) asked = leader;
     }
     if (deps.now() >= deadlineMs) break;
-    await new Promise<void>((resolve) => deps.timers.after(POLL_MS, resolve));
+    await pause(POLL_MS, deps.timers);
   }
   const detail = `${to.name} does not lead yet: it is out of reach, far behind or no voter. Read /admin/v1/cluster`;
   return refused("unavailable", detail);

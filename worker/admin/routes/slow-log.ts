@@ -1,13 +1,15 @@
 // GET /admin/v1/slow-log: the slow requests of this isolate and of every replica, newest first. Entries name keys, so
 // only tokens that may see the whole cluster can read them.
 
-import { newestFirst, SLOW_ENTRIES_MAX, type SlowEntry } from "../../../common/telemetry/slow-log.ts";
+import { newestFirst, SLOW_ENTRIES_MAX } from "../../../common/telemetry/slow-log.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import type { ReplicaAddress } from "../../shards/ports.ts";
 import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import { slowLogQuerySchema, slowLogSchema } from "../admin-schemas.ts";
+import { addressesIn } from "./cluster-view.ts";
 
 export const slowLogRoutes = [
   route({
@@ -23,23 +25,13 @@ export const slowLogRoutes = [
       const query = c.req.valid("query");
       const limit = query.limit === undefined ? SLOW_ENTRIES_MAX : Number(query.limit);
       const { readSlowLog, telemetry, timers, topology } = deps;
-      const addresses = topology.view.shards.flatMap(({ shard, replicas }) =>
-        replicas.map(({ replica, generation, region, name }) => ({ shard, replica, generation, region, name })),
-      );
       const unanswered: string[] = [];
-      const logs = await Promise.all(
-        addresses.map((address) =>
-          inTime(
-            readSlowLog?.(address) ?? Promise.resolve([]),
-            STATUS_DEADLINE_MS,
-            timers,
-            (): readonly SlowEntry[] => {
-              unanswered.push(address.name);
-              return [];
-            },
-          ),
-        ),
-      );
+      const read = async (address: ReplicaAddress) => {
+        const log = readSlowLog ? await inTime(readSlowLog(address), STATUS_DEADLINE_MS, timers) : [];
+        if (log === undefined) unanswered.push(address.name);
+        return log ?? [];
+      };
+      const logs = await Promise.all(addressesIn(topology.view).map(read));
       const entries = newestFirst([...telemetry.slowLog.list(limit), ...logs.flat()], limit);
       return jsonReply({ entries, unanswered }, {});
     },

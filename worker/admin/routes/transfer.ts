@@ -7,7 +7,7 @@ import { portableSettings } from "../../../settings/portable.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 import { NO_MEMORY } from "../../memory/request-memory.ts";
 import { BodyReader } from "../../memory/streams.ts";
-import { jsonReply, orThrow, problemReply, refusalReply } from "../../router/replies.ts";
+import { jsonReply, orThrow, problemReply, refusalReply, uncachedReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { requestIdOf } from "../../v1/kv/idempotency.ts";
@@ -61,14 +61,8 @@ export const backupRoutes = [
         { scope, cluster, start, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
         first,
       );
-      return new Response(streamOf(lines), {
-        headers: {
-          "Content-Type": "application/x-ndjson",
-          "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"`,
-          "Cache-Control": "no-store",
-          "X-Content-Type-Options": "nosniff",
-        },
-      });
+      const attachment = { "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"` };
+      return uncachedReply(streamOf(lines), "application/x-ndjson", attachment);
     },
   }),
   route({
@@ -112,10 +106,7 @@ export const backupRoutes = [
     responses: {
       200: { description: "The body contains the settings that differ from their defaults.", body: settingsSchema },
     },
-    handler(c) {
-      const { deps } = c.var;
-      return jsonReply(portableSettings(deps.variables ?? {}), {});
-    },
+    handler: (c) => jsonReply(portableSettings(c.var.deps.variables ?? {})),
   }),
 ];
 

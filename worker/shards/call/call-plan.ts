@@ -1,6 +1,6 @@
 // What a call to one shard needs (CallContext, CallPlan). shard-call.ts carries it out.
 
-import type { Freshness, MovedSlot, Provenance } from "../../../durable/wire/protocol.ts";
+import type { MovedSlot, Provenance } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { CallCounts } from "../../telemetry/edge-metrics.ts";
@@ -123,9 +123,4 @@ export interface CallPlan<Result extends CallResult> {
   readonly urgency?: number | undefined;
   /** The policy that orders the replicas while no leader is known; absent: the client's. */
   readonly balance?: BalancePolicy | undefined;
-}
-
-/** Returns `CallPlan.boundMs` for a read with this freshness. */
-export function boundOf({ level, boundMs = 0 }: Pick<Freshness, "level" | "boundMs">): number | undefined {
-  return level === "bounded" ? boundMs : undefined;
 }

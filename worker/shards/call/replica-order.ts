@@ -38,11 +38,6 @@ export class ReplicaOrder {
     return own ?? this.#deps.policies?.ofNamespace.get(namespace);
   }
 
-  /** Like `policyFor`, for the namespace of a stored key. */
-  policyForKey(own: BalancePolicy | undefined, key: string): BalancePolicy | undefined {
-    return this.policyFor(own, namespaceOf(key));
-  }
-
   /** Whether the read replica of this region may answer a strong read of all these keys. */
   isReadEverywhere(keys: readonly { readonly key: string }[]): boolean {
     const namespaces = this.#deps.policies?.readEverywhere ?? [];

@@ -26,8 +26,7 @@ export class ShardCall<Result extends CallResult> {
   readonly #context: CallContext;
   readonly #plan: CallPlan<Result>;
   readonly #deadlineAtMs: number;
-  readonly #resolve: (result: Result | FinalRefusal) => void;
-  readonly #reject: (error: unknown) => void;
+  readonly #result = Promise.withResolvers<Result | FinalRefusal>();
   #cancelTimer: (() => void) | undefined;
   #round: CallRound<Result>;
   /** The attempts in flight. The first answer to any of them counts. */
@@ -44,18 +43,10 @@ export class ShardCall<Result extends CallResult> {
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
 
-  private constructor(
-    context: CallContext,
-    plan: CallPlan<Result>,
-    nowMs: number,
-    resolve: (result: Result | FinalRefusal) => void,
-    reject: (error: unknown) => void,
-  ) {
+  private constructor(context: CallContext, plan: CallPlan<Result>, nowMs: number) {
     this.#context = context;
     this.#plan = plan;
     this.#deadlineAtMs = nowMs + context.times.deadlineMs + (plan.waitsMs ?? 0);
-    this.#resolve = resolve;
-    this.#reject = reject;
     const group = currentGroup(context, plan);
     if (group === undefined) throw new Error(`halo: a call to shard ${plan.shard}, which the topology does not have`);
     this.#round = new CallRound(context, plan, group);
@@ -65,17 +56,16 @@ export class ShardCall<Result extends CallResult> {
    * Runs the call. Rejects only for a bug in the client, or for a reply that breaks the protocol. Every other outcome
    * is a result.
    */
-  static run<Result extends CallResult>(context: CallContext, plan: CallPlan<Result>): Promise<Result | FinalRefusal> {
-    return new Promise((resolve, reject) => {
-      const nowMs = context.now();
-      context.retries.noteRequest();
-      const call = new ShardCall(context, plan, nowMs, resolve, reject);
-      if (isHedged(plan, context)) context.hedges.noteRequest();
-      const { group } = call.#round;
-      call.#proceed(nowMs);
-      // The pings leave after the request, so that the request wakes a quiescent group.
-      context.pings?.onRequest(group, nowMs);
-    });
+  static async run<Result extends CallResult>(context: CallContext, plan: CallPlan<Result>) {
+    const nowMs = context.now();
+    context.retries.noteRequest();
+    const call = new ShardCall(context, plan, nowMs);
+    if (isHedged(plan, context)) context.hedges.noteRequest();
+    const { group } = call.#round;
+    call.#proceed(nowMs);
+    // The pings leave after the request, so that the request wakes a quiescent group.
+    context.pings?.onRequest(group, nowMs);
+    return await call.#result.promise;
   }
 
   /** Asks the next replica, or pauses if this round has asked every eligible replica. */
@@ -141,7 +131,7 @@ export class ShardCall<Result extends CallResult> {
   #send(member: GroupMember, nowMs: number): void {
     this.#round.noteAsked(member);
     if (this.#round.isShed(member, nowMs)) {
-      this.#context.counts.keptBack++;
+      this.#context.counts.shed++;
       this.#onOverloaded((member.shedding?.untilMs ?? nowMs) - nowMs);
       return;
     }
@@ -151,7 +141,9 @@ export class ShardCall<Result extends CallResult> {
     this.#attempts.push(attempt);
     this.#hedgeAtMs = this.#round.hedgeAtMs(attempt);
     this.#arm(nowMs);
-    const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - member.health.latency.meanMs;
+    // One slow read, such as a cold start, replaces a stale mean. It must not use up the time of the next write.
+    const travelMs = Math.min(member.health.latency.meanMs, (attempt.endsAtMs - nowMs) / 2);
+    const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - travelMs;
     let reply: Promise<Result | Redirect>;
     try {
       reply = this.#plan.send(member.address, attempt.group.epoch, remainingMs);
@@ -366,7 +358,7 @@ export class ShardCall<Result extends CallResult> {
     this.#isDone = true;
     this.#abandon(this.#attempts);
     this.#cancelTimer?.();
-    this.#reject(error);
+    this.#result.reject(error);
   }
 
   #giveUp(reason: string): void {
@@ -393,6 +385,6 @@ export class ShardCall<Result extends CallResult> {
     const nowMs = this.#context.now();
     for (const { member, startedMs } of this.#attempts) member.health.onFailure("silent", startedMs, nowMs);
     this.#abandon(this.#attempts);
-    this.#resolve(result);
+    this.#result.resolve(result);
   }
 }

@@ -33,12 +33,9 @@ const NO_RETRIES = { maxRetries: 0 } as const;
  */
 const BATCHERS_MAX = 4_096;
 
-export interface ReadReplicaPort {
+interface InspectionPort {
   /** Returns null if the region has no read replica of this shard. Creates none. */
   readReplica(address: ReplicaAddress): Promise<ReadReplicaReport | null>;
-}
-
-export interface SlowLogPort {
   slowLog(address: ReplicaAddress): Promise<readonly SlowEntry[]>;
 }
 
@@ -47,7 +44,7 @@ export function createReplicaPort(
   env: HaloEnv,
   platform: BatcherPlatform | undefined,
   regionCheck?: RegionCheck,
-): ReplicaPort & AdminPort & Pick<HealthPorts, "ping"> & SlowLogPort & ReadReplicaPort {
+): ReplicaPort & AdminPort & Pick<HealthPorts, "ping"> & InspectionPort {
   const batchers = new LRUCache<string, RequestBatcher<ReadRequest, ReadReply>>({ max: BATCHERS_MAX });
 
   const stubOf = (address: ReplicaAddress): DurableObjectStub<ReplicaRpc> => {
@@ -95,12 +92,8 @@ export function createReplicaPort(
     status: (address, request) => stubOf(address).status(request),
     pauseBackground: (address, forMs) => stubOf(address).pauseBackground(address.name, forMs),
     // Needs a cast: the reply is plain data, but the platform's type wraps every part of it in promises.
-    slowLog: (address) =>
-      stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as unknown as ReturnType<
-        SlowLogPort["slowLog"]
-      >,
-    readReplica: (address) =>
-      stubOf(address).readReplica(address.name) as unknown as ReturnType<ReadReplicaPort["readReplica"]>,
+    slowLog: (address) => stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as never,
+    readReplica: (address) => stubOf(address).readReplica(address.name) as never,
     transferLeadership: (address, to) => stubOf(address).transferLeadership(address.name, to),
     ping: (address) => stubOf(address).ping(address.name),
   };

@@ -4,6 +4,7 @@
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import type { KeyMutation } from "../../../durable/wire/commands.ts";
 import { encodeBatch, isReadOnly } from "../../../durable/wire/commands.ts";
+import { sha256Hex } from "../../auth/scoped-tokens.ts";
 
 /** The longest id. Every write that has an id stores it. A UUID has 36 characters. */
 export const IDEMPOTENCY_KEY_CHARS_MAX = 255;
@@ -48,7 +49,7 @@ export async function requestIdOf(headers: Headers, content: unknown): Promise<P
   if (header === null) return parsed(crypto.randomUUID());
   const key = parseIdempotencyKey(header);
   if (!key.ok) return key;
-  const digest = await digestOf(new TextEncoder().encode(JSON.stringify([key.value, content])));
+  const digest = await sha256Hex(JSON.stringify([key.value, content]));
   return parsed(digest.slice(0, REQUEST_ID_CHARS));
 }
 
@@ -63,16 +64,5 @@ export async function fingerprintOf(mutation: KeyMutation, digest?: string | und
     mutation.kind === "put" && mutation.parts !== undefined
       ? { ...mutation, parts: { ...mutation.parts, upload: digest ?? "" } }
       : mutation;
-  return digestOf(encodeBatch({ stampMs: 0, mutations: [{ ...comparable, idempotency: undefined }] }));
-}
-
-/** Returns the SHA-256 of the bytes in hexadecimal. */
-export async function digestOf(bytes: Uint8Array): Promise<string> {
-  return toHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>)));
-}
-
-function toHex(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) text += byte.toString(16).padStart(2, "0");
-  return text;
+  return sha256Hex(encodeBatch({ stampMs: 0, mutations: [{ ...comparable, idempotency: undefined }] }));
 }

@@ -1,6 +1,7 @@
 // Reads the parts that requests on one key share: the key, conditions and a lifetime. The parsers of single headers are
 // in ../../http/. A malformed header throws a `ProblemError`.
 
+import { defined } from "../../../client/options/given.ts";
 import {
   parseIfMatch,
   parseIfNoneMatch,
@@ -20,7 +21,6 @@ import { parseLifetime } from "../../http/lifetime.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 import { orThrow } from "../../router/replies.ts";
 import type { HeaderName } from "../../router/route-headers.ts";
-import { trimmed } from "../schemas/mutations.ts";
 
 /** Reads the key from the URL. A query is refused, except on routes that have one. */
 export function readTarget(request: Request, query?: "with a query"): Parsed<KeyTarget> {
@@ -62,7 +62,7 @@ export function readReadConditions(headers: Headers): ReadConditions {
 export function readConditions(headers: Headers): Conditions {
   const ifMatch = readHeader(headers, "If-Match", parseIfMatch);
   const parseDate = (text: string) => parseUnmodifiedSince(text, Date.now());
-  return trimmed({
+  return defined({
     ifMatch,
     ifNoneMatch: readHeader(headers, "If-None-Match", parseIfNoneMatch),
     ifUnmodifiedSinceMs: ifMatch === undefined ? readHeader(headers, "If-Unmodified-Since", parseDate) : undefined,

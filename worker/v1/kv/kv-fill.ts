@@ -4,18 +4,16 @@
 import { evaluateRead } from "../../../common/http/conditional.ts";
 import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
 import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
-import type { FillOk, FillState, ReadEntry } from "../../../durable/wire/protocol.ts";
+import type { FillOk, FillState } from "../../../durable/wire/protocol.ts";
 import { entryHeaders } from "../../http/entry-headers.ts";
-import type { KeyTarget } from "../../http/key-target.ts";
 import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { PROVENANCE, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
-import type { FinalRefusal } from "../../shards/operations.ts";
 import { parseIdempotencyKey } from "./idempotency.ts";
 import { readReadConditions, readTarget } from "./key-request.ts";
 import { bookmarkAfter, type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
-import { streamParts } from "./large-value.ts";
+import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
 import { change } from "./write-reply.ts";
 
@@ -74,12 +72,8 @@ export async function handleFill(
     delete headers["Content-Type"];
     return new Response(null, { status: 304, headers });
   }
-  const body = await bodyOf(deps, target, entry);
-  if (body instanceof ReadableStream || body instanceof Uint8Array)
-    return new Response(body, { headers: { ...headers, "Content-Length": String(entry.size) } });
-  return body === undefined
-    ? problemReply(problem("unavailable", "the value was replaced while it was being read; read it again"))
-    : refusalReply(body);
+  headers["Content-Length"] = String(entry.size);
+  return valueResponse(deps.client, target, entry, { first: 0, last: entry.size - 1 }, { headers });
 }
 
 export const fillRoutes = [
@@ -166,13 +160,4 @@ function missed(fill: FillState | undefined): string {
   return fill?.state === "granted"
     ? "the key does not exist: load the value and PUT it with the Halo-Fill-Token"
     : "the key does not exist, and another caller is loading it";
-}
-
-function bodyOf(
-  { client }: KvDeps,
-  target: KeyTarget,
-  { value, extras, size }: ReadEntry,
-): Promise<ReadableStream<Uint8Array> | Uint8Array | undefined | FinalRefusal> {
-  if (extras?.parts === undefined) return Promise.resolve(value);
-  return streamParts(client, target, extras.parts, { first: 0, last: size - 1 });
 }

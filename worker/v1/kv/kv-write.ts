@@ -2,6 +2,7 @@
 // value, so that it can be repeated; Halo-Existed tells the difference. With `Halo-Return: previous`, both answer 200
 // with the old value, if there was one.
 
+import { defined } from "../../../client/options/given.ts";
 import { parseConsistency } from "../../../common/http/consistency.ts";
 import { entityTag } from "../../../common/http/entity-tag.ts";
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
@@ -12,12 +13,11 @@ import type { DeleteMutation, PutMutation, ReturnedValue } from "../../../durabl
 import { parseBalance } from "../../http/balance.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
-import { orThrow, type ReplyHeaders } from "../../router/replies.ts";
+import { orThrow, type ReplyHeaders, uncachedReply } from "../../router/replies.ts";
 import { type EdgeContext, route } from "../../router/route.ts";
 import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { writeWithRetries } from "../../shards/retrying-write.ts";
-import { trimmed } from "../schemas/mutations.ts";
 import { withIdempotency } from "./idempotency.ts";
 import { readConditions, readHeader, readLifetime, readTarget } from "./key-request.ts";
 import { type KvDeps, readBookmark } from "./kv-context.ts";
@@ -109,7 +109,7 @@ async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Pr
   const returnsPrevious = orThrow(parseReturn(headers.get("Halo-Return")));
   const shared = { ...target, ...conditions, ...(returnsPrevious ? { returnPrevious: true } : {}) };
   if (method === "DELETE") return withIdempotency({ kind: "delete", ...shared }, headers);
-  const options = trimmed({
+  const options = defined({
     contentType: orThrow(parseContentType(headers)),
     ...readLifetime(headers),
     tags: orThrow(parseTags(headers.get("Cache-Tag"))),
@@ -178,10 +178,6 @@ function outcomeReply({ outcome }: WriteOk<ValueMutation>, headers: ReplyHeaders
 
 /** Replies with the old value. ETag is the new version, Halo-Previous-Version the old one. */
 function previousReply({ value, contentType, version }: ReturnedValue, headers: ReplyHeaders): Response {
-  headers["Content-Type"] = contentType;
-  headers["Content-Length"] = String(value.byteLength);
-  headers["Cache-Control"] = "no-store";
-  headers["X-Content-Type-Options"] = "nosniff";
-  headers["Halo-Previous-Version"] = entityTag(version);
-  return new Response(value, { headers });
+  const own = { "Content-Length": String(value.byteLength), "Halo-Previous-Version": entityTag(version) };
+  return uncachedReply(value, contentType, { ...headers, ...own });
 }

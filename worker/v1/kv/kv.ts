@@ -24,7 +24,7 @@ import type { ClientRead } from "../../shards/operations.ts";
 import { readHeader, readReadConditions, readTarget } from "./key-request.ts";
 import { bookmarkAfter, type KvDeps, readBookmark, type WaitUntil } from "./kv-context.ts";
 import { handleFill } from "./kv-fill.ts";
-import { streamParts } from "./large-value.ts";
+import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
 
 /** Headers that describe the value. Replies without the value leave them out. */
@@ -123,13 +123,7 @@ function clientRead(read: KvRead, isHead: boolean): ClientRead {
   };
 }
 
-function readReply(
-  deps: KvDeps,
-  read: KvRead,
-  answer: FoundAnswer,
-  isHead: boolean,
-  waitUntil: WaitUntil,
-): Response | Promise<Response> {
+async function readReply(deps: KvDeps, read: KvRead, answer: FoundAnswer, isHead: boolean, waitUntil: WaitUntil) {
   const { entry } = answer;
   const { slot, key } = read;
   if (entry?.isAccessDue === true) waitUntil(deps.client.write({ kind: "touch", slot, key, isAccess: true }));
@@ -151,10 +145,11 @@ function readReply(
 async function valueReply(
   { client }: KvDeps,
   { slot, key, range: requested }: KvRead,
-  { size, value, extras }: ReadEntry,
+  entry: ReadEntry,
   headers: ReplyHeaders,
   isHead: boolean,
 ): Promise<Response> {
+  const { size } = entry;
   headers["Accept-Ranges"] = "bytes";
   headers["Content-Length"] = String(size);
   if (isHead) return new Response(null, { headers });
@@ -167,11 +162,5 @@ async function valueReply(
   const { first, last }: ByteRange = range ?? { first: 0, last: size - 1 };
   if (range !== undefined) headers["Content-Range"] = contentRange(range, size);
   headers["Content-Length"] = String(last - first + 1);
-  const status = range === undefined ? 200 : 206;
-  if (extras?.parts === undefined) return new Response(value?.subarray(first, last + 1) ?? null, { status, headers });
-  const body = await streamParts(client, { slot, key }, extras.parts, { first, last });
-  if (body instanceof ReadableStream) return new Response(body, { status, headers });
-  return body === undefined
-    ? problemReply(problem("unavailable", "the value was replaced while it was being read; read it again"))
-    : refusalReply(body);
+  return valueResponse(client, { slot, key }, entry, { first, last }, { status: range ? 206 : 200, headers });
 }

@@ -6,14 +6,15 @@ import { type Parsed, type Problem, parsed, problem } from "../../../common/http
 import type { ByteRange } from "../../../common/http/range.ts";
 import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Parts } from "../../../durable/wire/commands.ts";
+import type { ReadEntry } from "../../../durable/wire/protocol.ts";
+import { sha256Hex } from "../../auth/scoped-tokens.ts";
 import { GrowingBytes } from "../../http/growing-bytes.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import type { RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
-import { problemOfRefusal } from "../../router/replies.ts";
+import { problemOfRefusal, problemReply, refusalReply } from "../../router/replies.ts";
 import type { FinalRefusal, Operations, WriteResult } from "../../shards/operations.ts";
 import { type RetryingWriter, writeWithRetries } from "../../shards/retrying-write.ts";
-import { digestOf } from "./idempotency.ts";
 import { problemOfOutcome } from "./outcomes.ts";
 
 /** The most parts in flight at once, for each upload. */
@@ -97,21 +98,14 @@ export class Upload {
    */
   async #digest(): Promise<string> {
     const digests = await Promise.all(this.#digests);
-    return digestOf(new Uint8Array(await new Blob(digests).arrayBuffer()));
+    return sha256Hex(new Uint8Array(await new Blob(digests).arrayBuffer()));
   }
 
   async #send(): Promise<Problem | undefined> {
     const value = this.#part.take();
     if (this.#isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
-    const { slot, key } = this.#target;
-    const sent = writeWithRetries(this.#deps, {
-      kind: "stage",
-      slot,
-      key,
-      upload: this.#id,
-      part: this.#count++,
-      value,
-    });
+    const part = { upload: this.#id, part: this.#count++, value };
+    const sent = writeWithRetries(this.#deps, { kind: "stage", ...this.#target, ...part });
     // The upload reads no more of the body until a place is free. So the client stops sending.
     this.#inFlight.push(sent.then(problemOfStage));
     if (this.#inFlight.length < PARTS_IN_FLIGHT_MAX) return undefined;
@@ -160,6 +154,21 @@ export async function streamParts(
     },
   };
   return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
+}
+
+/** Responds with a range of the entry's value, whether it is in the entry or in parts. */
+export async function valueResponse(
+  client: Pick<Operations, "part">,
+  target: KeyTarget,
+  { value, extras }: ReadEntry,
+  range: ByteRange,
+  init: ResponseInit,
+): Promise<Response> {
+  if (extras?.parts === undefined) return new Response(value?.subarray(range.first, range.last + 1) ?? null, init);
+  const body = await streamParts(client, target, extras.parts, range);
+  if (body instanceof ReadableStream) return new Response(body, init);
+  if (body !== undefined) return refusalReply(body);
+  return problemReply(problem("unavailable", "the value was replaced while it was being read; read it again"));
 }
 
 function tooLargeProblem(found: string): Problem {

@@ -52,7 +52,7 @@ export function problemOfFailure(outcome: Failure): OutcomeProblem {
     case "table_full":
       return found(
         "table-full",
-        "the shard has no more room for fills, purges or new namespaces of this caller; nothing was changed",
+        "the shard has no capacity for more fills, purges or new namespaces of this caller; nothing was changed",
         {
           "Retry-After": String(TABLE_RETRY_AFTER_SECONDS),
         },

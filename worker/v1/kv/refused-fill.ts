@@ -8,8 +8,6 @@ import { checkKey } from "../../http/key.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { EdgeEnv } from "../../router/context.ts";
 import type { ShardClient } from "../../shards/operations.ts";
-import type { ApiOperation } from "../schemas/operations.ts";
-import type { ApiResult } from "../schemas/schemas.ts";
 import { readTarget } from "./key-request.ts";
 import type { WaitUntil } from "./kv-context.ts";
 import { parseFillToken } from "./kv-fill.ts";
@@ -26,24 +24,7 @@ export const releaseRefusedFill = createMiddleware<EdgeEnv>(async (c, next) => {
   if (target.ok) await release(c.get("client"), c.get("waitUntil"), target.value, token.value);
 });
 
-/** Releases the leases of refused operations in a batch. `results`: one for each operation. */
-export function endingRefusedFills(
-  client: Writer,
-  namespace: string,
-  operations: readonly ApiOperation[],
-  results: readonly Pick<ApiResult, "status">[],
-  waitUntil: WaitUntil,
-): Promise<unknown> {
-  const refused = operations.filter((_, at) => isRefused(results[at]?.status ?? 0));
-  return Promise.all(
-    refused.flatMap(fillOf).map(({ key, token }) => release(client, waitUntil, targetIn(namespace, key), token)),
-  );
-}
-
-/**
- * Releases the leases of a batch that is refused as a whole. `given`: the batch as parsed JSON, which has failed
- * validation.
- */
+/** Releases the leases of refused operations of a batch. `given`: JSON with `operations`, which may be invalid. */
 export function endingFillsIn(
   client: Writer,
   namespace: string,
@@ -77,6 +58,6 @@ async function release(client: Writer, waitUntil: WaitUntil, target: KeyTarget, 
   await released;
 }
 
-function isRefused(status: number): boolean {
+export function isRefused(status: number): boolean {
   return (status >= 400 && status < 500) || status === 507;
 }

@@ -1,5 +1,6 @@
 // Converts operations and conditions of batches and transactions to mutations of the store.
 
+import { defined } from "../../../client/options/given.ts";
 import { type Parsed, type Problem, parsed, problem, refused } from "../../../common/http/problem.ts";
 import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
 import { EXPECTED_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
@@ -28,7 +29,7 @@ export function operationOf(namespace: string, operation: ApiOperation): Parsed<
   if (operation.op === "get") return parsed({ kind: "get", ...target });
   const conditions = conditionsOf(operation);
   if (!conditions.ok) return conditions;
-  const mutation = trimmed(mutationOf(operation, { ...target, ...conditions.value }));
+  const mutation = defined(mutationOf(operation, { ...target, ...conditions.value }));
   if ("value" in mutation && mutation.value.byteLength > VALUE_BYTES_MAX) {
     return refused(
       "value-too-large",
@@ -61,7 +62,7 @@ function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {
     );
   }
   return parsed(
-    trimmed({
+    defined({
       // An entry with the version `ifVersion` exists, so `ifExists` is redundant beside it.
       ifMatch: matchOf(ifVersion) ?? (ifExists === true ? "any" : undefined),
       // A missing entry has no version, so `ifNotVersion` is redundant beside `ifAbsent`.
@@ -74,11 +75,6 @@ function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {
 
 function matchOf(versions: number | number[] | undefined): VersionMatch | undefined {
   return typeof versions === "number" ? [versions] : versions;
-}
-
-/** Returns the same fields without those that are undefined. */
-export function trimmed<T extends object>(fields: T): T {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 }
 
 /** Returns what is wrong with the mutation. Undefined: it is valid. */

@@ -5,6 +5,7 @@ import { type Parsed, type ProblemSlug, parsed, problem, refused } from "../../.
 import { validate } from "../../../common/validate.ts";
 import { GrowingBytes } from "../../http/growing-bytes.ts";
 import { membersOfJson } from "../../http/json-shape.ts";
+import { percentDecoded } from "../../http/key.ts";
 import { NO_MEMORY, type RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
 
@@ -94,11 +95,16 @@ const NOT_UNICODE = "a text in the body is half a surrogate pair; expected well-
 export function readQuery<T>(url: string, schema: z.ZodMiniType<T>): Parsed<T> {
   const start = url.indexOf("?");
   const found: Record<string, string> = Object.create(null);
-  for (const pair of start === -1 ? [] : url.slice(start + 1).split("&")) {
+  for (const pair of start === -1
+    ? []
+    : url
+        .slice(start + 1)
+        .replaceAll("+", " ")
+        .split("&")) {
     if (pair === "") continue;
     const end = pair.indexOf("=");
-    const name = decoded(end === -1 ? pair : pair.slice(0, end));
-    const value = end === -1 ? "" : decoded(pair.slice(end + 1));
+    const name = percentDecoded(end === -1 ? pair : pair.slice(0, end));
+    const value = end === -1 ? "" : percentDecoded(pair.slice(end + 1));
     if (name === undefined || value === undefined) {
       return refused("malformed-query", "the percent-encoding is not valid UTF-8; expected %XX of UTF-8 bytes");
     }
@@ -106,14 +112,6 @@ export function readQuery<T>(url: string, schema: z.ZodMiniType<T>): Parsed<T> {
     found[name] = value;
   }
   return checked(schema, { ...found }, "malformed-query");
-}
-
-function decoded(text: string): string | undefined {
-  try {
-    return decodeURIComponent(text.replaceAll("+", " "));
-  } catch {
-    return undefined;
-  }
 }
 
 /** The most characters of the client's input that a problem repeats. */

@@ -3,7 +3,7 @@
 
 import { PROBLEMS, type Problem, problem } from "../../../common/http/problem.ts";
 import { isFailure, isOperationSuccess, type Outcome } from "../../../durable/wire/commands.ts";
-import type { BatchItem, ReadEntry } from "../../../durable/wire/protocol.ts";
+import type { BatchItem, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
 import { problemOfInvalid, problemOfRefusal, UNKNOWN_DETAIL } from "../../router/replies.ts";
 import type { FinalRefusal } from "../../shards/operations.ts";
 import { problemOfFailure } from "../kv/outcomes.ts";
@@ -42,31 +42,24 @@ function tooLarge(size: number): ApiResult {
   return resultOfProblem(problem("value-too-large", detail));
 }
 
-function resultOfEntry({
+function resultOfEntry(entry: ReadEntry): ApiResult {
+  const { value, size, extras, stale } = entry;
+  if (value === undefined || extras?.parts !== undefined) return tooLarge(size);
+  return { status: 200, ...fieldsOfEntry(entry), sourceVersion: extras?.sourceVersion, stale };
+}
+
+/** Returns the fields that describe an entry in the results of batches and in the items of scans. */
+export function fieldsOfEntry({
   version,
-  contentType,
-  value,
   size,
+  contentType,
   modifiedMs,
   expiresMs,
   extras,
-  stale,
-}: ReadEntry): ApiResult {
-  if (value === undefined || extras?.parts !== undefined) return tooLarge(size);
-  const { tags, metadata, sourceVersion } = extras ?? {};
-  return {
-    status: 200,
-    version,
-    value: valueOfBytes(value),
-    size,
-    contentType,
-    modifiedMs,
-    expiresMs,
-    tags: tags === undefined ? undefined : [...tags],
-    metadata,
-    sourceVersion,
-    stale,
-  };
+  value,
+}: ReadEntry | ScanItem) {
+  const [tags, metadata] = [extras?.tags && [...extras.tags], extras?.metadata];
+  return { version, size, contentType, modifiedMs, expiresMs, tags, metadata, value: value && valueOfBytes(value) };
 }
 
 export function resultOfOutcome(outcome: Outcome): ApiResult {

@@ -87,9 +87,9 @@ describe("GET /admin/v1/cluster", () => {
 
   test("adds up how many reads found a value, over the replicas that answer", async () => {
     const { port, view } = edge();
-    const hits = [{ namespace: "sessions", reads: 4, hits: 3, copied: 1 }];
+    const hits = [{ namespace: "sessions", reads: 4, hits: 3, nearCacheHits: 1 }];
     port.onStatus = (address) => (address.replica === 0 ? connectionLost() : statusOf(address, { hits }));
-    expect((await view()).hits).toEqual([{ namespace: "sessions", reads: 8, hits: 6, copied: 2 }]);
+    expect((await view()).hits).toEqual([{ namespace: "sessions", reads: 8, hits: 6, nearCacheHits: 2 }]);
   });
 
   test("keeps a replica that does not answer, with the reason, and counts the shard as under-replicated", async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Provenance } from "../../../../durable/wire/protocol.ts";
-import { parseServedBy, servedBy } from "../../../../worker/http/served-by.ts";
+import { servedBy } from "../../../../worker/http/served-by.ts";
+import { parseServedBy } from "../../../support/served-by.ts";
 
 describe("Halo-Served-By", () => {
   const from: Provenance = { shard: 3, replica: 1, role: "follower", term: 12, index: 9_007_199_254 };

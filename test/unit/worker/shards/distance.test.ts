@@ -229,3 +229,20 @@ it("an edge that has lost all replicas tries the followers in turn with writes t
   }
   expect(port.asked("write").slice(-6).join("")).toMatch(/^(121212|212121)$/);
 });
+
+it("one slow read after an idle period, such as a cold start, leaves the next write time to commit", async () => {
+  const world = createWorld();
+  const { clock, port } = world;
+  const client = createShardClient(world);
+  const read = async (latencyMs: number) => {
+    port.onRead = ({ replica }) =>
+      replica === 0 ? new Promise((resolve) => clock.after(latencyMs, () => resolve(readOk(from(0))))) : "silence";
+    await Promise.all([client.read({ key: KEY, slot: SLOT, level: "strong" }), clock.advance(latencyMs)]);
+  };
+  await read(5);
+  await clock.advance(60_000);
+  await read(950);
+  port.onWrite = () => stored(from(0));
+  await client.write(DELETE);
+  expect(port.onlyWrite.deadlineMs).toBeGreaterThanOrEqual(400);
+});

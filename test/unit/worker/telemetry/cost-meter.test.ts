@@ -63,7 +63,7 @@ describe("the cost meter", () => {
   });
 
   test("counts reads from copies as requests to a Worker, but not to an object", () => {
-    const cost = costOf([replica({ client_requests: 10, requests: 10, reads_copied: 90 }, 24)]);
+    const cost = costOf([replica({ client_requests: 10, requests: 10, near_cache_hits: 90 }, 24)]);
     expect(cost.lines.map(({ what, units }) => [what, Math.round(units)])).toEqual(
       expect.arrayContaining([
         ["worker_requests", 100],
@@ -77,11 +77,6 @@ describe("the cost meter", () => {
     expect(cost.perDay.total).toBeCloseTo(0.2, 10);
     expect(cost.perMillion).toBeNull();
     expect(costOf([])).toMatchObject({ sinceMs: null, perMillion: null, perDay: { total: 0 } });
-  });
-
-  test("leaves out what replicas of older versions do not say", () => {
-    const { startedMs: _, nowMs: __, ...older } = replica({ client_requests: 1, requests: 1 }, 1);
-    expect(costOf([older as ReplicaStatus]).requestsPerDay).toBe(0);
   });
 });
 

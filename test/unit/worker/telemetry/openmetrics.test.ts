@@ -1,14 +1,17 @@
 // Metrics as OpenMetrics: whether the text follows the specification, and which clients get it.
 
 import { describe, expect, test } from "vitest";
+import { otlpTraces } from "../../../../common/telemetry/otlp-json.ts";
+import type { Span } from "../../../../common/telemetry/trace-context.ts";
 import { prefersOpenMetrics } from "../../../../worker/http/accept.ts";
 import { METRICS, type MetricName } from "../../../../worker/telemetry/catalogue.ts";
 import type { Family } from "../../../../worker/telemetry/families.ts";
-import { openMetricsText } from "../../../../worker/telemetry/openmetrics.ts";
-import { prometheusText } from "../../../../worker/telemetry/otel-form.ts";
+import { metricsText } from "../../../../worker/telemetry/metrics-text.ts";
+import { otlpMetrics } from "../../../../worker/telemetry/otlp-metrics.ts";
 import { statusOf } from "../api/statuses.ts";
 import { setUp } from "../fake-edge.ts";
 import { readOpenMetrics } from "./openmetrics-rules.ts";
+import * as sdk from "./otel-reference.ts";
 
 const HISTOGRAM = { bounds: [0.0005, 0.5, 1, 2.5, 1_024], counts: [1, 0, 2, 0, 4, 3], sum: 1.5 };
 
@@ -26,7 +29,7 @@ function everything(): readonly Family[] {
 
 describe("the text of OpenMetrics", () => {
   test("keeps the rules of the specification for every metric of the catalogue", () => {
-    const families = readOpenMetrics(openMetricsText([{ families: everything() }]));
+    const families = readOpenMetrics(metricsText("openmetrics", [{ families: everything() }]));
     expect(families).toHaveLength(Object.keys(METRICS).length);
     for (const { name, type, help } of families) {
       const metric = METRICS[(type === "counter" ? `${name}_total` : name) as MetricName];
@@ -49,11 +52,11 @@ describe("the text of OpenMetrics", () => {
         )
         .sort();
     const families = everything().map((family) => ({ ...family, points: family.points.slice(0, 1) }));
-    expect(values(openMetricsText([{ families }]))).toEqual(values(prometheusText(families)));
+    expect(values(metricsText("openmetrics", [{ families }]))).toEqual(values(sdk.prometheusText(families)));
   });
 
   test("states a unit if the name ends in one, and adds the constant labels", () => {
-    const text = openMetricsText([{ families: everything(), constants: { isolate: "here" } }]);
+    const text = metricsText("openmetrics", [{ families: everything(), constants: { isolate: "here" } }]);
     const families = new Map(readOpenMetrics(text).map((family) => [family.name, family]));
     expect(families.get("halo_replica_active_seconds")?.unit).toBe("seconds");
     expect(families.get("halo_replica_log_bytes")?.unit).toBe("bytes");
@@ -64,7 +67,7 @@ describe("the text of OpenMetrics", () => {
   });
 
   test("without metrics consists of the end marker", () => {
-    expect(openMetricsText([])).toBe("# EOF\n");
+    expect(metricsText("openmetrics", [])).toBe("# EOF\n");
   });
 });
 
@@ -109,5 +112,39 @@ describe("GET /metrics", () => {
     expect(older.headers.get("Content-Type")).toBe("text/plain; version=0.0.4; charset=utf-8");
     expect(await older.text()).not.toContain("# EOF");
     expect([open.headers.get("Vary"), older.headers.get("Vary")]).toEqual(["Accept", "Accept"]);
+  });
+});
+
+describe("compared with the serialisers of the OpenTelemetry SDK", () => {
+  const resource = { "service.name": "halo-edge" };
+  const period = { startMs: 1_785_542_400_000, endMs: 1_785_542_460_123.5 };
+  /** Parses the body without fields that have their default value, and without the optional flags of spans. */
+  const parse = (body: Uint8Array) =>
+    JSON.parse(new TextDecoder().decode(body), (name, value) =>
+      /^(dropped\w+Count|events|links|flags|unit)$/.test(name) ? undefined : value,
+    );
+
+  test("the Prometheus text has the same lines", () => {
+    const lines = (text: string) => text.trim().split("\n").sort();
+    const constants = { isolate: "here" };
+    expect(lines(metricsText("prometheus", [{ families: everything(), constants }]))).toEqual(
+      lines(sdk.prometheusText(everything(), constants)),
+    );
+  });
+
+  test("OTLP metrics are the same", () => {
+    expect(parse(otlpMetrics(everything(), period, resource))).toEqual(
+      parse(sdk.otlpMetrics(everything(), period, sdk.resourceOf(resource))),
+    );
+  });
+
+  test("OTLP spans are the same", () => {
+    const attributes = { text: "a", whole: 1, fraction: 0.5 };
+    const span = { traceId: "a".repeat(32), spanId: "b".repeat(16), name: "getValue", ...period, attributes };
+    const spans: Span[] = [
+      { ...span, kind: "server", isError: false, parentSpanId: undefined },
+      { ...span, kind: "internal", isError: true, parentSpanId: "c".repeat(16) },
+    ];
+    expect(parse(otlpTraces(spans, resource))).toEqual(parse(sdk.otlpTraces(spans, sdk.resourceOf(resource))));
   });
 });

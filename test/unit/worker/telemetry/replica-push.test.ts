@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { HealthCheckRecord } from "../../../../durable/wire/health-protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { type HealthCheckPorts, healthCheck } from "../../../../worker/health-check/health-check.ts";
-import { Overheard, pushReplicas, SHARDS_PER_PUSH } from "../../../../worker/telemetry/replica-push.ts";
+import { pushReplicas, SHARDS_PER_PUSH, StatusRecorder } from "../../../../worker/telemetry/replica-push.ts";
 import { statusOf } from "../api/statuses.ts";
 
 const NOW_MS = 1_700_000_000_000;
@@ -57,7 +57,7 @@ function swept(shards: number, silent?: number) {
     settleWiped: async () => undefined,
     wakeUp: async () => undefined,
   };
-  const heard = new Overheard(ports);
+  const heard = new StatusRecorder(ports);
   return { heard, asked, done: healthCheck(heard.ports, { replaceAfterMs: 0 }) };
 }
 

@@ -12,14 +12,14 @@ export function Hits() {
         <Empty>No recent reads.</Empty>
       ) : (
         <Table label="Hits by namespace" head={["Namespace", "Reads", "Hits", "Near cache"]} numeric={[1, 2, 3]}>
-          {hits.map(({ namespace, reads, hits, copied }) => (
+          {hits.map(({ namespace, reads, hits, nearCacheHits }) => (
             <tr key={namespace}>
               <th scope="row" class="name">
                 {namespace === "" ? <span class="quiet">default</span> : namespace}
               </th>
               <td class="number">{count(reads)}</td>
               <td class="number">{share(hits, reads)}</td>
-              <td class="number">{share(copied, reads)}</td>
+              <td class="number">{share(nearCacheHits, reads)}</td>
             </tr>
           ))}
         </Table>

@@ -1,8 +1,8 @@
 // Pure. Round trips between regions, from public measurements. Simulated worlds and local clusters delay their messages
 // by them. A running deployment uses the estimates of region-distance.ts instead, which cover every region.
 
-import type { Region } from "./region.ts";
-import { regionRoundTripMs } from "./region-distance.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { regionRoundTripMs } from "../../routing/regions/region-distance.ts";
 
 /** Milliseconds. Each pair is listed once. */
 const MEASURED_MS: Readonly<Partial<Record<Region, Readonly<Partial<Record<Region, number>>>>>> = {

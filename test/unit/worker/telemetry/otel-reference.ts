@@ -1,23 +1,62 @@
-// Turns metrics into the data model of the OpenTelemetry SDK, whose serialisers write Prometheus text and OTLP. The
-// registry is Halo's own. The SDK's registry finds attributes by their sorted JSON on every record, which costs several
-// times as much as Halo's counting. It also adds 14 kB (compressed) for readers and views that a Worker does not need.
-// The serialisers take 5 kB.
+// What the OpenTelemetry SDK's serialisers write for Halo's metrics and spans. Halo's own output is compared with it.
 
-import { type HrTime, ValueType } from "@opentelemetry/api";
+import { type HrTime, SpanKind, SpanStatusCode, TraceFlags, ValueType } from "@opentelemetry/api";
 import { PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
-import { JsonMetricsSerializer } from "@opentelemetry/otlp-transformer";
-import type { Resource } from "@opentelemetry/resources";
+import { JsonMetricsSerializer, JsonTraceSerializer } from "@opentelemetry/otlp-transformer";
+import { type Resource, resourceFromAttributes } from "@opentelemetry/resources";
 import {
   AggregationTemporality,
   DataPointType,
   type MetricData,
   type ResourceMetrics,
 } from "@opentelemetry/sdk-metrics";
-import { countOf, type HistogramReading } from "../../common/telemetry/histogram.ts";
-import { hrTime, resourceOf } from "../../common/telemetry/span-form.ts";
-import type { Family } from "./families.ts";
+import type { ReadableSpan } from "@opentelemetry/sdk-trace";
+import { countOf, type HistogramReading } from "../../../../common/telemetry/histogram.ts";
+import type { Span } from "../../../../common/telemetry/trace-context.ts";
+import type { Family } from "../../../../worker/telemetry/families.ts";
 
-export const PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+const KINDS: Readonly<Record<Span["kind"], SpanKind>> = { server: SpanKind.SERVER, internal: SpanKind.INTERNAL };
+
+export function hrTime(ms: number): HrTime {
+  const seconds = Math.floor(ms / 1_000);
+  return [seconds, Math.round((ms - seconds * 1_000) * 1_000_000)];
+}
+
+/** Attributes of the process that sends the telemetry. */
+export function resourceOf(attributes: Readonly<Record<string, string>>): Resource {
+  return resourceFromAttributes(attributes);
+}
+
+export function otlpTraces(spans: readonly Span[], resource: Resource): Uint8Array {
+  const bytes = JsonTraceSerializer.serializeRequest(spans.map((span) => readableSpan(span, resource)));
+  if (bytes === undefined) throw new Error("halo: the spans could not be serialised");
+  return bytes;
+}
+
+function readableSpan(span: Span, resource: Resource): ReadableSpan {
+  const { traceId, spanId, parentSpanId, name, kind, startMs, endMs, isError, attributes } = span;
+  const contextOf = (id: string) => ({ traceId, spanId: id, traceFlags: TraceFlags.SAMPLED });
+  return {
+    name,
+    kind: KINDS[kind],
+    spanContext: () => contextOf(spanId),
+    ...(parentSpanId === undefined ? {} : { parentSpanContext: contextOf(parentSpanId) }),
+    startTime: hrTime(startMs),
+    endTime: hrTime(endMs),
+    duration: hrTime(endMs - startMs),
+    ended: true,
+    status: { code: isError ? SpanStatusCode.ERROR : SpanStatusCode.UNSET },
+    attributes,
+    links: [],
+    events: [],
+    resource,
+    instrumentationScope: { name: "halo" },
+    droppedAttributesCount: 0,
+    droppedEventsCount: 0,
+    droppedLinksCount: 0,
+  };
+}
+
 const SCOPE = { name: "halo" };
 
 export interface Period {
@@ -26,7 +65,7 @@ export interface Period {
 }
 
 /** Writes the text without timestamps, scope and target info, because the scraper adds its own. */
-const prometheus = /* @__PURE__ */ new PrometheusSerializer(undefined, false, undefined, true, true);
+const prometheus = new PrometheusSerializer(undefined, false, undefined, true, true);
 
 /** Writes metrics as Prometheus text. `constants`: labels to add to every point. */
 export function prometheusText(families: readonly Family[], constants: Readonly<Record<string, string>> = {}): string {

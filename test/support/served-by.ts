@@ -1,0 +1,29 @@
+// Parses the Halo-Served-By header (worker/http/served-by.ts).
+
+import type { ShardPosition } from "../../durable/wire/commands.ts";
+import type { Provenance, ReplicaRole } from "../../durable/wire/protocol.ts";
+
+const MEMBER = /(?:^|, )([a-z]+)=([a-z0-9_-]+)/g;
+const POSITION = /^s([0-9]+)-([0-9]+)$/;
+const ROLES: ReadonlySet<string> = new Set<ReplicaRole>(["leader", "follower", "candidate", "learner"]);
+
+/** Parses the header. Undefined: it is malformed. */
+export function parseServedBy(header: string): Provenance | undefined {
+  const members = new Map<string, string>();
+  for (const [, name = "", value = ""] of header.matchAll(MEMBER)) members.set(name, value);
+  const role = members.get("role") ?? "";
+  const [shard, replica, term, index] = ["shard", "replica", "term", "index"].map((name) =>
+    Number.parseInt(members.get(name) ?? "", 10),
+  );
+  if (shard === undefined || replica === undefined || term === undefined || index === undefined) return undefined;
+  if (!ROLES.has(role) || !Number.isSafeInteger(shard + replica + term + index)) return undefined;
+  const from = { shard, replica, role: role as ReplicaRole, term, index };
+  const past = members.get("past");
+  return past === undefined ? from : { ...from, past: past.split("_").flatMap(positionIn) };
+}
+
+/** Returns one position, or none if the text is malformed. */
+function positionIn(text: string): readonly ShardPosition[] {
+  const found = POSITION.exec(text);
+  return found === null ? [] : [{ shard: Number(found[1]), index: Number(found[2]) }];
+}
