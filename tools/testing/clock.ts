@@ -113,7 +113,7 @@ export class SkippingClock implements TestClock {
   }
 
   #stopAlarm(): void {
-    clearTimeout(this.#alarm?.id);
+    if (this.#alarm !== undefined) clearTimeout(this.#alarm.id);
     this.#alarm = undefined;
   }
 }

@@ -167,7 +167,12 @@ export function jsonListReply<Element>(
 }
 
 /** A reply that caches must not store, and whose content type browsers must not guess. */
-export function uncachedReply(body: BodyInit, contentType: string, extra: ReplyHeaders = {}, status = 200): Response {
+export function uncachedReply(
+  body: ConstructorParameters<typeof Response>[0],
+  contentType: string,
+  extra: ReplyHeaders = {},
+  status = 200,
+): Response {
   const own = { "Content-Type": contentType, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff" };
   return new Response(body, { status, headers: { ...extra, ...own } });
 }

@@ -1,5 +1,6 @@
 // The requests that the edge sends to one shard. Each has its plan for retries (call-plan.ts).
 
+import { defined } from "../../client/options/given.ts";
 import { namespaceOf } from "../../common/keys/keyspace.ts";
 import { commandOf, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
 import {
@@ -100,13 +101,12 @@ export class ShardRequests {
       send(address, epoch) {
         const group = context.groupOfShard(address.shard);
         const after = read.after?.get(address.shard);
-        return port.read(address, {
-          ...header(address, epoch, read),
-          ...fields,
-          after,
-          isAcknowledged: (after && group?.isAcknowledged(after)) || undefined,
-          region: isForLeader ? undefined : group?.near?.requestedRegion,
-        });
+        const isAcknowledged = (after && group?.isAcknowledged(after)) || undefined;
+        const region = isForLeader ? undefined : group?.near?.requestedRegion;
+        return port.read(
+          address,
+          defined({ ...header(address, epoch, read), ...fields, after, isAcknowledged, region }),
+        );
       },
     });
   }
@@ -263,7 +263,7 @@ function leaderOnly(): undefined {
 }
 
 function header(address: ReplicaAddress, epoch: number, { urgency, trace }: WriteOptions = {}) {
-  return { v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace };
+  return defined({ v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace });
 }
 
 function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number): Freshness {

@@ -4,6 +4,7 @@
 // An import can be repeated safely: existing entries are kept, or replaced by the same value. After a failure, the
 // client sends the file again. With `resume`, the importer skips the blocks that are already stored.
 
+import { defined } from "../../../client/options/given.ts";
 import { type Parsed, type Problem, type ProblemSlug, parsed, problem, refused } from "../../../common/http/problem.ts";
 import { tagsOf } from "../../../common/http/tags.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
@@ -15,7 +16,6 @@ import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
 import type { RetryingWriter } from "../../shards/retrying-write.ts";
 import { type ReceivedValue, Upload } from "../../v1/kv/large-value.ts";
-import { defined } from "../../../client/options/given.ts";
 import { resultOfItem } from "../../v1/schemas/results.ts";
 import { bytesOfValue } from "../../v1/schemas/values.ts";
 import type { ImportMode, ImportReply } from "../admin-schemas.ts";
