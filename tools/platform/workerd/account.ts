@@ -1,8 +1,8 @@
 // What outlives requests and instances of objects: where each object is, when it was last active, and the day's quotas.
 // A local workerd runs the edge and all objects in one isolate, so they share this state. It is lost at a restart.
 
-import { measuredRoundTripMs } from "../../../routing/regions/measured-round-trips.ts";
 import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
+import { measuredRoundTripMs } from "../../../test/support/measured-round-trips.ts";
 import { SeededRandom } from "../../load/seeded-random.ts";
 import { DailyQuotas } from "../daily-quotas.ts";
 import { IMPOSED_VARIABLE, type Imposed } from "../imposed.ts";
