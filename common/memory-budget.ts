@@ -1,5 +1,6 @@
 // The memory budget of one isolate: the bytes of request bodies, stored values and replies that its requests hold. The
-// isolate has 128 MB, which it shares with the host Worker. request-memory.ts uses the budget for one request.
+// isolate has 128 MB, which it shares with the host Worker and with replicas. request-memory.ts uses the budget for one
+// request. Replicas have budgets of their own (isolate-memory.ts).
 //
 // Invariant: a caller grows only while it then holds at most a fixed multiple of what stays free (Choudhury and Hahne,
 // "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). So the sum stays below the budget, and
@@ -47,6 +48,7 @@ const NO_USAGE: Readonly<Usage> = { bytes: 0, waiting: 0 };
 
 export class MemoryBudget {
   readonly #now: () => number;
+  readonly #bytesMax: number;
   readonly #leases = new Map<Lease, Readonly<Usage> & { readonly untilMs: number }>();
   /** Has only callers with a lease. */
   readonly #callers = new Map<string, Usage>();
@@ -55,8 +57,9 @@ export class MemoryBudget {
   #contention = { caller: "", callerBytes: 0, untilMs: Number.NEGATIVE_INFINITY };
   #expiredMs = Number.NEGATIVE_INFINITY;
 
-  constructor(now: () => number) {
+  constructor(now: () => number, bytesMax = MEMORY_BYTES_MAX) {
     this.#now = now;
+    this.#bytesMax = bytesMax;
   }
 
   /** The bytes of all leases, including those that have expired since the last refusal. */
@@ -82,6 +85,13 @@ export class MemoryBudget {
     this.#record(lease, { bytes, waiting: 0 });
   }
 
+  /** Like `resize`, for bytes that are in memory already. Returns whether the caller is within its share. */
+  hold(lease: Lease, bytes: number): boolean {
+    this.#expireLeases();
+    this.resize(lease, bytes);
+    return this.#usageOf(lease).bytes <= SHARE_FACTOR * (this.#bytesMax - this.#total.bytes);
+  }
+
   /** Counts the lease as waiting until its next resize, and renews it. False: too many requests wait. */
   tryWait(lease: Lease): boolean {
     const { bytes, waiting } = this.#leases.get(lease) ?? NO_USAGE;
@@ -93,7 +103,7 @@ export class MemoryBudget {
 
   /** The bytes that the lease may take without needing them: a quarter of what the caller has left of half its share. */
   spareBytes(lease: Lease): number {
-    const [own, free] = [this.#usageOf(lease).bytes, MEMORY_BYTES_MAX - this.#total.bytes];
+    const [own, free] = [this.#usageOf(lease).bytes, this.#bytesMax - this.#total.bytes];
     const share = ((own + free) * SHARE_FACTOR) / (SHARE_FACTOR + 1);
     return Math.max(0, Math.floor((share / 2 - own) / 4));
   }
@@ -111,7 +121,7 @@ export class MemoryBudget {
 
   #fits(lease: Lease, bytes: number, factor: number): boolean {
     const added = bytes - (this.#leases.get(lease)?.bytes ?? 0);
-    return added <= 0 || this.#usageOf(lease).bytes + added <= factor * (MEMORY_BYTES_MAX - this.#total.bytes - added);
+    return added <= 0 || this.#usageOf(lease).bytes + added <= factor * (this.#bytesMax - this.#total.bytes - added);
   }
 
   #record(lease: Lease, next: Usage): void {
@@ -141,5 +151,8 @@ export class MemoryBudget {
   }
 }
 
+/** The time for leases. They outlive requests and objects, so they cannot use the timers of one. */
+export const leaseClock = (): number => Date.now();
+
 /** The budget of this isolate. The edge and the response cache of clients in the same Worker share it. */
-export const isolateBudget = /* @__PURE__ */ new MemoryBudget(() => Date.now());
+export const isolateBudget = /* @__PURE__ */ new MemoryBudget(leaseClock);

@@ -1,6 +1,7 @@
 // Creates the replica that an object runs, and connects it to the platform: the object's storage, the other objects, the
 // Directory, and the Worker's log.
 
+import { leaseClock } from "../../common/memory-budget.ts";
 import type { TelemetryConfig } from "../../common/telemetry/config.ts";
 import { SpanExport } from "../../common/telemetry/span-export.ts";
 import type { Span } from "../../common/telemetry/trace-context.ts";
@@ -11,10 +12,11 @@ import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { telemetryOf } from "../../settings/telemetry-config.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
+import { IsolateMemory } from "../shard/isolate-memory.ts";
 import type { Ownership } from "../shard/ownership.ts";
 import type { MovePort, StandbyBacklog } from "../shard/ports.ts";
 import { ShardReplica } from "../shard/shard-replica.ts";
-import { SqlReplicaStorage } from "../storage/sql-storage.ts";
+import { DEFAULT_STORAGE_LIMITS, SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
 import { KeptStubs } from "../wire/kept-stubs.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
@@ -22,6 +24,12 @@ import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
 import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
+
+const memory = new IsolateMemory(leaseClock);
+const storageLimits = {
+  ...DEFAULT_STORAGE_LIMITS,
+  checkpoint: { ...DEFAULT_STORAGE_LIMITS.checkpoint, indexes: memory.indexes },
+};
 
 /** The parts of the object that its replica uses. */
 export interface ReplicaHost {
@@ -64,6 +72,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       transport,
       timers,
       ownership,
+      memory,
       restart,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
@@ -87,7 +96,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
 
 function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
   try {
-    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart);
+    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart, storageLimits);
     if (opened.recovered !== undefined) {
       console.error(JSON.stringify({ event: "replica_recovers", replica: name, ...opened.recovered }));
     }

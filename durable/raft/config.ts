@@ -21,6 +21,8 @@ export interface ReplicationLimits {
 }
 
 export interface ReplicationConfig extends ReplicaTiming, ReplicationLimits {
+  /** Whether the host has memory for the cache of recent log entries. Default: always. */
+  readonly mayCacheLog?: () => boolean;
   /** This replica's member id, unique over all placements of the shard. */
   readonly id: string;
   /** Longest round trip between two members of the group. */

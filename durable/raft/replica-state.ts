@@ -258,6 +258,7 @@ export class ReplicaState {
       leaderClock: contact.leaderClock,
       drained: contact.drained,
       firstIndex: log.firstIndex,
+      logCacheBytes: log.cacheBytes,
       lastIndex: log.lastIndex,
       lastTerm: log.lastTerm,
       stableIndex: log.stableIndex,

@@ -123,7 +123,7 @@ export class Replica {
   advance(ready: Ready): void {
     const replica = this.#change();
     this.#persisted = ready.hardState ?? this.#persisted;
-    replica.log.markStable();
+    replica.log.markStable(replica.config.mayCacheLog?.());
     replica.appliedIndex = ready.committed.at(-1)?.index ?? replica.appliedIndex;
     if (replica.leaderState === undefined) return;
     maybeCommit(replica, replica.leaderState);

@@ -56,6 +56,8 @@ export interface RaftStatus extends LeaderContact {
   readonly quiescent: boolean;
   readonly lastActivityMs: number;
   readonly firstIndex: number;
+  /** Size of the log entries in memory. */
+  readonly logCacheBytes: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
   /** Index of the last entry that was given to storage. */

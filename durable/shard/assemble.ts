@@ -9,6 +9,7 @@ import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
 import { Replica } from "../raft/replica.ts";
 import { Store } from "../store/store.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
+import { ReplicaMemory } from "./isolate-memory.ts";
 import { limitLateCalls } from "./late-peers.ts";
 import { GroupWaker } from "./leadership/group-waker.ts";
 import { MembershipReconciler } from "./leadership/membership-reconciler.ts";
@@ -42,15 +43,18 @@ export function assembleReplica(
   const limited = limitLateCalls(given.transport, given.timers);
   const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };
   const { storage, transport, timers } = ports;
-  const core = new Replica(raftConfig(options, ports), storage, storage.checkpointIndex, timers.now());
-  const store = new Store(storage, storage.checkpointState, options.store);
+  // A read replica's storage lacks its recent entries, so it must keep them.
+  const mayCacheLog = (): boolean => isReadReplica(options.replica) || parts.memory?.isShort !== true;
+  const config = { ...raftConfig(options, ports), mayCacheLog };
+  const core = new Replica(config, storage, storage.checkpointIndex, timers.now());
+  const store = new Store(storage, storage.checkpointState, { cache: ports.memory?.entryCache(), ...options.store });
   const driver = new Driver(core, isReadReplica(options.replica) ? NO_LOG : storage, transport, timers, {
     apply: (entry) => {
       parts.writes.apply(entry);
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.states.applied(entry.index);
       parts.standby.applied(entry);
-      parts.checkpoints.applied(entry.index);
+      parts.checkpoints.applied(entry.index, parts.memory?.update());
     },
     readConfirmed: (id, index) => parts.reads.confirm(id, index),
     snapshotNeeded: (id) => parts.checkpoints.sendSnapshot(id),
@@ -98,8 +102,14 @@ function createParts(services: AllServices & { readonly activity: ActivityMeter 
     writes.replacedBySnapshot(index);
     services.held.replaced();
   });
+  const transactions = new Transactions({ ...paths, waker });
+  const { eviction, options, ports } = services;
+  const holders = [checkpoints, eviction, mover, transactions.coordinator, writes.evictionWait];
+  const memory = ports.memory && new ReplicaMemory(ports.memory, options.name, { ...paths, holders });
+  if (memory !== undefined) writes.mayQueue = (bytes) => memory.mayQueue(bytes);
   return {
     ...paths,
+    memory,
     members,
     mover,
     waker,
@@ -110,7 +120,7 @@ function createParts(services: AllServices & { readonly activity: ActivityMeter 
     fillPath: new FillPath(paths),
     purges: new PurgePath(paths),
     scans: new ScanPath(paths),
-    transactions: new Transactions({ ...paths, waker }),
+    transactions,
     target: new MoveTarget(paths),
     collector: new GarbageCollector(services, (...proposed) => writes.noteCollection(...proposed)),
     tracer: new RequestTracer(services),

@@ -9,6 +9,7 @@ import type { ReplicaTiming } from "../../settings/timing.ts";
 import type { ReplicationLimits } from "../raft/config.ts";
 import type { ReadonlyReplica } from "../raft/replica.ts";
 import type { Store, StoreOptions } from "../store/store.ts";
+import type { IsolateMemory } from "./isolate-memory.ts";
 import type { CheckpointLimits } from "./maintenance/checkpoint-limits.ts";
 import type { MigrationLimits } from "./migration/migration-limits.ts";
 import type { Ownership } from "./ownership.ts";
@@ -57,6 +58,8 @@ export interface ShardReplicaPorts {
   readonly transport: ReplicaTransport;
   readonly timers: ReplicaTimers;
   readonly ownership: Ownership;
+  /** The memory that the replicas of this isolate share. Absent: only the replica's own limits apply. */
+  readonly memory?: IsolateMemory | undefined;
   /** Restarts the instance from its storage, after it has broken an invariant or lost access to the storage. */
   readonly restart: (error: unknown) => void;
   /**

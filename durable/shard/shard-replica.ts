@@ -213,6 +213,8 @@ export class ShardReplica {
   /** Counts a call of any kind, because the platform bills each of them. */
   noteRequest(): void {
     this.#parts.telemetry.count("requests");
+    // A replica that only serves reads has no turns, but stays in memory.
+    this.#parts.memory?.update();
   }
 
   /**
@@ -351,6 +353,7 @@ export class ShardReplica {
     checkpoints.turnEnded();
     states.turnEnded(nowMs);
     standby.turnEnded();
+    this.#parts.memory?.update();
   }
 
   /**

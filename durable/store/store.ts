@@ -40,10 +40,20 @@ import { revisionOf } from "./slots/slots.ts";
 import { abort, CONFLICT, finish, forget } from "./transactions/apply.ts";
 import { UsageCounter } from "./usage.ts";
 
-/** Default size of the cache. All objects of an isolate share its 128 MB: see memory-budget.ts. */
+/** Default size of a cache that the store has for itself. */
 export const CACHE_BYTES_MAX_DEFAULT = 5 * 1024 * 1024;
 /** Maximum size of an entry in the cache. A larger one would push out many small ones that are read more often. */
-const CACHED_ENTRY_BYTES_MAX = 256 * 1024;
+export const CACHED_ENTRY_BYTES_MAX = 256 * 1024;
+
+/** Holds copies of the table's entries, by key. May forget any of them at any time. */
+export interface EntryCache {
+  get(key: string): Entry | undefined;
+  /** Like `get`, but does not count as a use. */
+  peek(key: string): Entry | undefined;
+  set(key: string, entry: Entry): void;
+  delete(key: string): void;
+  clear(): void;
+}
 
 export interface StoreOptions {
   /**
@@ -51,6 +61,8 @@ export interface StoreOptions {
    * CACHE_BYTES_MAX_DEFAULT.
    */
   readonly cacheBytesMax?: number | undefined;
+  /** Replaces the store's own cache. */
+  readonly cache?: EntryCache | undefined;
 }
 
 /** State of a shard with an empty log. */
@@ -75,7 +87,7 @@ export class Store implements MoveWorkspace {
   #outcomes!: IdempotencyRecords;
   #ranges!: RangeHashes;
   readonly #reader: CheckpointReader;
-  readonly #cache: LRUCache<string, Entry>;
+  readonly #cache: EntryCache;
   // These maps use the key alone. The slot is a function of the key, so a key never appears under two slots.
   /** Entries written since the last checkpoint. A key is never in both `#upserts` and `#removals`. */
   readonly #upserts = new Map<string, Entry>();
@@ -98,7 +110,9 @@ export class Store implements MoveWorkspace {
     // A cache of size 0 gets 1 byte, because lru-cache requires a size above 0. No entry fits into 1 byte, so the cache
     // stays empty.
     const maxSize = Math.max(1, options.cacheBytesMax ?? CACHE_BYTES_MAX_DEFAULT);
-    this.#cache = new LRUCache({ maxSize, maxEntrySize: CACHED_ENTRY_BYTES_MAX, sizeCalculation: entryBytes });
+    this.#cache =
+      options.cache ??
+      new LRUCache<string, Entry>({ maxSize, maxEntrySize: CACHED_ENTRY_BYTES_MAX, sizeCalculation: entryBytes });
     this.restore(state);
   }
 

@@ -124,9 +124,15 @@ export class ReplicatedLog {
     return this.#window.slice(this.stableIndex + 1 - windowFirst);
   }
 
-  markStable(): void {
+  /** Size of the entries in memory. */
+  get cacheBytes(): number {
+    return this.#windowBytes;
+  }
+
+  /** `keepsCache`: whether recent entries stay in memory. If not, they are read from storage when they are needed. */
+  markStable(keepsCache = true): void {
     this.stableIndex = this.#lastIndex;
-    this.#dropWhile(() => this.#windowBytes > this.#cacheBytesMax);
+    this.#dropWhile(() => this.#windowBytes > (keepsCache ? this.#cacheBytesMax : 0));
   }
 
   /**

@@ -6,6 +6,7 @@ import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
 import { wantsSnapshot } from "../../raft/replica.ts";
 import { DEFAULT_TREE_LIMITS } from "../../storage/lsm/tree.ts";
+import { SNAPSHOT_CHUNK_BYTES_TARGET } from "../../store/codec/snapshot-codec.ts";
 import type { PendingWork } from "../pending-work.ts";
 import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { StandbySync } from "../read-replicas/standby-sync.ts";
@@ -21,7 +22,7 @@ import {
   withinBudget,
 } from "./checkpoint-limits.ts";
 import { CheckpointWriter } from "./checkpoint-writer.ts";
-import { SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
+import { PARTS_IN_FLIGHT_MAX, SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
 
 /**
  * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
@@ -87,6 +88,11 @@ export class Checkpoints {
     return ROWS_PER_BLOB * blobs + (WRITES_PER_CHANGE * bytes) / pageBytes;
   }
 
+  /** Estimated memory of the snapshots that are being sent. */
+  get heldBytes(): number {
+    return this.#streams * PARTS_IN_FLIGHT_MAX * SNAPSHOT_CHUNK_BYTES_TARGET;
+  }
+
   get pendingWork(): PendingWork {
     return {
       "checkpoints under way": this.#isDue || this.#writer !== undefined ? 1 : 0,
@@ -103,9 +109,11 @@ export class Checkpoints {
   /**
    * Called after each applied entry. One turn may apply any number of entries, after a restart or while a follower
    * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
+   * `isShortOfMemory`: the replica is above its share of the isolate. That aborts no snapshot, or none might ever finish.
    */
-  applied(index: number): void {
-    if (this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+  applied(index: number, isShortOfMemory = false): void {
+    const isUrgent = isShortOfMemory && this.#streams === 0;
+    if (!isUrgent && this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
     if (this.#writer !== undefined) this.#finish(this.#writer);
     this.#finish(this.#begin(index));
     // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.

@@ -25,7 +25,7 @@ const PART_TRIES_MAX = 3;
  * Maximum number of parts that are sent without an answer. One at a time, a full shard would need ten minutes to the
  * other side of the planet, and the next checkpoint cannot wait that long.
  */
-const PARTS_IN_FLIGHT_MAX = 8;
+export const PARTS_IN_FLIGHT_MAX = 8;
 
 interface SnapshotStream {
   readonly from: string;

@@ -29,6 +29,7 @@ import type { MovePort, MovesReply } from "../ports.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
+import { CHUNK_BYTES_TARGET } from "./migration-limits.ts";
 import { MigrationSender } from "./migration-sender.ts";
 import { MoveCalls } from "./move-calls.ts";
 import { type MoveTask, moveTasks } from "./move-plan.ts";
@@ -135,6 +136,11 @@ export class SlotMover {
   /** Whether this shard has no slots to give away and no moves to finish, by its topology and its log. */
   get isSettled(): boolean {
     return this.#tasks().length === 0;
+  }
+
+  /** Estimated memory of the migrations under way: a chunk each. */
+  get heldBytes(): number {
+    return this.#migrations.size * CHUNK_BYTES_TARGET;
   }
 
   get pendingWork(): PendingWork {

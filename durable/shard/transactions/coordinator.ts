@@ -64,6 +64,11 @@ export class Coordinator {
     this.#calls = calls;
   }
 
+  /** Memory that is reserved for large votes. */
+  get heldBytes(): number {
+    return this.#voteShares.chars;
+  }
+
   /** Carries out any transaction. If this shard has all keys, it is an ordinary write or read. */
   async run(request: WriteRequest, whole: TransactionMutation): Promise<WriteReply> {
     const problem = mutationProblem(whole) ?? slotProblem(whole);

@@ -27,6 +27,10 @@ export class EvictionWait {
     this.#deps = deps;
   }
 
+  get heldBytes(): number {
+    return this.#bytes;
+  }
+
   get waiting(): number {
     return this.#waiting;
   }

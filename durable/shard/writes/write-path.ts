@@ -75,6 +75,8 @@ export class WritePath {
   readonly watch = new KeyWatch();
   /** Called with all applied mutations, in the turn in which they are applied. */
   onApplied: (mutations: readonly Mutation[]) => void = () => undefined;
+  /** Whether the isolate has memory for one more waiting write of this size. */
+  mayQueue: (bytes: number) => boolean = () => true;
   /** `traceparent` of a traced write in the queue. The next batch carries it. */
   #waitingTrace: string | undefined;
   #isTurnDue = false;
@@ -109,6 +111,11 @@ export class WritePath {
       "callers that watch a key": this.watch.size,
       "requests that wait for their rate limit": this.limits.waiting,
     };
+  }
+
+  /** Size of the writes that wait: in the queue, for a leader, for a move or for a lock. */
+  get waitingBytes(): number {
+    return this.#queue.waitingBytes + this.#parkedBytes + this.#moving.bytes + this.#deps.locks.bytes;
   }
 
   get hasWaitingPurge(): boolean {
@@ -187,7 +194,7 @@ export class WritePath {
     const { locks, store } = this.#deps;
     const bytesElsewhere =
       this.#parkedBytes + this.#moving.bytes + locks.bytes + store.shardMetadata.transactions.bytes;
-    const fill = this.#queue.fillFor(bytes, bytesElsewhere);
+    const fill = this.mayQueue(bytes) ? this.#queue.fillFor(bytes, bytesElsewhere) : 1;
     const shed = shedAt(fill, urgency, LEADER_WAIT_MS);
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find capacity

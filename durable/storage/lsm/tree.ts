@@ -38,6 +38,8 @@ export interface TreeLimits extends SegmentLimits {
    */
   readonly cacheBytes: number;
   readonly indexCacheBytes: number;
+  /** A cache of indexes that several trees share. Absent: the tree has its own, of `indexCacheBytes`. */
+  readonly indexes?: LRUCache<BlockAddress, Block> | undefined;
   /** Number of rows, and size of the blocks, after which one step of a merge ends. */
   readonly mergeRows: number;
   readonly mergeBytes: number;
@@ -105,6 +107,13 @@ interface Merge {
   readonly bytesMax: number;
 }
 
+const sizeCalculation = ({ bytes }: Block) => bytes;
+
+/** Returns a cache of indexes. It compares addresses by identity, so two trees never find each other's indexes. */
+export function indexCache(maxSize: number): LRUCache<BlockAddress, Block> {
+  return new LRUCache({ maxSize, sizeCalculation });
+}
+
 export class Tree {
   readonly #storage: BlockStorage;
   readonly #limits: TreeLimits;
@@ -133,9 +142,8 @@ export class Tree {
     this.#storage = storage;
     this.#limits = limits;
     this.#content = content;
-    const sizeCalculation = ({ bytes }: Block) => bytes;
     this.#blocks = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation });
-    this.#indexes = new LRUCache({ maxSize: limits.indexCacheBytes, sizeCalculation });
+    this.#indexes = limits.indexes ?? indexCache(limits.indexCacheBytes);
     this.#runs = runs;
   }
 

@@ -33,6 +33,10 @@ export class EvictionPolicy {
     this.#sketch = new FrequencySketch(seed);
   }
 
+  get heldBytes(): number {
+    return this.#sketch.bytes;
+  }
+
   noteRead(key: string, isHit: boolean, keys: number): void {
     this.#sketch.note(key);
     this.#window.note(isHit, keys);

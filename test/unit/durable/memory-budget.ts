@@ -11,7 +11,7 @@ import { DEFAULT_TREE_LIMITS } from "../../../durable/storage/lsm/tree.ts";
 import { SKETCH_BYTES_MAX } from "../../../durable/store/eviction/frequency-sketch.ts";
 import { CACHE_BYTES_MAX_DEFAULT } from "../../../durable/store/store.ts";
 
-/** An object shares the 128 MB of its isolate with other objects. */
+/** For one replica. isolate-memory.ts limits the sum of those that share an isolate. */
 export const MEMORY_BYTES_MAX = 32 * 1024 * 1024;
 
 /** RANGE_TOMBSTONES_MAX and FILL_LEASES_MAX with names of ordinary length, about 80 bytes each. */

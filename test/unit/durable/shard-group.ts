@@ -3,6 +3,7 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { Span } from "../../../common/telemetry/trace-context.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
+import type { IsolateMemory } from "../../../durable/shard/isolate-memory.ts";
 import { Ownership } from "../../../durable/shard/ownership.ts";
 import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { MovePort, ReplicaTransport, ShardPort, SnapshotPart } from "../../../durable/shard/ports.ts";
@@ -167,6 +168,7 @@ export class Host {
         after: (ms, run) => clock.after(ms, () => isCurrent() && run()),
       }),
       ownership: this.ownership,
+      memory: this.group.memory,
       restart: (error) => this.failures.push(error),
       onSpan: (span) => this.group.spans.push(span),
       moves: this.group.moves,
@@ -229,6 +231,7 @@ export class ShardGroup {
   /** Spans of recorded traces. */
   readonly spans: Span[] = [];
   checkEntries: number | undefined;
+  memory: IsolateMemory | undefined;
   /** Differences that leaders have found. */
   readonly diverged: { readonly member: string; readonly index: number; readonly isRepaired: boolean }[] = [];
   /** Shards that were woken to continue a move. */
