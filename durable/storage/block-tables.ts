@@ -28,7 +28,7 @@ export class BlockTables implements BlockStorage {
       this.#sql.run(`CREATE TABLE segment_${table} (page INTEGER PRIMARY KEY, data BLOB NOT NULL)`);
       this.#tables.add(table);
     }
-    this.#sql.run(`INSERT INTO segment_${table} VALUES (?, ?)`, page, blob(bytes));
+    this.#sql.insert(`INTO segment_${table}`, page, blob(bytes));
   }
 
   read({ id, page, start, length, checksum }: BlockAddress): Uint8Array {

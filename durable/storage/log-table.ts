@@ -153,7 +153,7 @@ export class LogTable {
   }
 
   #write(table: number, records: readonly LogRecord[], offset: number): void {
-    this.#sql.run(`INSERT INTO log_${table} VALUES (?, ?, ?, ?, ?)`, offset, ...packRow(records));
+    this.#sql.insert(`INTO log_${table}`, offset, ...packRow(records));
   }
 
   #insert(entries: readonly LogEntry[], commitIndex: number): void {

@@ -39,7 +39,7 @@ export class MetaTable {
 
   set(name: MetaName, value: unknown): void {
     const text = JSON.stringify(value);
-    this.#sql.run("INSERT OR REPLACE INTO meta (name, value, checksum) VALUES (?, ?, ?)", name, text, hash32(text));
+    this.#sql.insert("OR REPLACE INTO meta (name, value, checksum)", name, text, hash32(text));
   }
 
   delete(name: MetaName): void {

@@ -29,6 +29,17 @@ export class MeteredSql {
     this.#rowsWritten += this.exec(query, ...bindings).rowsWritten;
   }
 
+  /**
+   * Inserts one row. `target` follows the word INSERT, as in `INTO log_1`. The table must have a NOT NULL column.
+   *
+   * If `INSERT … VALUES` finds the database full, SQLite rolls back the whole transaction, and the runtime resets the
+   * object. For an `INSERT … SELECT` that a constraint could abort, SQLite keeps a statement journal. Then only the
+   * statement fails, and the caller can catch SQLITE_FULL (`sqlite3VdbeHalt`; test/cluster/platform-limits.test.ts).
+   */
+  insert(target: string, ...values: SqlValue[]): void {
+    this.run(`INSERT ${target} SELECT ${values.map(() => "?").join(", ")}`, ...values);
+  }
+
   get rowsRead(): number {
     return this.#rowsRead + (this.#newest?.rowsRead ?? 0);
   }
