@@ -2,7 +2,7 @@
 // A local workerd runs the edge and all objects in one isolate, so they share this state. It is lost at a restart.
 
 import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
-import { measuredRoundTripMs } from "../../../test/support/measured-round-trips.ts";
+import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { SeededRandom } from "../../load/seeded-random.ts";
 import { DailyQuotas } from "../daily-quotas.ts";
 import { IMPOSED_VARIABLE, type Imposed } from "../imposed.ts";
@@ -59,7 +59,7 @@ export class Account {
   }
 
   roundTripMs(from: Place, to: Place): number {
-    if (from.region !== to.region) return measuredRoundTripMs(from.region, to.region);
+    if (from.region !== to.region) return regionRoundTripMs(from.region, to.region);
     return draw(this.profile.roundTrip) + extraRoundTripMs(this.profile, from.dataCentre, to.dataCentre);
   }
 
