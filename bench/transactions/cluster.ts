@@ -7,27 +7,22 @@ import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { target } from "../../test/simulation/transactions/requests.ts";
 import { World } from "../../test/simulation/world.ts";
-import { workOf } from "../harness/system.ts";
+import { Bill } from "../trickle/bill.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
 
 export class Cluster {
   readonly world: World;
-  /** Calls to objects so far, from the edge and from replicas. */
-  calls = 0;
+  readonly #bill: Bill;
   readonly #edge: Edge;
 
   private constructor(shards: number) {
     const config = { ...healthy(["weur"], JITTER_MS, shards), keysPerShard: 0, standby: undefined, readEverywhere: [] };
     this.world = new World(config, new Trace({ keepsText: false }));
-    const { network, random, rpc } = this.world;
+    const { network, random } = this.world;
     this.world.isStormy = false;
     network.isCalm = true;
     this.#edge = new Edge(this.world, 0, random.fork("edge"), "weur");
-    const call = rpc.call.bind(rpc);
-    rpc.call = (caller, to, options) => {
-      this.calls++;
-      return call(caller, to, options);
-    };
+    this.#bill = new Bill(this.world);
   }
 
   /** Lets virtual time go on until `work` has ended. Throws if the cluster breaks a promise. */
@@ -51,9 +46,14 @@ export class Cluster {
     return this.world.loop.nowMs;
   }
 
+  /** Calls to objects so far, from the edge and from replicas. */
+  get calls(): number {
+    return this.#bill.usage.calls;
+  }
+
   /** Rows written so far, and rows that the replicas will have to write later because of them. */
   get rows(): number {
-    return workOf(this.world.hosts.flatMap(({ current }) => current?.replica.status() ?? [])).rows;
+    return this.#bill.usage.rows;
   }
 
   sleep(ms: number): Promise<void> {

@@ -1,6 +1,5 @@
 // Bills a simulated cluster as the platform would: each call to an object, each row written or read, and each second in which an
-// object cannot hibernate. An object that is idle, without a call or a timer, costs nothing. After ten such seconds it
-// loses its memory.
+// object cannot hibernate. An object that is idle, without a call or a timer, costs nothing.
 
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
 import type { Instance } from "../../test/simulation/instance.ts";
@@ -10,8 +9,6 @@ import type { World } from "../../test/simulation/world.ts";
 import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
 import { round } from "../harness/statistics.ts";
 
-const HIBERNATES_AFTER_MS = 10_000;
-const LOOK_MS = 250;
 const MILLION = 1_000_000;
 /** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
 const ROWS_PER_ALARM = 2;
@@ -49,8 +46,6 @@ interface Account {
   /** Rows that are still due. */
   owed: number;
   isInUse: boolean;
-  /** When the last event of the object began. */
-  activeMs: number;
 }
 
 export class Bill {
@@ -70,17 +65,11 @@ export class Bill {
       onSettled();
       this.#look();
     };
-    const enter = world.enter.bind(world);
-    world.enter = (instance, run) => {
-      this.#accountOf(instance.host).activeMs = loop.nowMs;
-      enter(instance, run);
-    };
     const call = rpc.call.bind(rpc);
     rpc.call = <T>(caller: Caller, to: ReplicaHost, options: CallOptions<T>) => {
       this.#calls++;
       return call(caller, to, options);
     };
-    this.#hibernateLater();
   }
 
   get usage(): Usage {
@@ -120,24 +109,10 @@ export class Bill {
       read: 0,
       owed: 0,
       isInUse: false,
-      activeMs: 0,
     };
     this.#accounts.set(host, account);
+    host.onEnd = (instance) => count(account, instance);
     return account;
-  }
-
-  #hibernateLater(): void {
-    const { hosts, loop } = this.#world;
-    loop.after(LOOK_MS, () => {
-      for (const host of hosts) {
-        const { isInUse, activeMs } = this.#accountOf(host);
-        const isDue = !isInUse && loop.nowMs - activeMs >= HIBERNATES_AFTER_MS;
-        if (!isDue || host.current === undefined) continue;
-        count(this.#accountOf(host), host.current);
-        host.crash("hibernates");
-      }
-      this.#hibernateLater();
-    });
   }
 }
 

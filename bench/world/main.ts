@@ -1,17 +1,22 @@
 // `npm run bench -- world`: what users in each region wait for, in virtual milliseconds. The production core runs in the
 // deterministic simulator, with the round trips of real regions. So the figures depend on the code alone, and not on
-// this machine. They leave out processor time, and the way from the client to the nearest edge. Exit status 0: every
-// target is met.
+// this machine. They leave out processor time, and the way from the client to the nearest edge. Then it compares Halo
+// with one plain Durable Object (comparison.ts). Exit status 0: every target is met.
 
+import { writeFileSync } from "node:fs";
 import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
 import { judge } from "../harness/targets.ts";
-import { OBJECT_REGIONS, REGIONS, roundTripMs } from "./map.ts";
+import { compare } from "./comparison.ts";
+import { comparisonPlot, comparisonTables } from "./comparison-report.ts";
+import { OBJECT_REGIONS, PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
 import * as load from "./scenarios.ts";
+import { measureStartUpCpuMs } from "./start-up.ts";
+import { LOST_DATA_CENTRE } from "./subject.ts";
 import { type Figures, findingsOf, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
@@ -28,6 +33,8 @@ const VOTER_REGIONS: Option<Voters> = {
   },
 };
 
+const PLOT = new URL("../../docs/understand/plain-object.svg", import.meta.url);
+
 const OPTIONS = { voters: VOTER_REGIONS, json: JSON_FILE, record: RECORD };
 
 export const world = command("world", OPTIONS, async ({ voters, json, record }) => {
@@ -41,6 +48,10 @@ export const world = command("world", OPTIONS, async ({ voters, json, record }) 
   };
   const verdicts = judge(TARGETS, findingsOf(figures));
   console.log(`${assumptions(voters)}\n\n${tableOf(figures)}\n\n${peersTable(home)}`);
+  const comparison = await compare();
+  const startUpCpuMs = await measureStartUpCpuMs();
+  console.log(`\n${comparisonTables(comparison)}\n\n${comparisonNotes(startUpCpuMs)}`);
+  if (record) writeFileSync(PLOT, comparisonPlot(comparison));
   const { elections, regions, costs, traffic, writeGapsMs } = figures;
   const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
   writeJson(json, {
@@ -52,6 +63,8 @@ export const world = command("world", OPTIONS, async ({ voters, json, record }) 
     traffic,
     write_gap_ms: rounded(spread(writeGapsMs)),
     targets,
+    ...comparison,
+    startup_cpu_ms: startUpCpuMs,
   });
   return report("world", verdicts, record);
 });
@@ -60,8 +73,15 @@ function assumptions(voters: Voters): string {
   const leads = new Set(voters).size > 1 ? "; each of these regions leads for a third of the time" : "";
   return [
     `Voters: ${VOTERS}, in ${voters.join(", ")}${leads}. Objects start only in ${OBJECT_REGIONS.join(", ")}.`,
-    `Assumed: a durable write takes ${DURABLE_WRITE_MS} ms on average, and a message half the round trip and ${JITTER_MS} ms of jitter.`,
+    `Simulated: a durable write takes ${DURABLE_WRITE_MS} ms and a round trip within a region ${PLATFORM.roundTrip.p50Ms} ms (medians). Each message has ${JITTER_MS} ms of jitter.`,
     `Load: ${USERS_PER_REGION} sessions in each region, together ${load.READS_PER_SECOND} GETs a second, beside ${load.PUTS_BESIDE_READS} PUT a second from all regions; then ${load.PUTS_PER_SECOND} PUTs a second from each.`,
+  ].join("\n");
+}
+
+function comparisonNotes(startUpCpuMs: number | null): string {
+  return [
+    `Both get the same start times. Halo's own start-up CPU adds to each cold start: ${startUpCpuMs ?? "unknown"} ms on this machine.`,
+    `Assumed: calls to the objects of a lost data centre (${LOST_DATA_CENTRE}) fail at once. The objects return elsewhere after ${PLATFORM.relocateAfterMs / 1_000} s, which is after the measurement.`,
   ].join("\n");
 }
 

@@ -2,6 +2,10 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { delayBetweenMs } from "../../test/simulation/far-worlds.ts";
+import { DEFAULT_PLATFORM } from "../../test/simulation/platform-worlds.ts";
+import { profileNamed } from "../../tools/platform/profiles.ts";
+
+export const PLATFORM = profileNamed(DEFAULT_PLATFORM);
 
 /** Where requests come from. The round trips between all of these are known. */
 export const REGIONS: readonly Region[] = ["weur", "enam", "wnam", "apac", "sam", "oc"];
@@ -10,7 +14,7 @@ export const OBJECT_REGIONS: readonly Region[] = ["weur", "enam", "wnam", "apac"
 
 /** Milliseconds from one region to the other and back, without jitter. */
 export function roundTripMs(from: Region, to: Region): number {
-  return 2 * delayBetweenMs(from, to);
+  return Math.max(2 * delayBetweenMs(from, to), PLATFORM.roundTrip.p50Ms);
 }
 
 /** The one of `places` with the shortest round trip from `region`. */

@@ -13,8 +13,8 @@ import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
 import { drawSwarm, type SwarmConfig } from "../../test/simulation/swarm.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { DIRECTORY, World } from "../../test/simulation/world.ts";
-import { workOf } from "../harness/system.ts";
-import { nearest, OBJECT_REGIONS, REGIONS } from "./map.ts";
+import { Bill } from "../trickle/bill.ts";
+import { nearest, OBJECT_REGIONS, PLATFORM, REGIONS } from "./map.ts";
 import { EVERYWHERE, type Kind, User } from "./user.ts";
 
 export const VOTERS = 3;
@@ -24,11 +24,7 @@ const STANDBY_SECONDS = 60;
 /** Regions of the replicas that vote, or one region for all. The first one is home. */
 export type Voters = readonly [Region, ...Region[]];
 export const USERS_PER_REGION = 4;
-/**
- * Mean duration of a durable write. Cloudflare publishes none. A user has measured 5 to 10 ms:
- * https://lumenize.com/blog/what-i-got-wrong-about-do-throughput
- */
-export const DURABLE_WRITE_MS = 5;
+export const DURABLE_WRITE_MS = PLATFORM.write.p50Ms;
 /** Mean of the random delay that is added to each message. */
 export const JITTER_MS = 0.5;
 const KEYS = 100;
@@ -72,6 +68,7 @@ export class Planet {
   /** Requests without a reply so far. */
   unanswered = 0;
   readonly #world: World;
+  readonly #bill: Bill;
   readonly #random: SeededRandom;
   readonly #users = new Map<Region, readonly User[]>();
   #calls = 0;
@@ -83,6 +80,7 @@ export class Planet {
     this.#world.network.isCalm = true;
     this.#world.settle(DIRECTORY, voters[0]);
     this.#random = this.#world.random.fork("users");
+    this.#bill = new Bill(this.#world);
     this.#countCalls();
     for (const [number, region] of REGIONS.entries()) {
       const edge = new Edge(this.#world, number, this.#random.fork(region), region);
@@ -189,7 +187,7 @@ export class Planet {
   }
 
   get #rows(): number {
-    return workOf(this.#world.hosts.flatMap(({ current }) => current?.replica.status() ?? [])).rows;
+    return this.#bill.usage.rows;
   }
 
   #countCalls(): void {
@@ -218,7 +216,7 @@ function standbyFor([home = "weur", ...others]: readonly Region[]): Region {
   return nearest(home, away);
 }
 
-/** Shards with the default times and limits, on machines that never fail. */
+/** Shards with the default times and limits, on machines that never fail. Any two places in a region are equally far apart. */
 export function healthy(voters: readonly Region[], jitterMs: number, shards = 1): SwarmConfig {
   const drawn = drawSwarm("world", "far", null);
   return {
@@ -230,7 +228,7 @@ export function healthy(voters: readonly Region[], jitterMs: number, shards = 1)
     clockOffsetMs: 0,
     clockDrift: 0,
     network: { ...drawn.network, jitterMs, slowKind: undefined },
-    disk: { ...drawn.disk, flushMs: DURABLE_WRITE_MS },
+    platform: { ...PLATFORM, dataCentres: { any: 1 } },
     faults: {},
     readReplicas: "auto",
     standby: { region: standbyFor(voters), seconds: STANDBY_SECONDS },

@@ -14,9 +14,8 @@ export const PUTS_BESIDE_READS = 1;
 /** Long enough for read replicas to come into being, if the cluster has them. */
 const WARM_UP_SECONDS = 60;
 const READ_SECONDS = 30;
-/** Disk writes vary widely. With 2,400 PUTs from each region, their median is exact to about 0.2 ms. */
-const PUT_SECONDS = 1_200;
-const EVERYWHERE_PUT_SECONDS = 150;
+const PUT_SECONDS = 150;
+const EVERYWHERE_PUT_SECONDS = 60;
 
 /** After this time without a request, a group quiesces. */
 const SILENT_SECONDS = 60;
@@ -32,6 +31,8 @@ export const HOUR_JITTER_MS = 20;
 const HOUR_REQUESTS_PER_SECOND = 0.5;
 
 const KILLS = 50;
+/** Time for the platform to create the replicas. */
+const CREATION_SECONDS = 5;
 const KILL_PUTS_PER_SECOND = 40;
 const DOWN_SECONDS = 2;
 /** Time for the killed replica to catch up. */
@@ -180,6 +181,7 @@ export async function measureWriteGaps(voters: Voters): Promise<readonly number[
   const gaps: number[] = [];
   try {
     planet.send([{ kind: "put", from: voters[0], perSecond: KILL_PUTS_PER_SECOND }]);
+    await planet.run(CREATION_SECONDS);
     while (gaps.length < KILLS) {
       await planet.run(RECOVERY_SECONDS);
       const [killedMs, before] = [planet.nowMs, planet.samples.length];

@@ -3,7 +3,7 @@
 import type { Region } from "../../routing/regions/region.ts";
 import { round, spread } from "../harness/statistics.ts";
 import { type Finding, type Findings, type Target, target } from "../harness/targets.ts";
-import { REGIONS, roundTripMs } from "./map.ts";
+import { PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { HOUR_JITTER_MS, type Latencies, type Traffic } from "./scenarios.ts";
 import type { Kind } from "./user.ts";
 
@@ -15,14 +15,20 @@ export interface Figures extends Latencies {
   readonly traffic: Traffic;
 }
 
+const CALL_MS = PLATFORM.roundTrip.p50Ms;
+/** A call to a follower, and its write. */
+const COMMIT_MS = CALL_MS + PLATFORM.write.p50Ms;
+/** What Halo may add to the times of the platform, jitter included. */
+const MARGIN_MS = 4;
+
 export const TARGETS: readonly Target[] = [
-  target("home_strong_get", "home: strong GET", { most: 4 }, "ms"),
-  target("home_put", "home: PUT", { most: 12 }, "ms"),
-  target("near_get", "near a replica: weaker GETs", { most: 4 }, "ms"),
+  target("home_strong_get", "home: strong GET", { most: CALL_MS + MARGIN_MS }, "ms"),
+  target("home_put", "home: PUT", { most: CALL_MS + COMMIT_MS + MARGIN_MS }, "ms"),
+  target("near_get", "near a replica: weaker GETs", { most: CALL_MS + MARGIN_MS }, "ms"),
   target("near_first_get", "near a replica: first GET, overhead", { most: 10 }, "ms"),
-  target("far_strong_get", "remote: strong GET, overhead", { most: 4 }, "ms"),
-  target("far_put", "remote: PUT, overhead", { most: 12 }, "ms"),
-  target("everywhere_get", "strong GET, `reads: everywhere`", { most: 4 }, "ms"),
+  target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
+  target("far_put", "remote: PUT, overhead", { most: COMMIT_MS + MARGIN_MS }, "ms"),
+  target("everywhere_get", "strong GET, `reads: everywhere`", { most: CALL_MS + MARGIN_MS }, "ms"),
   target("write_gap", "write gap after a kill", { most: 250 }, "ms"),
   target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
   target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { judge } from "../../../bench/harness/targets.ts";
+import { latencyOf as compared, TRAFFIC, underFault } from "../../../bench/world/comparison.ts";
 import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../../bench/world/map.ts";
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
@@ -10,7 +11,7 @@ import type { Region } from "../../../routing/regions/region.ts";
 
 describe("the map", () => {
   it("finds the nearest place with objects: from São Paulo it is the east of North America", () => {
-    expect([roundTripMs("weur", "oc"), roundTripMs("oc", "weur"), roundTripMs("oc", "oc")]).toEqual([267, 267, 2]);
+    expect([roundTripMs("weur", "oc"), roundTripMs("oc", "weur"), roundTripMs("oc", "oc")]).toEqual([267, 267, 12]);
     expect(REGIONS.map((region) => nearest(region, OBJECT_REGIONS))).toEqual(
       REGIONS.map((region) => (region === "sam" ? "enam" : region)),
     );
@@ -24,8 +25,8 @@ describe("other stores", () => {
     expect(times).toEqual({
       "one Durable Object": { strong: 189, near: 189, put: 194 },
       "D1 with read replication": { strong: 189, near: 120, put: 194 },
-      "Workers KV": { strong: undefined, near: 2, put: 125 },
-      "Redis with read replicas": { strong: 189, near: 2, put: 189 },
+      "Workers KV": { strong: undefined, near: 12, put: 125 },
+      "Redis with read replicas": { strong: 189, near: 12, put: 189 },
     });
   });
 });
@@ -65,9 +66,9 @@ describe("the targets", () => {
 
   it("count the distance to home only for requests that go there", () => {
     expect(statesOf(figures(4.1, [HOME]))).toMatchObject({ far_strong_get: "missed", far_put: "met" });
-    expect(statesOf(figures(12.1, [HOME]))).toMatchObject({ home_put: "missed", far_put: "missed" });
-    expect(statesOf(figures(2, [HOME, "oc"], 4))).toMatchObject({ near_get: "met", near_first_get: "met" });
-    expect(statesOf(figures(10.1, [HOME, "oc"], 4.1))).toMatchObject({ near_get: "missed", near_first_get: "missed" });
+    expect(statesOf(figures(28.1, [HOME]))).toMatchObject({ home_put: "missed", far_put: "missed" });
+    expect(statesOf(figures(2, [HOME, "oc"], 16))).toMatchObject({ near_get: "met", near_first_get: "met" });
+    expect(statesOf(figures(10.1, [HOME, "oc"], 16.1))).toMatchObject({ near_get: "missed", near_first_get: "missed" });
   });
 
   it("name the region that decides", () => {
@@ -79,13 +80,35 @@ describe("the targets", () => {
   });
 });
 
+describe("the comparison", () => {
+  it.each([
+    ["steady", 12],
+    ["hibernated", 12 + 10],
+    ["cold", 12 + 241],
+  ] as const)("gives the plain object the platform's times: %s", async (traffic, getMs) => {
+    const { get, put } = await compared("plain_object", TRAFFIC[traffic], false, 200);
+    expect(get.p50_ms / getMs).toBeCloseTo(1, 0.7);
+    expect(put.p50_ms / (getMs + 12)).toBeCloseTo(1, 0.7);
+  });
+
+  it("gives one voter the same times as the plain object, and three voters a round trip more for a PUT", async () => {
+    const putMs = async (store: "halo" | "one_voter") => (await compared(store, TRAFFIC.steady, false, 15)).put.p50_ms;
+    expect((await putMs("one_voter")) / 24).toBeCloseTo(1, 0.5);
+    expect((await putMs("halo")) / 36).toBeCloseTo(1, 0.5);
+  });
+
+  it("fails the plain object's requests while its storage stalls", async () => {
+    expect((await underFault("plain_object", "stall", 1)).failed_share).toBeGreaterThan(0.85);
+  });
+});
+
 describe("a planet", () => {
   let planet: Planet | undefined;
   afterEach(() => planet?.end());
 
   it("starts replicas only where objects start, and counts the calls between them", async () => {
     planet = new Planet(["sam"]);
-    await planet.serve([{ kind: "put", from: "enam", perSecond: 5 }], 2);
+    await planet.serve([{ kind: "put", from: "enam", perSecond: 5 }], 4);
     const { samples, calls, callsWith, rows } = await planet.serve(
       [
         { kind: "session_get", from: "sam", perSecond: 20 },

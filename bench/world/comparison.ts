@@ -1,0 +1,219 @@
+// Halo beside one plain Durable Object, from a Worker in the home region: latency and price at four rates of traffic, requests
+// under faults, contended transactions and an idle hour. Halo has one shard, except where stated, and its standby.
+
+import type { SwarmConfig } from "../../test/simulation/swarm.ts";
+import { spreadKeys } from "../../test/simulation/transactions/workload.ts";
+import { percentile, round, sum } from "../harness/statistics.ts";
+import { dollars, type Usage } from "../trickle/bill.ts";
+import { HaloSubject } from "./halo-subject.ts";
+import { PLATFORM } from "./map.ts";
+import { DEADLINE_MS, PlainObject } from "./plain-object.ts";
+import { healthy } from "./planet.ts";
+import { FAULTS, type Fault, HOME, type Subject, type Timing } from "./subject.ts";
+
+export const STORES = ["halo", "one_voter", "plain_object"] as const;
+export type Store = (typeof STORES)[number];
+
+/** Requests at random times with these rates, or GETs and PUTs in turn with a fixed pause. */
+type Traffic = { readonly gets: number; readonly puts: number } | { readonly everySeconds: number };
+export const TRAFFIC = {
+  busy: { gets: 100, puts: 30 },
+  steady: { gets: 1, puts: 0.1 },
+  hibernated: { everySeconds: 30 },
+  cold: { everySeconds: 200 },
+} as const satisfies Record<string, Traffic>;
+
+/** Of GETs and of PUTs, at least. */
+const SAMPLES = 500;
+/** Clusters over which the samples with drawn data centres are spread. */
+const DRAWN_CLUSTERS = 100;
+const KEYS = 20;
+const DEFAULT_SHARDS = 4;
+/** Longer than any request takes. */
+const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;
+/** Longer than the standby's alarm takes to bring it up to date. */
+const SETTLE_SECONDS = 150;
+
+/** Requests are counted for `seconds` from the fault on. */
+const FAULT_RUNS: Readonly<Record<Fault, { clusters: number; seconds: number; gets: number; puts: number }>> = {
+  stall: { clusters: 2, seconds: PLATFORM.storageStallMs / 1_000, gets: 20, puts: 5 },
+  reset: { clusters: 10, seconds: 4, gets: 20, puts: 5 },
+  deploy: { clusters: 10, seconds: 4, gets: 20, puts: 5 },
+  data_centre: { clusters: 200, seconds: 5, gets: 1, puts: 1 },
+};
+const BEFORE_FAULT_SECONDS = 2;
+
+const HOT_KEYS = 12;
+const KEYS_PER_TRANSACTION = 3;
+const CONTENDED_SECONDS = 15;
+const OTHER_PUTS_PER_SECOND = 20;
+/** Transactions a second, offered in turn until the commits no longer rise. */
+const OFFERED_RATES = [5, 10, 15, 20, 30, 45, 70, 100, 150, 250, 400, 650, 1_000];
+
+export interface Latency {
+  readonly get: { readonly p50_ms: number; readonly p99_ms: number };
+  readonly put: Latency["get"];
+  /** For a million requests of this traffic, with those of the Worker. */
+  readonly dollars_per_million: number;
+}
+
+export type Comparison = Awaited<ReturnType<typeof compare>>;
+
+export async function compare() {
+  const byStore = (traffic: Traffic, isDrawn: boolean) => each(STORES, (store) => latencyOf(store, traffic, isDrawn));
+  return {
+    latency: await each(Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[], (name) => byStore(TRAFFIC[name], false)),
+    drawn: { steady: await byStore(TRAFFIC.steady, true) },
+    faults: await each(FAULTS, (fault) => each(["halo", "plain_object"] as const, (store) => underFault(store, fault))),
+    contended: await contended(),
+    idle_hour: await idleHour(),
+  };
+}
+
+/** `isDrawn`: data centres come from the platform's distribution. Otherwise any two places are a round trip apart. */
+export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean, samples = SAMPLES): Promise<Latency> {
+  const clusters = isDrawn ? DRAWN_CLUSTERS : 1;
+  const [gets, puts]: [Timing[], Timing[]] = [[], []];
+  let price = 0;
+  for (let seed = 0; seed < clusters; seed++) {
+    await measured(create(store, configOf(seed, isDrawn)), async (subject) => {
+      const before = subject.usage;
+      const sent = await serve(subject, traffic, Math.ceil(samples / clusters));
+      price += dollars(since(before, subject.usage), sent.gets.length + sent.puts.length);
+      gets.push(...sent.gets);
+      puts.push(...sent.puts);
+    });
+  }
+  const failed = [...gets, ...puts].filter(({ isOk }) => !isOk).length;
+  if (failed > 0) throw new Error(`${failed} requests to ${store} have failed without a fault`);
+  const shares = (timings: readonly Timing[]) => ({ p50_ms: msAt(timings, 0.5), p99_ms: msAt(timings, 0.99) });
+  return { get: shares(gets), put: shares(puts), dollars_per_million: round((price * 1e6) / (gets.length + puts.length)) };
+}
+
+/** Sends so many PUTs, and the GETs that go with them. Half of the GETs read the key that was written last. */
+async function serve(subject: Subject, traffic: Traffic, putCount: number) {
+  const { random, world } = subject;
+  let lastKey = random.pick(world.keys);
+  const get = () => subject.get(random.chance(0.5) ? lastKey : random.pick(world.keys));
+  const put = () => {
+    lastKey = random.pick(world.keys);
+    return subject.put(lastKey);
+  };
+  const isRegular = "everySeconds" in traffic;
+  const getCount = isRegular ? putCount : Math.round((putCount * traffic.gets) / traffic.puts);
+  const gapMs = (kind: "gets" | "puts") => (at: number) => {
+    if (!isRegular) return random.exponential(1_000 / traffic[kind]);
+    return traffic.everySeconds * (kind === "puts" && at === 0 ? 1_000 : 2_000);
+  };
+  const gets = subject.send(getCount, gapMs("gets"), get);
+  const puts = subject.send(putCount, gapMs("puts"), put);
+  while (gets.length < getCount || puts.length < putCount) await subject.run(isRegular ? traffic.everySeconds : 1);
+  return { gets, puts };
+}
+
+/** `slowest_put_ms`: in any cluster. A PUT that fails counts with the time until it failed. */
+export async function underFault(store: Store, fault: Fault, clusters = FAULT_RUNS[fault].clusters) {
+  const { seconds, ...perSecond } = FAULT_RUNS[fault];
+  const [gets, puts]: [Timing[], Timing[]] = [[], []];
+  for (let seed = 0; seed < clusters; seed++) {
+    // Nothing is billed here, so the cheaper stand-in for SQLite is enough.
+    const config = { ...configOf(seed, fault === "data_centre"), storesInSqlite: false };
+    await measured(create(store, config), async (subject) => {
+      const { random, world } = subject;
+      const load = (kind: "gets" | "puts", forSeconds: number) =>
+        subject.send(
+          forSeconds * perSecond[kind],
+          (at) => ((at === 0 ? random.next() : 1) * 1_000) / perSecond[kind],
+          () => (kind === "gets" ? subject.get(random.pick(world.keys)) : subject.put(random.pick(world.keys))),
+        );
+      load("gets", BEFORE_FAULT_SECONDS);
+      load("puts", BEFORE_FAULT_SECONDS);
+      await subject.run(BEFORE_FAULT_SECONDS);
+      subject.strike(fault);
+      const sent = { gets: load("gets", seconds), puts: load("puts", seconds) };
+      await subject.run(seconds + DRAIN_SECONDS);
+      gets.push(...sent.gets);
+      puts.push(...sent.puts);
+    });
+  }
+  const succeeded = [...gets, ...puts].filter(({ isOk }) => isOk).length;
+  const failed_share = round(1 - succeeded / (clusters * seconds * (perSecond.gets + perSecond.puts)));
+  return { failed_share, slowest_put_ms: msAt(puts, 1) };
+}
+
+async function contended() {
+  let peak = 0;
+  for (const rate of OFFERED_RATES) {
+    const { commits } = await contend(rate);
+    if (commits <= peak) break;
+    peak = commits;
+  }
+  const { commits, others } = await contend(2 * peak);
+  return { commits_per_second: round(commits), peak_commits_per_second: round(peak), other_put_p99_ms: msAt(others, 0.99) };
+}
+
+/** Offers transactions at this rate, beside PUTs of other keys. Counts the commits that are answered while the load lasts. */
+function contend(perSecond: number) {
+  const config = { ...configOf(0, false, DEFAULT_SHARDS), storesInSqlite: false };
+  return measured(new HaloSubject(config), async (halo) => {
+    const { random, world } = halo;
+    const hot = spreadKeys(world.view, "hot", HOT_KEYS);
+    const stream = (rate: number, request: () => Promise<boolean>) =>
+      halo.send(Math.round(rate * CONTENDED_SECONDS), () => random.between(0, 2_000 / rate), request);
+    const endMs = world.loop.nowMs + CONTENDED_SECONDS * 1_000;
+    const sent = stream(perSecond, () => halo.putAll(random.shuffled(hot).slice(0, KEYS_PER_TRANSACTION)));
+    const others = stream(OTHER_PUTS_PER_SECOND, () => halo.put(random.pick(world.keys)));
+    await halo.run(CONTENDED_SECONDS + 2 * DRAIN_SECONDS);
+    return { commits: sum(sent.map(({ isOk, endedMs }) => Number(isOk && endedMs <= endMs))) / CONTENDED_SECONDS, others };
+  });
+}
+
+/** The default cluster, in the hour after the work of its last writes has ended. */
+function idleHour() {
+  return measured(new HaloSubject(configOf(0, false, DEFAULT_SHARDS)), async (halo) => {
+    await halo.run(SETTLE_SECONDS);
+    const before = halo.usage;
+    await halo.run(3_600);
+    const { calls, rows } = since(before, halo.usage);
+    return { calls, rows: round(rows) };
+  });
+}
+
+function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
+  const config = healthy([HOME], 0, shards);
+  const platform = isDrawn ? PLATFORM : config.platform;
+  return { ...config, seed: `comparison ${seed}`, platform, keysPerShard: KEYS, readEverywhere: [] };
+}
+
+function create(store: Store, config: SwarmConfig): Subject {
+  if (store === "plain_object") return new PlainObject({ ...config, storesInSqlite: false });
+  return new HaloSubject(store === "halo" ? config : { ...config, cluster: { ...config.cluster, replicas: 1 } });
+}
+
+async function measured<S extends Subject, T>(subject: S, measure: (subject: S) => Promise<T>): Promise<T> {
+  try {
+    await subject.warmUp();
+    return await measure(subject);
+  } finally {
+    subject.world.dispose();
+  }
+}
+
+function since(before: Usage, after: Usage): Usage {
+  return {
+    calls: after.calls - before.calls,
+    billed_seconds: after.billed_seconds - before.billed_seconds,
+    rows: after.rows - before.rows,
+    rows_read: after.rows_read - before.rows_read,
+  };
+}
+
+function msAt(timings: readonly Timing[], share: number): number {
+  return round(percentile(timings.map(({ ms }) => ms), share));
+}
+
+async function each<Name extends string, T>(names: readonly Name[], of: (name: Name) => Promise<T>): Promise<Record<Name, T>> {
+  const entries: [Name, T][] = [];
+  for (const name of names) entries.push([name, await of(name)]);
+  return Object.fromEntries(entries) as Record<Name, T>;
+}
