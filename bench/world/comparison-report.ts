@@ -3,7 +3,11 @@
 import * as echarts from "echarts";
 import { type Comparison, type Latency, STORES, type Store } from "./comparison.ts";
 
-const STORE_TITLES: Readonly<Record<Store, string>> = { halo: "Halo", one_voter: "one voter", plain_object: "plain object" };
+const STORE_TITLES: Readonly<Record<Store, string>> = {
+  halo: "Halo",
+  one_voter: "one voter",
+  plain_object: "plain object",
+};
 const COLOURS = ["#3b6ea5", "#8fb3d9", "#9aa5b1"];
 
 function rowsOf({ latency, drawn }: Comparison): readonly [title: string, stores: Record<Store, Latency>][] {
@@ -49,9 +53,15 @@ export function comparisonPlot(comparison: Comparison): string {
   const ofFaults = (title: string, figure: "failed_share" | "slowest_put_ms", scale: number) => ({
     title,
     names: faults.map(([fault]) => fault),
-    valuesOf: (store: Store) => (store === "one_voter" ? [] : faults.map(([, stores]) => stores[store][figure] * scale)),
+    valuesOf: (store: Store) =>
+      store === "one_voter" ? [] : faults.map(([, stores]) => stores[store][figure] * scale),
   });
-  const panels = [ofTraffic("get"), ofTraffic("put"), ofFaults("Failed requests, %", "failed_share", 100), ofFaults("Slowest PUT, ms", "slowest_put_ms", 1)];
+  const panels = [
+    ofTraffic("get"),
+    ofTraffic("put"),
+    ofFaults("Failed requests, %", "failed_share", 100),
+    ofFaults("Slowest PUT, ms", "slowest_put_ms", 1),
+  ];
   const corner = (at: number) => ({ left: 50 + (at % 2) * 460, top: 80 + Math.floor(at / 2) * 270 });
   const chart = echarts.init(null, null, { renderer: "svg", ssr: true, width: 940, height: 600 });
   chart.setOption({
@@ -61,7 +71,12 @@ export function comparisonPlot(comparison: Comparison): string {
     legend: { top: 8, right: 30 },
     title: [
       { text: "Simulated, not measured on Cloudflare", left: 45, top: 5, textStyle: { fontSize: 15 } },
-      ...panels.map(({ title }, at) => ({ text: title, left: corner(at).left - 5, top: corner(at).top - 38, textStyle: { fontSize: 13 } })),
+      ...panels.map(({ title }, at) => ({
+        text: title,
+        left: corner(at).left - 5,
+        top: corner(at).top - 38,
+        textStyle: { fontSize: 13 },
+      })),
     ],
     grid: panels.map((_, at) => ({ ...corner(at), width: 400, height: 200 })),
     xAxis: panels.map(({ names }, gridIndex) => ({ type: "category", data: names, gridIndex })),

@@ -26,8 +26,9 @@ export const TRAFFIC = {
 /** Of GETs and of PUTs, at least. */
 const SAMPLES = 500;
 /** Clusters over which the samples with drawn data centres are spread. */
-const DRAWN_CLUSTERS = 100;
-const KEYS = 20;
+const DRAWN_CLUSTERS = 50;
+const PRICED_PUTS = 40;
+const KEYS = 5;
 const DEFAULT_SHARDS = 4;
 /** Longer than any request takes. */
 const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;
@@ -36,19 +37,19 @@ const SETTLE_SECONDS = 150;
 
 /** Requests are counted for `seconds` from the fault on. */
 const FAULT_RUNS: Readonly<Record<Fault, { clusters: number; seconds: number; gets: number; puts: number }>> = {
-  stall: { clusters: 2, seconds: PLATFORM.storageStallMs / 1_000, gets: 20, puts: 5 },
-  reset: { clusters: 10, seconds: 4, gets: 20, puts: 5 },
-  deploy: { clusters: 10, seconds: 4, gets: 20, puts: 5 },
-  data_centre: { clusters: 200, seconds: 5, gets: 1, puts: 1 },
+  stall: { clusters: 1, seconds: PLATFORM.storageStallMs / 1_000, gets: 20, puts: 5 },
+  reset: { clusters: 10, seconds: 2, gets: 20, puts: 5 },
+  deploy: { clusters: 10, seconds: 2, gets: 20, puts: 5 },
+  data_centre: { clusters: 200, seconds: 2, gets: 1, puts: 1 },
 };
 const BEFORE_FAULT_SECONDS = 2;
 
 const HOT_KEYS = 12;
 const KEYS_PER_TRANSACTION = 3;
-const CONTENDED_SECONDS = 15;
+const CONTENDED_SECONDS = 10;
 const OTHER_PUTS_PER_SECOND = 20;
 /** Transactions a second, offered in turn until the commits no longer rise. */
-const OFFERED_RATES = [5, 10, 15, 20, 30, 45, 70, 100, 150, 250, 400, 650, 1_000];
+const OFFERED_RATES = [10, 15, 20, 30, 45, 70, 100, 150, 250];
 
 export interface Latency {
   readonly get: { readonly p50_ms: number; readonly p99_ms: number };
@@ -74,20 +75,27 @@ export async function compare() {
 export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean, samples = SAMPLES): Promise<Latency> {
   const clusters = isDrawn ? DRAWN_CLUSTERS : 1;
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
-  let price = 0;
   for (let seed = 0; seed < clusters; seed++) {
-    await measured(create(store, configOf(seed, isDrawn)), async (subject) => {
-      const before = subject.usage;
-      const sent = await serve(subject, traffic, Math.ceil(samples / clusters));
-      price += dollars(since(before, subject.usage), sent.gets.length + sent.puts.length);
-      gets.push(...sent.gets);
-      puts.push(...sent.puts);
-    });
+    const subject = create(store, configOf(seed, isDrawn));
+    const sent = await measured(subject, () => serve(subject, traffic, Math.ceil(samples / clusters)));
+    gets.push(...sent.gets);
+    puts.push(...sent.puts);
   }
   const failed = [...gets, ...puts].filter(({ isOk }) => !isOk).length;
   if (failed > 0) throw new Error(`${failed} requests to ${store} have failed without a fault`);
   const shares = (timings: readonly Timing[]) => ({ p50_ms: msAt(timings, 0.5), p99_ms: msAt(timings, 0.99) });
-  return { get: shares(gets), put: shares(puts), dollars_per_million: round((price * 1e6) / (gets.length + puts.length)) };
+  const dollars_per_million = await priceOf(store, traffic, isDrawn, Math.min(samples, PRICED_PUTS));
+  return { get: shares(gets), put: shares(puts), dollars_per_million };
+}
+
+/** Rows are counted on SQLite, which takes several times as long as its stand-in. So this run is shorter, on one cluster. */
+function priceOf(store: Store, traffic: Traffic, isDrawn: boolean, putCount: number): Promise<number> {
+  return measured(create(store, { ...configOf(0, isDrawn), storesInSqlite: true }), async (subject) => {
+    const before = subject.usage;
+    const { gets, puts } = await serve(subject, traffic, putCount);
+    const requests = gets.length + puts.length;
+    return round((dollars(since(before, subject.usage), requests) * 1e6) / requests);
+  });
 }
 
 /** Sends so many PUTs, and the GETs that go with them. Half of the GETs read the key that was written last. */
@@ -116,8 +124,7 @@ export async function underFault(store: Store, fault: Fault, clusters = FAULT_RU
   const { seconds, ...perSecond } = FAULT_RUNS[fault];
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
   for (let seed = 0; seed < clusters; seed++) {
-    // Nothing is billed here, so the cheaper stand-in for SQLite is enough.
-    const config = { ...configOf(seed, fault === "data_centre"), storesInSqlite: false };
+    const config = configOf(seed, fault === "data_centre");
     await measured(create(store, config), async (subject) => {
       const { random, world } = subject;
       const load = (kind: "gets" | "puts", forSeconds: number) =>
@@ -149,12 +156,16 @@ async function contended() {
     peak = commits;
   }
   const { commits, others } = await contend(2 * peak);
-  return { commits_per_second: round(commits), peak_commits_per_second: round(peak), other_put_p99_ms: msAt(others, 0.99) };
+  return {
+    commits_per_second: round(commits),
+    peak_commits_per_second: round(peak),
+    other_put_p99_ms: msAt(others, 0.99),
+  };
 }
 
 /** Offers transactions at this rate, beside PUTs of other keys. Counts the commits that are answered while the load lasts. */
 function contend(perSecond: number) {
-  const config = { ...configOf(0, false, DEFAULT_SHARDS), storesInSqlite: false };
+  const config = configOf(0, false, DEFAULT_SHARDS);
   return measured(new HaloSubject(config), async (halo) => {
     const { random, world } = halo;
     const hot = spreadKeys(world.view, "hot", HOT_KEYS);
@@ -164,7 +175,10 @@ function contend(perSecond: number) {
     const sent = stream(perSecond, () => halo.putAll(random.shuffled(hot).slice(0, KEYS_PER_TRANSACTION)));
     const others = stream(OTHER_PUTS_PER_SECOND, () => halo.put(random.pick(world.keys)));
     await halo.run(CONTENDED_SECONDS + 2 * DRAIN_SECONDS);
-    return { commits: sum(sent.map(({ isOk, endedMs }) => Number(isOk && endedMs <= endMs))) / CONTENDED_SECONDS, others };
+    return {
+      commits: sum(sent.map(({ isOk, endedMs }) => Number(isOk && endedMs <= endMs))) / CONTENDED_SECONDS,
+      others,
+    };
   });
 }
 
@@ -182,7 +196,7 @@ function idleHour() {
 function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
   const config = healthy([HOME], 0, shards);
   const platform = isDrawn ? PLATFORM : config.platform;
-  return { ...config, seed: `comparison ${seed}`, platform, keysPerShard: KEYS, readEverywhere: [] };
+  return { ...config, seed: `comparison ${seed}`, platform, keysPerShard: KEYS, readEverywhere: [], storesInSqlite: false };
 }
 
 function create(store: Store, config: SwarmConfig): Subject {
@@ -209,10 +223,18 @@ function since(before: Usage, after: Usage): Usage {
 }
 
 function msAt(timings: readonly Timing[], share: number): number {
-  return round(percentile(timings.map(({ ms }) => ms), share));
+  return round(
+    percentile(
+      timings.map(({ ms }) => ms),
+      share,
+    ),
+  );
 }
 
-async function each<Name extends string, T>(names: readonly Name[], of: (name: Name) => Promise<T>): Promise<Record<Name, T>> {
+async function each<Name extends string, T>(
+  names: readonly Name[],
+  of: (name: Name) => Promise<T>,
+): Promise<Record<Name, T>> {
   const entries: [Name, T][] = [];
   for (const name of names) entries.push([name, await of(name)]);
   return Object.fromEntries(entries) as Record<Name, T>;

@@ -24,7 +24,8 @@ export async function measureStartUpCpuMs(): Promise<number | null> {
   const directory = mkdtempSync(path.join(tmpdir(), "halo-start-up-"));
   try {
     const added: number[] = [];
-    while (added.length < STARTS) added.push((await cpuMsOf(code, directory)) - (await cpuMsOf(EMPTY_WORKER, directory)));
+    while (added.length < STARTS)
+      added.push((await cpuMsOf(code, directory)) - (await cpuMsOf(EMPTY_WORKER, directory)));
     return Math.round(median(added));
   } finally {
     rmSync(directory, { recursive: true });
@@ -50,7 +51,9 @@ const config :Workerd.Config = (
 `,
   );
   const { default: workerd } = createRequire(import.meta.url)("workerd") as { readonly default: string };
-  const child = spawn(workerd, ["serve", "--control-fd=3", configuration], { stdio: ["ignore", "ignore", "inherit", "pipe"] });
+  const child = spawn(workerd, ["serve", "--control-fd=3", configuration], {
+    stdio: ["ignore", "ignore", "inherit", "pipe"],
+  });
   try {
     await once(child.stdio[3] as Readable, "data", { signal: AbortSignal.timeout(TIMEOUT_MS) });
     return Number.parseInt(readFileSync(`/proc/${child.pid}/task/${child.pid}/schedstat`, "latin1"), 10) / 1e6;

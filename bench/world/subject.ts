@@ -71,9 +71,7 @@ export abstract class Subject {
 
   /** Creates the objects, and lets the traffic of their creation end. */
   async warmUp(): Promise<void> {
-    for (let round = 0; round < 2; round++) {
-      for (const key of this.world.keys) void this.put(key);
-      await this.run(6);
-    }
+    for (const key of this.world.keys) void this.put(key);
+    await this.run(6);
   }
 }
