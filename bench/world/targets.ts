@@ -29,7 +29,7 @@ export const TARGETS: readonly Target[] = [
   target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
   target("far_put", "remote: PUT, overhead", { most: COMMIT_MS + MARGIN_MS }, "ms"),
   target("everywhere_get", "strong GET, `reads: everywhere`", { most: CALL_MS + MARGIN_MS }, "ms"),
-  target("write_gap", "write gap after a kill", { most: 250 }, "ms"),
+  target("write_gap", "write gap after a kill", { most: 250 }, "ms", "The election and the first commit take several calls and writes."),
   target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
   target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),
   target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),

@@ -86,7 +86,7 @@ describe("the comparison", () => {
     ["hibernated", 12 + 10],
     ["cold", 12 + 241],
   ] as const)("gives the plain object the platform's times: %s", async (traffic, getMs) => {
-    const { get, put } = await compared("plain_object", TRAFFIC[traffic], false, 200);
+    const { get, put } = await compared("plain_object", TRAFFIC[traffic], false);
     expect(get.p50_ms / getMs).toBeCloseTo(1, 0.7);
     expect(put.p50_ms / (getMs + 12)).toBeCloseTo(1, 0.7);
   });
