@@ -94,5 +94,6 @@ export function comparisonPlot(comparison: Comparison): string {
   });
   const svg = chart.renderToSVGString();
   chart.dispose();
-  return svg;
+  // The styles are for hovering, which an image does not have.
+  return svg.replace(/<style.*<\/style>/s, "").replace(">", "><title>Halo beside one plain object, simulated</title>");
 }

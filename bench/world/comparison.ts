@@ -196,7 +196,14 @@ function idleHour() {
 function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
   const config = healthy([HOME], 0, shards);
   const platform = isDrawn ? PLATFORM : config.platform;
-  return { ...config, seed: `comparison ${seed}`, platform, keysPerShard: KEYS, readEverywhere: [], storesInSqlite: false };
+  return {
+    ...config,
+    seed: `comparison ${seed}`,
+    platform,
+    keysPerShard: KEYS,
+    readEverywhere: [],
+    storesInSqlite: false,
+  };
 }
 
 function create(store: Store, config: SwarmConfig): Subject {
