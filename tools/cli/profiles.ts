@@ -5,7 +5,6 @@
 import { randomBytes } from "node:crypto";
 import { mkdir, open, readFile, rename, rm, stat } from "node:fs/promises";
 import path from "node:path";
-import { validate } from "../../common/validate.ts";
 import { userDirectory } from "../local/project.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import type { Profile, Profiles } from "./profiles-schema.ts";
@@ -36,7 +35,7 @@ export async function readProfiles(file: string): Promise<Profiles> {
     throw error;
   }
   const { profilesSchema } = await import("./profiles-schema.ts");
-  const read = validate(profilesSchema, parsedJson(text));
+  const read = profilesSchema.safeParse(parsedJson(text));
   if (!read.success) throw new CliError(EXIT.failed, `${file} is not a valid profiles file: correct or remove it`);
   return read.data;
 }
