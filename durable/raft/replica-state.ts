@@ -244,6 +244,7 @@ export class ReplicaState {
       id,
       instance: this.instance,
       config: this.config,
+      nowMs: this.nowMs,
       role: this.role,
       term: this.term,
       vote,

@@ -41,6 +41,8 @@ export interface RaftStatus extends LeaderContact {
   readonly id: string;
   readonly instance: string;
   readonly config: ReplicationConfig;
+  /** The latest time that the core has seen. It stands still after the clock has jumped back. */
+  readonly nowMs: number;
   readonly role: Role;
   readonly term: number;
   readonly vote: string | undefined;

@@ -182,6 +182,14 @@ export class LogShipper {
     return this.#snapshots.get(id) === this.#core.status.term;
   }
 
+  /**
+   * The time on the scale of `LeaderStatus.quorumAckMs`. Race: after the clock has jumped back, an old confirmation of the
+   * leadership would look newer than a subscriber's message, and a deposed leader would call its data fresh.
+   */
+  #coreTimeMs(nowMs: number): number {
+    return Math.max(nowMs, this.#core.status.nowMs);
+  }
+
   // --- subscriptions ---
 
   #subscribe({ from, index, clockMs, instance, silentLeader, wantsLease }: Subscribe, nowMs: number): void {
@@ -208,7 +216,7 @@ export class LogShipper {
       wantsLease,
       settledSent: 0,
       clockMs,
-      heardMs: nowMs,
+      heardMs: this.#coreTimeMs(nowMs),
       expiresMs: nowMs + SUBSCRIPTION_MS,
     });
     this.#confirmLeadership(nowMs);
@@ -231,7 +239,7 @@ export class LogShipper {
     subscription.inFlight = Math.max(0, subscription.inFlight - 1);
     if (message.clockMs >= subscription.clockMs) {
       subscription.clockMs = message.clockMs;
-      subscription.heardMs = nowMs;
+      subscription.heardMs = this.#coreTimeMs(nowMs);
     }
     subscription.expiresMs = nowMs + SUBSCRIPTION_MS;
     subscription.wantsLease = message.wantsLease;
@@ -241,7 +249,7 @@ export class LogShipper {
   #flushTo(subscription: Subscription, leader: LeaderStatus, leases: ReadLeases, nowMs: number): void {
     const { commitIndex, isMembershipCommitted, lastIndex, membership } = this.#core.status;
     const { id, instance, request, wantsLease } = subscription;
-    const freshAsOfMs = freshnessOf(subscription, leader, nowMs);
+    const freshAsOfMs = freshnessOf(subscription, leader, this.#coreTimeMs(nowMs));
     const isAnswerable = request !== undefined && freshAsOfMs >= request.clockMs;
     // A majority is about to confirm the leadership. Then one message brings the entries and the answer.
     if (subscription.isCalling && request !== undefined && !isAnswerable) return;

@@ -87,6 +87,21 @@ describe("a read replica", () => {
     expect(group.node("o").core.status.freshAsOfMs).toBe(freshAsOfMs);
   });
 
+  test("is not fresh by the word of a deposed leader whose clock has jumped back before its last confirmation", () => {
+    const group = subscribedGroup();
+    group.pass(2 * T.quiesceAfterMs);
+    group.node("a").tick();
+    group.cut("a");
+    group.elect("b").propose("x");
+    group.deliver();
+    group.heal();
+    group.cut("b", "c");
+    group.node("a").clockOffsetMs = -60_000;
+    const { freshAsOfMs } = group.node("o").core.status;
+    ask(group);
+    expect(group.node("o").core.status.freshAsOfMs).toBe(freshAsOfMs);
+  });
+
   test("gets a fresh append as soon as a leader that was quiescent has its lease again", () => {
     const group = subscribedGroup();
     group.pass(2 * T.quiesceAfterMs);
