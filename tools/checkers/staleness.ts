@@ -13,12 +13,16 @@ const NAME = "staleness bound";
  */
 const ROUNDING_MS = 2;
 
+/** The greatest real age that a bound allows. The replica measures it by its own clock, which may run at another rate. */
+export function stalenessLimitMs(boundMs: number): number {
+  return boundMs * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS;
+}
+
 export function checkStaleness(timeline: KeyTimeline): readonly Violation[] {
   return timeline.operations.flatMap((operation) => {
     const { op, outcome, bound_ms, call_ns, version } = operation;
     if (op !== "read" || outcome !== "ok" || bound_ms === undefined) return [];
-    // The replica measures the bound by its own clock, which may run at a different rate.
-    const limitNs = call_ns - (bound_ms * (1 + CLOCK_DRIFT_MAX) + ROUNDING_MS) * 1e6;
+    const limitNs = call_ns - stalenessLimitMs(bound_ms) * 1e6;
     const isFresh =
       timeline.isPossibleAfter(operation, timeline.floorBefore(limitNs)) &&
       (version === undefined || version >= timeline.versionBefore(limitNs));

@@ -301,6 +301,7 @@ describe("log positions", () => {
       checkLogPositions(inTurn(operations), [truth], {
         bookmarks: () => report("bookmarks"),
         sessions: () => report("sessions"),
+        staleness: () => report("staleness"),
         acknowledged: () => report("acknowledged"),
       });
     });

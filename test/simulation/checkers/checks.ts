@@ -12,6 +12,7 @@ import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";
+import { textOf } from "../values.ts";
 import type { World } from "../world.ts";
 import { AcknowledgedWritesChecker } from "./acknowledged-writes.ts";
 import { checkClientHistory } from "./client-history.ts";
@@ -324,9 +325,15 @@ export class Checks {
     if (by.core.status.role === "leader") this.#expiry.leads(shard, by.host);
     this.#expiry.clockShown(shard, reply.clockMs, loop.nowMs, by.label);
     if (!("mutation" in request)) return;
-    // A right to load a value is in no log, so a leader may release it before it has applied any entry.
+    // A fill lease is in no log, so a leader may release it before it has applied any entry.
     if (index === 0 && request.mutation.kind === "release_fill") return;
     this.#acknowledged.acknowledged(by, index, this.#world.hostsOf(shard), truth);
+    const value = request.mutation.kind === "put" ? textOf(request.mutation.value) : undefined;
+    // The reply to a retry names a later index, perhaps of another shard to which the slot has moved.
+    const holder = value === undefined ? undefined : this.#holderOf(value);
+    const firstIndex = (value === undefined ? undefined : holder?.indexOf(value)) ?? index;
+    const { acknowledgedMs } = holder ?? truth;
+    if (!acknowledgedMs.has(firstIndex)) acknowledgedMs.set(firstIndex, loop.nowMs);
   }
 
   /** In whose log the value is. */
@@ -432,6 +439,7 @@ export class Checks {
     checkLogPositions(operations, truths, {
       bookmarks: this.reportOf("monotonic bookmarks"),
       sessions: this.reportOf("session guarantees"),
+      staleness: this.reportOf("staleness bound"),
       acknowledged: this.reportOf("no acknowledged write lost"),
     });
     const indexOf = (value: string) => this.#holderOf(value)?.indexOf(value);

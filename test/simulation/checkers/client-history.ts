@@ -1,12 +1,11 @@
 // Hands the history of the simulated clients to the checkers in tools/checkers/, which also judge chaos runs:
 // linearizability, session guarantees, staleness bounds and lost writes.
 
-import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/read-replicas/replica-reads.ts";
-import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
 import { judge } from "../../../tools/checkers/judge.ts";
 import { STEPS_MAX_DEFAULT } from "../../../tools/checkers/wing-gong-lowe.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
+import { boundOf } from "./log-positions.ts";
 import { GAVE_UP, type Report } from "./report.ts";
 
 const NS_PER_MS = 1e6;
@@ -42,9 +41,7 @@ function headerOf({ client, key, invokedMs, returnedMs, from }: Operation) {
 }
 
 function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOperation {
-  const { level, met, outcome, seen, boundMs, afterIndex, from } = operation;
-  // A read replica bounds the staleness of its answers at every level.
-  const isBoundedByReplica = !hasMoves && isReadReplica(from?.replica ?? 0);
+  const { level, met, outcome, seen, afterIndex } = operation;
   return {
     ...headerOf(operation),
     op: "read",
@@ -53,7 +50,7 @@ function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOp
     outcome,
     result: seen?.value ?? null,
     version: seen?.version,
-    bound_ms: boundMs ?? (isBoundedByReplica ? READ_REPLICA_AGE_MS_MAX : undefined),
+    bound_ms: boundOf(operation, hasMoves),
     after_index: hasMoves ? undefined : afterIndex,
   };
 }

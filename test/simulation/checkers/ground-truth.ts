@@ -61,6 +61,8 @@ export class GroundTruth {
   readonly shard: number;
   /** `entries[i]` is the entry at index i + 1. */
   readonly entries: CommittedEntry[] = [];
+  /** By index: when the first reply to a write at that index left a replica. */
+  readonly acknowledgedMs = new Map<number, number>();
   readonly #keys: readonly string[];
   readonly #store: Store;
   readonly #states = new Map<string, KeyState[]>();

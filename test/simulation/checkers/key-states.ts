@@ -19,6 +19,8 @@ export interface TimelineState extends Pick<KeyState, "value" | "version" | "exp
   readonly from: Place;
   /** Where something else takes its place; undefined: nothing does. */
   to?: Place | undefined;
+  /** When the write that replaced this state was acknowledged. Absent: it never was. */
+  replacedMs?: number | undefined;
 }
 
 export class KeyStates {
@@ -74,7 +76,7 @@ function statesIn(key: string, spans: readonly OwnedSpan[]): readonly TimelineSt
       if (index === 0 || index < fromIndex || index >= toIndex) continue;
       const from = { span, index };
       const last = states.at(-1);
-      if (last !== undefined) last.to = from;
+      if (last !== undefined) Object.assign(last, { to: from, replacedMs: truth.acknowledgedMs.get(index) });
       states.push({ from, value, version, expiresMs });
     }
   }

@@ -1,7 +1,13 @@
 // Checks the log positions in replies against the committed logs, which only the simulator can see. A reply comes from a
 // shard that owned the slot at that index, and shows the key's state there (R2). An acknowledged write is in the log at or
 // before that index. A session never returns to an earlier position, whichever keys and shards it has used.
+//
+// Staleness is checked here more strictly than a client can check it: for keys with a TTL too, and from the moment at which
+// an acknowledgement leaves its replica, even if the network then loses it.
 
+import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/read-replicas/replica-reads.ts";
+import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
+import { stalenessLimitMs } from "../../../tools/checkers/staleness.ts";
 import { describe, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
 import type { GroundTruth } from "./ground-truth.ts";
 import { isBefore, KeyStates, type Place, type TimelineState } from "./key-states.ts";
@@ -13,6 +19,7 @@ type Floors = ReadonlyMap<number, number>;
 export interface PositionReports {
   readonly bookmarks: Report;
   readonly sessions: Report;
+  readonly staleness: Report;
   readonly acknowledged: Report;
 }
 
@@ -29,7 +36,7 @@ export function checkLogPositions(
       if (outcome !== "ok") continue;
       const timeline = timelines.get(key) ?? new KeyStates(key, truths);
       timelines.set(key, timeline);
-      if (operation.kind === "read") checkRead(operation, floors, timeline, reports);
+      if (operation.kind === "read") checkRead(operation, floors, timeline, reports, truths.length > 1);
       else checkWrite(operation, floors, timeline, reports);
     }
   }
@@ -50,8 +57,14 @@ function* withFloors(operations: readonly Operation[]): Generator<[Operation, Fl
   }
 }
 
-function checkRead(operation: ReadOperation, floors: Floors, timeline: KeyStates, reports: PositionReports): void {
-  const { from, level } = operation;
+function checkRead(
+  operation: ReadOperation,
+  floors: Floors,
+  timeline: KeyStates,
+  reports: PositionReports,
+  hasMoves: boolean,
+): void {
+  const { from, invokedMs, level } = operation;
   if (from === undefined) return;
   const place = timeline.placeOf(from.shard, from.index);
   if (place === undefined) {
@@ -72,6 +85,16 @@ function checkRead(operation: ReadOperation, floors: Floors, timeline: KeyStates
       reports.sessions(`the session had seen shard ${shard} up to ${seen.index}: ${describe(operation)}`);
     }
   }
+  const boundMs = boundOf(operation, hasMoves);
+  if (boundMs === undefined) return;
+  const limitMs = invokedMs - stalenessLimitMs(boundMs);
+  if (possible.some(({ replacedMs }) => replacedMs === undefined || replacedMs >= limitMs)) return;
+  reports.staleness(`staler than ${boundMs} ms: ${describe(operation)}`);
+}
+
+/** The staleness bound of a read. A read replica bounds its answers at every level, as long as its shard owns the slot. */
+export function boundOf({ boundMs, from }: ReadOperation, hasMoves: boolean): number | undefined {
+  return boundMs ?? (!hasMoves && isReadReplica(from?.replica ?? 0) ? READ_REPLICA_AGE_MS_MAX : undefined);
 }
 
 function checkWrite(operation: WriteOperation, floors: Floors, timeline: KeyStates, reports: PositionReports): void {

@@ -51,6 +51,8 @@ function logs({ ttlMs, outMs = 0 }: { readonly ttlMs?: number; readonly outMs?: 
   append(target, 0, { kind: "move", step: "seal", ...id, chunks: 1, rows: 0, digest: 0 });
   append(target, 0, { kind: "move", step: "own", ...id, revision: 100, past: [] });
   append(target, 0, put("v3"));
+  source.acknowledgedMs.set(2, 50);
+  target.acknowledgedMs.set(5, 80);
   return [source, target];
 }
 
@@ -92,6 +94,7 @@ function broken(operations: readonly Operation[], truths = logs()): readonly str
   checkLogPositions(inTurn, truths, {
     bookmarks: note("bookmarks"),
     sessions: note("sessions"),
+    staleness: note("staleness"),
     acknowledged: note("acknowledged"),
   });
   return reports;
@@ -121,6 +124,14 @@ describe("histories across moves", () => {
     expect(broken([read(1, 5, "v3"), write("v2", 0, 2)])).toEqual(["sessions"]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { client: 1 })])).toEqual([]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { level: "eventual" })])).toEqual([]);
+  });
+
+  it("are refused where a bounded read shows what was replaced at another shard before the bound, also with a TTL", () => {
+    // The read begins at 100, when v3 has been acknowledged for 20 ms.
+    for (const truths of [logs(), logs({ ttlMs: 1_000 })]) {
+      expect(broken([read(0, 2, "v2", { level: "bounded", boundMs: 30 })], truths)).toEqual([]);
+      expect(broken([read(0, 2, "v2", { level: "bounded", boundMs: 10 })], truths)).toEqual(["staleness"]);
+    }
   });
 
   it("are refused where a write was acknowledged that no owner's log has, or from before itself", () => {
