@@ -18,7 +18,7 @@ export type Cache = (key: number) => boolean;
  * 100,000.
  */
 const UNWRITTEN_SHARE = 0.08;
-/** The number of rows that the sweep reads at once, as a share of the capacity. */
+/** The number of rows that the eviction scan reads at once, as a share of the capacity. */
 const SLICE_SHARE = 0.01;
 const VALUE = new Uint8Array(100);
 
@@ -87,7 +87,7 @@ class MemoryTable implements CheckpointReader {
     store.markCheckpointed(delta);
   }
 
-  // The simulation has no idempotency records and no marks, and never scans.
+  // The simulation has no idempotency records and no range tombstones, and never scans.
   readonly idempotency = () => undefined;
 
   readonly records = () => [];

@@ -15,7 +15,7 @@ const LOOK_MS = 250;
 const MILLION = 1_000_000;
 /** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
 const ROWS_PER_ALARM = 2;
-/** Each entry's share of the next checkpoint at rest, which takes about five rows besides its data. */
+/** A quiescent group's checkpoint costs about five rows besides its data. This is each log entry's share of them. */
 const ROWS_PER_ENTRY = 5 / (DEFAULT_CHECKPOINT_LIMITS.quiescentEntriesMax ?? Number.POSITIVE_INFINITY);
 
 export interface Usage {

@@ -126,7 +126,7 @@ export class Planet {
     };
   }
 
-  /** Sends one request. Its sample is there once virtual time has gone on. */
+  /** Sends one request. Its latency is recorded when `run` has advanced virtual time to the reply. */
   async ask({ kind, from }: Pick<Stream, "kind" | "from">): Promise<void> {
     const { keys } = this.#world;
     const startedMs = this.nowMs;

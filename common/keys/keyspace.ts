@@ -2,7 +2,7 @@
 //
 //   greeting                       a key of the default namespace, unchanged
 //   \u0001 sessions \u0001 4711    a key of the namespace `sessions`, which is purged and scanned like any prefix
-//   \u0001 \u0001 \u0002…          a key of the default namespace that itself starts with one of the two marks
+//   \u0001 \u0001 \u0002…          a key of the default namespace that itself starts with one of the two separators
 //   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits, parts of large values, the audit log, and
 //                                  quotas of tokens. Requests for data cannot name the last two.
 //
@@ -22,7 +22,7 @@ export const NAMESPACE_CHARS_MAX = 64;
 export type SystemKind = "lock" | "limit" | "part" | "audit" | "quota";
 
 /**
- * Maximum number of bytes that a stored key has beyond the user's key: three marks, the longest kind of Halo's own
+ * Maximum number of bytes that a stored key has beyond the user's key: three separators, the longest kind of Halo's own
  * keys, and the namespace.
  */
 export const KEY_OVERHEAD_BYTES_MAX = 3 + "limit".length + NAMESPACE_CHARS_MAX;

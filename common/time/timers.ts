@@ -1,5 +1,5 @@
 // The only file in `durable/` that uses the runtime's clock and timers. An object with a pending timer cannot hibernate,
-// so the driver has none while the replica sleeps.
+// so the driver has none while the replica is quiescent.
 
 import { ObjectTimers } from "./object-timers.ts";
 

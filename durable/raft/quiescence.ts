@@ -33,7 +33,7 @@ function countRequest(replica: ReplicaState, weight = 1): number {
   return replica.requests.count;
 }
 
-/** Like `wake`, but a leader stays awake for one lease only. If it needs no lease, it may stay quiescent. */
+/** Wakes the group for the length of one lease. Without `needsLease`, a quiescent leader may stay quiescent. */
 export function wakeBriefly(replica: ReplicaState, needsLease: boolean): void {
   const { config, lastActivityMs, nowMs, quiescent, role } = replica;
   const mayStay = role === "leader" && quiescent && !needsLease && countRequest(replica) <= config.quiescentRequestsMax;

@@ -279,7 +279,7 @@ export class ShardMetadata {
   }
 }
 
-/** Whether the key may be in the scope. Any key of a namespace may have a tag, or get it. */
+/** Whether a purge of `scope` may affect the key. A tag purge may affect every key of its namespace. */
 export function mayConcern(scope: PurgeScope, stored: string): boolean {
   if (scope.kind === "locks") return isPinnedKey(stored) && chargedNamespaceOf(stored) === scope.namespace;
   const { namespace, key } = userKey(stored);

@@ -14,9 +14,8 @@ export type StandbyRegion = "auto" | "off" | Region;
 export const STANDBY_REGIONS = REGIONS.filter((region) => startRegionOf(region) === region);
 
 /**
- * The region of the standby of a shard with these replicas. Undefined: it has none, because a majority of the replicas
- * outlives the loss of any one region, or the setting says so. If the setting names the home, which may have moved
- * there, the region nearest to it is used.
+ * Returns the standby's region, or undefined if the setting is `off` or a majority of the replicas survives the loss of
+ * any one region. If the setting is `auto` or names the shard's home region, returns the nearest other region.
  */
 export function standbyRegionOf(
   setting: StandbyRegion,

@@ -40,7 +40,7 @@ export class Removals {
     if (!core.status.quiescent || core.status.stableIndex < core.status.lastIndex) this.propose([], nowMs);
   }
 
-  /** The held removals come first, so the log has all decisions in their order. */
+  /** Proposes the deferred removals and then `mutations` as one entry, in the order in which they were decided. */
   propose(mutations: readonly Mutation[], nowMs: number): void {
     const { core, store } = this.#deps;
     const held: Mutation[] = this.#held.size === 0 ? [] : [{ kind: "reclaim", rows: [...this.#held.values()] }];

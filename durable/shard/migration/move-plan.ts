@@ -12,8 +12,8 @@ export type MoveTask =
    */
   | { readonly kind: "give"; readonly move: SlotMove }
   /**
-   * An earlier attempt has left the slot frozen. Its writers must not wait for other migrations, or for the end of a
-   * pause, as a new attempt does.
+   * Unfreeze a slot that an earlier attempt has left frozen. A new attempt may have to wait for other migrations or for
+   * the end of a pause, and writes to the slot must not wait that long.
    */
   | { readonly kind: "thaw"; readonly move: SlotMove }
   /** The move is decided: tell the target until it owns the slot, and then tell the Directory. */

@@ -39,7 +39,7 @@ interface InspectionPort {
   slowLog(address: ReplicaAddress): Promise<readonly SlowEntry[]>;
 }
 
-/** `platform`: what the batching of reads needs. Undefined: each read is a call of its own. */
+/** Creates the RPC port to the replicas. With `platform`, it batches reads. Without it, each read is one call. */
 export function createReplicaPort(
   env: HaloEnv,
   platform: BatcherPlatform | undefined,
