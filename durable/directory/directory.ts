@@ -217,8 +217,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const { kv } = this.ctx.storage;
     if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
     const first = buildTopology({ ...this.#config, incarnation: number - 1 });
-    const { topology, copies } = await readStandbys(this.env, first, from);
-    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), copies)]);
+    const { topology, standbys } = await readStandbys(this.env, first, from);
+    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys)]);
     kv.put(BEGUN_KEY, true);
   }
 

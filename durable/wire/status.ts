@@ -189,5 +189,5 @@ export interface Standbys {
   /** The newest topology that any of the read replicas knows. */
   readonly topology: Topology;
   /** By shard. */
-  readonly copies: ReadonlyMap<number, StoredStandby>;
+  readonly standbys: ReadonlyMap<number, StoredStandby>;
 }

@@ -19,24 +19,24 @@ export function standbyIn(env: HaloEnv, region: Region, shard: { cluster: string
 
 /** Queries the standbys of all shards in `region`. Rejects if one does not answer. */
 export async function readStandbys(env: HaloEnv, known: Topology, region: Region): Promise<Standbys> {
-  const copies = new Map<number, StoredStandby>();
+  const standbys = new Map<number, StoredStandby>();
   let topology = known;
   // A newer topology may list more shards.
   for (let isNew = true; isNew; ) {
     const { cluster, epoch, shards } = topology;
-    const asked = shards.filter(({ shard }) => !copies.has(shard));
+    const asked = shards.filter(({ shard }) => !standbys.has(shard));
     isNew = asked.length > 0;
     await Promise.all(
       asked.map(async ({ shard }) => {
         const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
-        copies.set(shard, await stub.storedStandby(name));
+        standbys.set(shard, await stub.storedStandby(name));
       }),
     );
-    for (const copy of copies.values()) {
+    for (const standby of standbys.values()) {
       const isOfIncarnation =
-        copy.topology !== null && incarnationStartOf(copy.topology.epoch) === incarnationStartOf(epoch);
-      if (isOfIncarnation && copy.topology.epoch > topology.epoch) topology = copy.topology;
+        standby.topology !== null && incarnationStartOf(standby.topology.epoch) === incarnationStartOf(epoch);
+      if (isOfIncarnation && standby.topology.epoch > topology.epoch) topology = standby.topology;
     }
   }
-  return { topology, copies };
+  return { topology, standbys };
 }

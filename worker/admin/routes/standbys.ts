@@ -33,15 +33,15 @@ export const standbyRoutes = [
         const detail = `not all read replicas in ${region} answer; ask again, or try another region`;
         return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
       }
-      const { topology, copies } = found;
+      const { topology, standbys } = found;
       const view: StandbysView = {
         atMs: now(),
         incarnation: incarnationNumberOf(topology.epoch),
         epoch: topology.epoch,
-        slotsAtRisk: recoveredSlots(topology, copies).flatMap(({ slot, owner, mayHaveLostData }) =>
+        slotsAtRisk: recoveredSlots(topology, standbys).flatMap(({ slot, owner, mayHaveLostData }) =>
           mayHaveLostData ? [{ slot, owner }] : [],
         ),
-        standbys: [...copies]
+        standbys: [...standbys]
           .map(([shard, { index, writtenMs, keys }]) => ({ shard, index, writtenMs, keys }))
           .toSorted((one, other) => one.shard - other.shard),
       };
