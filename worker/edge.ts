@@ -8,6 +8,7 @@ import { VERSION } from "../common/version.ts";
 import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
 import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
 import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.ts";
+import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
@@ -153,6 +154,7 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
     readSlowLog: (address) => port.slowLog(address),
     readStandbys: (topology, region) => readStandbys(env, topology, region),
     findReadReplica: (address) => port.readReplica(address),
+    probe: (target, request) => sendProbe(env, target, request),
     telemetry: {
       isolate,
       version: VERSION,

@@ -21,6 +21,7 @@ import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBack
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
 import { type Packed, pack, unpack } from "../wire/codec.ts";
+import type { ProbeReply, ProbeRequest } from "../wire/probe.ts";
 import {
   EDGE_CALLS,
   type EdgeCall,
@@ -46,6 +47,7 @@ import { BootstrapGuard } from "./bootstrap-guard.ts";
 import { IdleExpiry } from "./idle-expiry.ts";
 import { ObservedColo } from "./observed-colo.ts";
 import { type OpenReplica, openReplica } from "./open-replica.ts";
+import { answerProbe } from "./probe.ts";
 import { StandbyHolder } from "./recovery.ts";
 import { type RoutedReplica, refusingReplica } from "./refusing-replica.ts";
 import { Retirement } from "./retirement.ts";
@@ -249,6 +251,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   async ping(name: string): Promise<Pong> {
     return (await this.#replica(name)).ping();
+  }
+
+  async probe(request: ProbeRequest): Promise<ProbeReply> {
+    return answerProbe(request, this.env, this.ctx.storage, this.#timers, this.#colo);
   }
 
   async topologyChanged(name: string, epoch: number): Promise<void> {

@@ -3,6 +3,16 @@
 import { createProgram } from "./program.ts";
 import { run } from "./run.ts";
 
+// Node 20 lacks this function, which `recover` and the checkers of `selftest` use.
+Map.groupBy ??= <Key, Item>(items: Iterable<Item>, keyOf: (item: Item, index: number) => Key) => {
+  const groups = new Map<Key, Item[]>();
+  for (const [index, item] of [...items].entries()) {
+    const key = keyOf(item, index);
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item]);
+  }
+  return groups;
+};
+
 const asked = new AbortController();
 for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(name, () => asked.abort(new DOMException(`ended by ${name}`, "AbortError")));

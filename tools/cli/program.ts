@@ -13,6 +13,7 @@ import { addInsightCommands } from "./commands/insight.ts";
 import { addKeyCommands } from "./commands/keys.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addRecover } from "./commands/recover.ts";
+import { addSelftest } from "./commands/selftest.ts";
 import { addReplicaCommands, addShardCommands } from "./commands/shard.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTokenCommands } from "./commands/token.ts";
@@ -40,6 +41,7 @@ const COMMANDS: readonly Add[] = [
   addAudit,
   addBench,
   addDoctor,
+  addSelftest,
   addInit,
   addTokenCommands,
   addProfileCommands,

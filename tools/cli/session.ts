@@ -2,7 +2,7 @@
 
 import { Halo, HaloNetworkError } from "../../client/index.ts";
 import { createCore } from "../../client/options/options.ts";
-import { type HaloRequest, type HaloResponse, httpTransport } from "../../client/transport.ts";
+import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "../../client/transport.ts";
 import { findRunning } from "../local/running.ts";
 import type { Admin } from "./admin.ts";
 import { chooseTarget, type Target, type TargetOptions } from "./connection.ts";
@@ -46,6 +46,11 @@ export class Session {
 
   get signal(): AbortSignal {
     return this.surroundings.signal;
+  }
+
+  /** For commands with clients of their own. It lets `errorOf` tell whether the cluster was reached. */
+  get fetch(): Fetch {
+    return this.#reach.fetch;
   }
 
   get profilesFile(): string {

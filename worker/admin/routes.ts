@@ -10,6 +10,7 @@ import { costRoutes } from "./routes/cost.ts";
 import { eventRoutes } from "./routes/events.ts";
 import { keyRoutes } from "./routes/keys.ts";
 import { metricsRoutes } from "./routes/metrics.ts";
+import { probeRoutes } from "./routes/probe.ts";
 import { regionRoutes } from "./routes/regions.ts";
 import { shardRoutes } from "./routes/shards.ts";
 import { slowLogRoutes } from "./routes/slow-log.ts";
@@ -35,5 +36,6 @@ export const ROUTES: readonly Route[] = [
   regionRoutes,
   topologyRoutes,
   verifyRoutes,
+  probeRoutes,
   auditRoutes,
 ].flat();

@@ -2,6 +2,7 @@
 
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
+import type { ProbeReply, ProbeRequest, ProbeTarget } from "../../durable/wire/probe.ts";
 import type { ReadReplicaReport } from "../../durable/wire/protocol.ts";
 import type { Standbys } from "../../durable/wire/status.ts";
 import type { ChangeReply } from "../../durable/wire/topology-replies.ts";
@@ -41,6 +42,7 @@ export interface AdminDeps {
   readonly readStandbys?: ((known: Topology, region: Region) => Promise<Standbys>) | undefined;
   /** Asks an object whether it is a read replica, without making it one. */
   readonly findReadReplica?: ((address: ReplicaAddress) => Promise<ReadReplicaReport | null>) | undefined;
+  readonly probe?: ((target: ProbeTarget, request: ProbeRequest) => Promise<ProbeReply>) | undefined;
 }
 
 /** The dependencies of a handler. `client` enforces the caller's permissions and the request's memory budget. */

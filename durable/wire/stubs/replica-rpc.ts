@@ -6,6 +6,7 @@ import type { PeerMessage } from "../../shard/peer-message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../../shard/ports.ts";
 import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
+import type { ProbeReply, ProbeRequest } from "../probe.ts";
 import type {
   EdgeCall,
   MoveReply,
@@ -56,6 +57,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    */
   reaches(name: string, member: string): Promise<boolean>;
   ping(name: string): Promise<Pong>;
+  /** Times one action of the platform. Starts no replica. */
+  probe(request: ProbeRequest): Promise<ProbeReply>;
   /**
    * Tells the replica that a topology with `epoch` exists. Its group begins to adopt the newest topology before this
    * returns.

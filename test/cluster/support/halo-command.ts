@@ -16,6 +16,8 @@ export interface HaloOptions {
   readonly environment?: Readonly<Record<string, string>> | undefined;
   /** What it reads; nothing otherwise. */
   readonly stdin?: string | undefined;
+  /** The time after which it is killed. */
+  readonly timeoutMs?: number | undefined;
   readonly cwd?: string | undefined;
   /** Asked after each piece of output; true sends SIGINT. */
   readonly interruptAt?: ((output: string) => boolean) | undefined;
@@ -26,7 +28,7 @@ export function runHalo(args: readonly string[], options: HaloOptions = {}): Pro
     cwd: options.cwd ?? projectRoot,
     env: { PATH: process.env.PATH ?? "", ...options.environment },
     stdio: ["pipe", "pipe", "pipe"],
-    timeout: TIMEOUT_MS,
+    timeout: options.timeoutMs ?? TIMEOUT_MS,
     killSignal: "SIGKILL",
   });
   let stdout = "";

@@ -322,8 +322,8 @@ describe("every administrative act that changes something", () => {
     expect(audited).toEqual([]);
   });
 
-  /** Changes nothing. It is a POST only because it is too expensive for a GET. */
-  const QUESTIONS = ["POST /admin/v1/verify"];
+  /** These change nothing. They are POSTs only because they are too expensive for a GET. */
+  const QUESTIONS = ["POST /admin/v1/verify", "POST /admin/v1/probe"];
 
   test("is on the list above", () => {
     const changing = ROUTES.flatMap(({ path, methods }) =>

@@ -1,6 +1,5 @@
 // The part of the client's contract (client-contract.ts) about transactions over any keys.
 
-import { expect, test } from "vitest";
 import {
   type Halo,
   HaloConflictError,
@@ -10,19 +9,18 @@ import {
   type TransactionContext,
   text,
 } from "../../client/index.ts";
-
-type Connect = () => { readonly halo: Halo; pass(ms: number): Promise<void> };
+import type { Suite } from "./suite.ts";
 
 async function valuesOf(halo: Halo, ...keys: string[]): Promise<unknown[]> {
   return await halo.getMany(keys);
 }
 
-export function describeTransactions(connect: Connect): void {
-  describeCommits(connect);
-  describeConflicts(connect);
+export function describeTransactions(suite: Suite): void {
+  describeCommits(suite);
+  describeConflicts(suite);
 }
 
-function describeCommits(connect: Connect): void {
+function describeCommits({ test, expect, connect }: Suite): void {
   test("a transaction changes keys of many slots, all or none", async () => {
     const { halo } = connect();
     const keys = [..."abcdefgh"];
@@ -99,22 +97,25 @@ function describeCommits(connect: Connect): void {
   });
 }
 
-function describeConflicts(connect: Connect): void {
-  test.each<[string, (tx: TransactionContext) => unknown]>([
+function describeConflicts({ test, expect, connect }: Suite): void {
+  const endings: [string, (tx: TransactionContext) => unknown][] = [
     ["writes", (tx) => tx.set("c", "mixed")],
     ["writes nothing", () => "mixed"],
     ["aborts", (tx) => tx.abort("mixed")],
     ["throws", () => Promise.reject(new Error("mixed"))],
-  ])("a run that has read a mixture and %s is repeated", async (_, end) => {
-    const { halo } = connect();
-    await halo.setMany(Object.entries({ a: 1, b: 1 }));
-    const result = await halo.transaction(async (tx) => {
-      const value = await tx.get("a");
-      if (value === 1) await halo.transaction({ onSuccess: [op.set("a", 2), op.set("b", 2)] });
-      return (await tx.get("b")) === (await tx.get("a")) ? value : end(tx);
+  ];
+  for (const [name, end] of endings) {
+    test(`a run that has read a mixture and ${name} is repeated`, async () => {
+      const { halo } = connect();
+      await halo.setMany(Object.entries({ a: 1, b: 1 }));
+      const result = await halo.transaction(async (tx) => {
+        const value = await tx.get("a");
+        if (value === 1) await halo.transaction({ onSuccess: [op.set("a", 2), op.set("b", 2)] });
+        return (await tx.get("b")) === (await tx.get("a")) ? value : end(tx);
+      });
+      expect([result, await halo.get("c")]).toEqual([2, undefined]);
     });
-    expect([result, await halo.get("c")]).toEqual([2, undefined]);
-  });
+  }
 
   test("a transaction gives up after runsMax conflicts, of which the first is about a missing key", async () => {
     const { halo } = connect();

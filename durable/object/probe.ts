@@ -1,0 +1,32 @@
+// The object's part of POST /admin/v1/probe. It is in every user's bundle, so all other logic is in the route.
+
+import { pause } from "../../common/time/in-time.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import type { ProbeReply, ProbeRequest } from "../wire/probe.ts";
+import type { HaloEnv } from "../wire/stubs/namespaces.ts";
+import { sendProbe } from "../wire/stubs/probe.ts";
+import type { ObservedColo } from "./observed-colo.ts";
+
+const PROBE_KEY = "probe";
+
+export async function answerProbe(
+  { writes, waitMs, spins = 0, path: [next, ...path] = [] }: ProbeRequest,
+  env: HaloEnv,
+  storage: DurableObjectStorage,
+  timers: ReplicaTimers,
+  colo: ObservedColo,
+): Promise<ProbeReply> {
+  const startedMs = timers.now();
+  if (writes) {
+    storage.kv.put(PROBE_KEY, startedMs);
+    storage.kv.delete(PROBE_KEY);
+    await storage.sync();
+  }
+  if (waitMs) {
+    const timer = pause(waitMs, timers);
+    for (let spin = 0; spin < spins; spin++) Math.random();
+    await timer;
+  }
+  if (next) await sendProbe(env, next, { path });
+  return { startedMs, endedMs: timers.now(), colo: colo.known(true) };
+}

@@ -1,0 +1,31 @@
+// Pure. Messages with which POST /admin/v1/probe measures the platform. A probe opens no replica and leaves no data.
+
+import type { Region } from "../../routing/regions/region.ts";
+
+export interface ProbeTarget {
+  /** Name of the Durable Object. */
+  readonly name: string;
+  readonly region: Region;
+  /** The replica number, by which a local cluster finds the object's process. */
+  readonly replica: number;
+}
+
+/** What the object does before it replies. An empty request only asks for a reply. */
+export interface ProbeRequest {
+  /** Writes a row, deletes it, and waits until that is durable. */
+  readonly writes?: true;
+  /** Waits for a timer. */
+  readonly waitMs?: number;
+  /** Computes this many random numbers after setting the timer, so that the timer is late. */
+  readonly spins?: number;
+  /** Calls the first of these objects, which calls the second, and so on. */
+  readonly path?: readonly ProbeTarget[];
+}
+
+/** The times are milliseconds since the Unix epoch, on the object's clock. */
+export interface ProbeReply {
+  readonly startedMs: number;
+  readonly endedMs: number;
+  /** Code of the object's data centre. Absent: not known yet. */
+  readonly colo?: string | undefined;
+}

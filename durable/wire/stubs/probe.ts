@@ -1,0 +1,9 @@
+// Sends a probe to an object.
+
+import type { ProbeReply, ProbeRequest, ProbeTarget } from "../probe.ts";
+import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
+
+/** Makes a new stub for each call, because the depth of a call is that of its stub. */
+export function sendProbe(env: HaloEnv, target: ProbeTarget, request: ProbeRequest): Promise<ProbeReply> {
+  return replicaNamespace(env, target).getByName(target.name, { locationHint: target.region }).probe(request);
+}

@@ -1,0 +1,106 @@
+// `halo selftest` as a process, against real workerd. test/deployment/selftest.test.ts has the runs with idle time.
+
+import { once } from "node:events";
+import { mkdtemp, rm } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { buffer } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import type { Fetch } from "../../client/transport.ts";
+import { Connection } from "../../tools/cli/selftest/connection.ts";
+import { PlatformMeter } from "../../tools/cli/selftest/platform.ts";
+import type { Report } from "../../tools/cli/selftest/report.ts";
+import { PHASES } from "../../tools/cli/selftest/selftest.ts";
+import { type LocalOptions, startLocal } from "../../tools/local/local.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
+import { newToken } from "../../tools/local/token.ts";
+import { type Profile, parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
+import { withStaleRead } from "../support/stale-read.ts";
+import { runHalo } from "./support/halo-command.ts";
+
+const FIGURES = ["roundTrip", "write", "create"] as const;
+/** Longer than the five minutes within which the command ends by itself. */
+const timeout = 600_000;
+
+async function start(options: Partial<LocalOptions>) {
+  const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+  const cluster = await startLocal({ persistTo: path.join(directory, "data"), token: newToken(), ...options });
+  onTestFinished(async () => {
+    await cluster.stop();
+    await rm(directory, { recursive: true, force: true });
+  });
+  await untilAllAnswer(cluster, 60_000);
+  return { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: directory };
+}
+
+/** Starts an HTTP proxy that sends its requests to `origin` through `forward`. Returns its URL. */
+async function startProxy(origin: string, forward: Fetch): Promise<string> {
+  const server = createServer(async (request, reply) => {
+    const { connection: _, host: __, ...headers } = request.headers as Record<string, string>;
+    try {
+      const body = await buffer(request);
+      const init = { method: request.method, headers, body: body.length > 0 ? body : undefined };
+      const response = await forward(`${origin}${request.url}`, init);
+      const content = new Uint8Array(await response.arrayBuffer());
+      reply.writeHead(response.status, Object.fromEntries(response.headers)).end(content);
+    } catch {
+      reply.destroy();
+    }
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Returns the figures whose measured median is more than 30 % from the imposed one. */
+function misses(measured: Partial<Profile>, imposed: Profile): string[] {
+  return FIGURES.filter((figure) => !(Math.abs((measured[figure]?.p50Ms ?? 0) / imposed[figure].p50Ms - 1) <= 0.3));
+}
+
+/** Takes only the measurements of FIGURES, on a new cluster. */
+async function measureUnder(platform: Profile): Promise<Partial<Profile>> {
+  const { HALO_URL: url, HALO_TOKEN: token } = await start({ platform, shards: 1, replicas: 1 });
+  const meter = new PlatformMeter(new Connection({ url, token, fetch }, PHASES.work), "test");
+  return { create: await meter.starts(), ...(await meter.network()), write: await meter.write() };
+}
+
+test("under the profile `paid`, it passes and recovers the imposed figures within 30 %", { timeout }, async () => {
+  const paid = profileNamed("paid");
+  const environment = await start({ platform: paid, shards: 2, replicas: 3 });
+  const args = ["selftest", "--quick", "--probe", "--json"];
+  const { status, stdout, stderr } = await runHalo(args, { environment, timeoutMs: timeout });
+  expect(status, stdout + stderr).toBe(0);
+  const { profile, replicas }: Report = JSON.parse(stdout);
+  expect(parseProfile(profile)).toMatchObject(profile);
+  expect(profile).toMatchObject({ callDepthMax: 16, openCallsMax: null });
+  // The probe may be inconclusive, but never wrong.
+  expect(profile.isClockHeldBack).not.toBe(false);
+  const dataCentres = [...replicas.map(({ colo }) => colo), ...Object.keys(profile.dataCentres ?? { none: 0 })];
+  expect(Object.keys(paid.dataCentres)).toEqual(expect.arrayContaining(dataCentres));
+
+  for (const figure of FIGURES) expect(profile[figure]?.p50Ms, figure).toBeGreaterThan(0.7 * paid[figure].p50Ms);
+  if (misses(profile, paid).length === 0) return;
+  // A busy machine really adds up to 15 ms to each call. Then only larger figures can be recovered within 30 %.
+  const slow = { p50Ms: 80, p99Ms: 120 };
+  const larger = { ...paid, roundTrip: slow, write: slow, create: { p50Ms: 2_000, p99Ms: 2_500 } };
+  expect(misses(await measureUnder(larger), larger)).toEqual([]);
+});
+
+test("it exits with 1 after a planted stale read, and with 130 after Ctrl-C, and cleans up both times", async () => {
+  const environment = await start({ shards: 1, replicas: 1 });
+  const HALO_URL = await startProxy(environment.HALO_URL, withStaleRead(fetch));
+  const stale = await runHalo(["selftest", "--quick"], {
+    environment: { ...environment, HALO_URL },
+    timeoutMs: timeout,
+  });
+  expect(stale.status, stale.stdout + stale.stderr).toBe(1);
+  expect(stale.stdout).toMatch(/^fail +Every read chooses its consistency level/m);
+  expect(stale.stdout).toMatch(/^pass +The self-test removes what it wrote/m);
+
+  const interruptAt = (output: string) => output.includes("checking the client's contract");
+  const interrupted = await runHalo(["selftest"], { environment, interruptAt });
+  expect(interrupted.status, interrupted.stdout + interrupted.stderr).toBe(130);
+  expect(interrupted.stdout).toMatch(/^pass +The self-test removes what it wrote/m);
+});

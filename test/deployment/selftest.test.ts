@@ -1,0 +1,126 @@
+// `halo selftest` in simulated time, where a whole run takes seconds and the load of the machine changes no figure.
+
+import { expect, test } from "vitest";
+import type { Fetch } from "../../client/transport.ts";
+import { failuresOf, type Report } from "../../tools/cli/selftest/report.ts";
+import { type SelftestOptions, selftest } from "../../tools/cli/selftest/selftest.ts";
+import { parseProfile } from "../../tools/platform/profiles.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { withStaleRead } from "../support/stale-read.ts";
+
+interface Options extends SelftestOptions {
+  readonly proxy?: (fetch: Fetch) => Fetch;
+  readonly signal?: AbortSignal;
+}
+
+function run({ deployment }: Cluster, { proxy = (fetch) => fetch, ...options }: Options): Promise<Report> {
+  const fetch = proxy((url, init) => deployment.fetch(url, init));
+  const defaults = { signal: new AbortController().signal, onProgress: () => undefined };
+  return selftest({ url: ORIGIN, token: TOKEN, fetch }, { ...defaults, ...options });
+}
+
+const checkOf = ({ checks }: Report, name: string) => checks.find((check) => check.name === name);
+const valuesIn = async ({ operator }: Cluster) => JSON.parse((await operator.export()).trim().split("\n").at(-1) ?? "");
+
+test("a healthy cluster passes within the stated limits, and the figures are those of the platform", () =>
+  withCluster({}, async (cluster) => {
+    await cluster.halo.set("of-the-owner", 1);
+    let [requests, objectCalls] = [0, 0];
+    cluster.deployment.onResponse = () => requests++;
+    cluster.deployment.onCall = () => objectCalls++;
+    const report = await run(cluster, { probe: true });
+
+    const open = report.checks.filter(({ verdict }) => verdict !== "pass");
+    expect(open.map(({ name, verdict, detail }) => (verdict === "fail" ? detail : name))).toEqual([
+      "durability",
+      "failover",
+    ]);
+    expect(report.requests).toBe(requests);
+    expect(report.requests).toBeLessThan(1_000);
+    // A tenth of the free plan's daily quota.
+    expect(objectCalls).toBeLessThan(10_000);
+    expect(report.seconds).toBeLessThan(200);
+
+    const [call, start] = [{ p50Ms: 12 }, { p50Ms: 240 }];
+    const limits = { callDepthMax: null, openCallsMax: null };
+    const figures = { roundTrip: call, write: call, create: start, wake: start, coldStart: start, ...limits };
+    expect(report.profile).toMatchObject(figures);
+    expect(parseProfile(JSON.parse(JSON.stringify(report)).profile)).toMatchObject(figures);
+    expect(report.roundTrips.map(({ ms }) => ms)).toEqual(Array(6).fill(12));
+    expect(report.latency.warm.eventual?.workerMs).toBe(12);
+    expect(Object.values(report.latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(5).fill(true));
+
+    expect(await valuesIn(cluster)).toMatchObject({ entries: 1 });
+    expect(await cluster.halo.get("of-the-owner")).toBe(1);
+  }));
+
+test("one stale read fails the guarantee of consistency, and only that", () =>
+  withCluster({ HALO_REPLICAS: "1" }, async (cluster) => {
+    const report = await run(cluster, { quick: true, proxy: withStaleRead });
+    expect(failuresOf(report)).toEqual(["consistency"]);
+    expect(checkOf(report, "consistency")?.detail).toContain("register-");
+    expect(await valuesIn(cluster)).toMatchObject({ entries: 0 });
+  }));
+
+test("a cluster that is open to all, applies retries twice and stays active fails these guarantees", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_QUIESCE_MS: "60000" }, async (cluster) => {
+    const proxy =
+      (fetch: Fetch): Fetch =>
+      (url, init) => {
+        const headers = new Headers(init.headers);
+        headers.set("Authorization", `Bearer ${TOKEN}`);
+        headers.delete("Idempotency-Key");
+        return fetch(url, { ...init, headers });
+      };
+    const report = await run(cluster, { quick: true, proxy });
+    expect(failuresOf(report)).toEqual(["unknownOutcome", "quiescence", "access", "contract"]);
+  }));
+
+test("after Ctrl-C, the cleanup waits for a write that is still on its way", () =>
+  withCluster({ HALO_REPLICAS: "1" }, async (cluster) => {
+    const interrupt = new AbortController();
+    const proxy =
+      (fetch: Fetch): Fetch =>
+      async (url, init) => {
+        if (init.method === "PUT" && url.endsWith("/kept")) {
+          interrupt.abort();
+          await cluster.time.pass(3_000);
+        }
+        return fetch(url, init);
+      };
+    const report = await run(cluster, { proxy, signal: interrupt.signal });
+    await cluster.time.pass(5_000);
+    expect(failuresOf(report)).toEqual([]);
+    expect(checkOf(report, "contract")?.verdict).toBe("not checked");
+    expect(checkOf(report, "cleanup")?.verdict).toBe("pass");
+    expect(await valuesIn(cluster)).toMatchObject({ entries: 0 });
+  }));
+
+test("a cluster that stops answering fails within five minutes, and the report names what is left", () =>
+  withCluster({ HALO_REPLICAS: "1" }, async (cluster) => {
+    let isHung = false;
+    const proxy =
+      (fetch: Fetch): Fetch =>
+      (url, init) => {
+        isHung ||= url.endsWith("/kept");
+        return isHung ? new Promise(() => undefined) : fetch(url, init);
+      };
+    const report = await run(cluster, { proxy });
+    expect(report.seconds).toBeLessThanOrEqual(300);
+    expect(checkOf(report, "cleanup")).toMatchObject({
+      verdict: "fail",
+      detail: expect.stringContaining(report.namespace),
+    });
+  }));
+
+test("the probe refuses unbounded work and unknown replicas", () =>
+  withCluster({}, async ({ deployment, operator }) => {
+    const probe = (body: object) => operator.send("POST", "/admin/v1/probe", JSON.stringify(body));
+    await expect(probe({ kind: "chain", calls: 65 })).rejects.toThrow("malformed-body");
+    await expect(probe({ kind: "write", samples: 26 })).rejects.toThrow("malformed-body");
+    await expect(probe({ kind: "start", objects: ["halo:halo:s0:r0:g0"] })).rejects.toThrow("malformed-body");
+    const unknown = { kind: "round_trip", from: "halo:halo:s9:r0:g0", to: "a", samples: 1 };
+    await expect(probe(unknown)).rejects.toThrow("unknown-replica");
+    expect([...deployment.objects.values()].filter(({ className }) => className === "HaloReplica")).toEqual([]);
+  }));

@@ -1,0 +1,32 @@
+// `halo selftest`: checks Halo's guarantees on a live deployment, and measures the platform.
+
+import type { Command } from "commander";
+import { CliError, EXIT } from "../exit.ts";
+import type { Start } from "../run.ts";
+import type { SelftestOptions } from "../selftest/selftest.ts";
+import type { Session } from "../session.ts";
+
+export function addSelftest(program: Command, start: Start): void {
+  program
+    .command("selftest")
+    .description("check the guarantees on a live deployment, and measure it")
+    .option("--quick", "skip the measurements after idle time")
+    .option("--probe", "also probe call depth, open calls and the clock")
+    .action(start(run));
+}
+
+async function run(session: Session, { quick, probe }: SelftestOptions): Promise<void> {
+  // Imported on demand, because the checkers would slow down every other command.
+  const { selftest } = await import("../selftest/selftest.ts");
+  const { failuresOf, printReport } = await import("../selftest/report.ts");
+  const { out, signal } = session;
+  const { url, token } = await session.target();
+  // Progress also shows with --json, because a run takes minutes.
+  const onProgress = (line: string) => void out.stderr.write(`${line}\n`);
+  const report = await selftest({ url, token, fetch: session.fetch }, { quick, probe, signal, onProgress });
+  if (out.isJson) out.json(report);
+  else printReport(out, report);
+  signal.throwIfAborted();
+  const failures = failuresOf(report);
+  if (failures.length > 0) throw new CliError(EXIT.failed, `the self-test failed: ${failures.join("; ")}`);
+}

@@ -1,0 +1,215 @@
+// The self-test: checks and measurements, then the cleanup, then the check that the cluster becomes quiescent. Each of
+// the three phases has its own limits, so the cleanup has time and requests left whatever happens before it.
+
+import { whoAmISchema } from "../../../worker/v1/schemas/schemas.ts";
+import { describeOperations } from "../../contract/client-contract.ts";
+import { describeTransactions } from "../../contract/transaction-contract.ts";
+import { CliError, EXIT } from "../exit.ts";
+import { plural } from "../shared/plural.ts";
+import {
+  checkAccess,
+  checkLostReply,
+  checkQuiescence,
+  cleanUp,
+  replicasOf,
+  runContract,
+  transactionProblems,
+} from "./checks.ts";
+import { Connection, type Deployment, type Limits } from "./connection.ts";
+import { checkHistory } from "./history.ts";
+import { IDLE_MS, LatencyMeter, REQUESTS } from "./latency.ts";
+import { failed, messageOf, notChecked, type Outcome, outcomeOf } from "./outcome.ts";
+import { EVICTABLE_AFTER_MS, EVICTED_AFTER_MS, HIBERNATED_AFTER_MS, PlatformMeter } from "./platform.ts";
+import { CHECKS, type CheckName, type Report } from "./report.ts";
+
+/** With DRAIN_MS after each phase, these add up to five minutes and 1,200 requests. */
+export const PHASES = {
+  work: { requests: 1_020, ms: 220_000 },
+  cleanup: { requests: 160, ms: 32_000 },
+  quiescence: { requests: 20, ms: 30_000 },
+} as const satisfies Record<string, Limits>;
+const REQUESTS_MAX = Object.values(PHASES).reduce((sum, { requests }) => sum + requests, 0);
+
+const SCOPES = ["read", "write", "purge", "admin"] as const;
+/** A measurement that waits is skipped unless this much time is left after the wait. */
+const MEASURE_MS = 10_000;
+const NEEDS_FAILURE = "a live replica cannot be made to fail; `npm run demo:failover` shows this in a clone of Halo";
+
+export interface SelftestOptions {
+  readonly quick?: boolean | undefined;
+  readonly probe?: boolean | undefined;
+}
+
+interface RunOptions extends SelftestOptions {
+  /** Ends the checks. The cleanup still runs, and the report has what was found so far. */
+  readonly signal: AbortSignal;
+  readonly onProgress: (line: string) => void;
+}
+
+/** Rejects only if the deployment cannot be used at all. Nothing was written then. */
+export function selftest(deployment: Deployment, options: RunOptions): Promise<Report> {
+  return new Selftest(deployment, options).run();
+}
+
+class Selftest {
+  readonly #deployment: Deployment;
+  readonly #options: RunOptions;
+  readonly #startedMs = performance.now();
+  readonly #namespace = `selftest-${crypto.randomUUID().slice(0, 8)}`;
+  readonly #work: Connection;
+  readonly #platform: PlatformMeter;
+  readonly #meter: LatencyMeter;
+  readonly #outcomes: Partial<Record<CheckName, Outcome>> = {
+    durability: notChecked(NEEDS_FAILURE),
+    failover: notChecked(NEEDS_FAILURE),
+  };
+  readonly #measurementProblems: string[] = [];
+  readonly #skipped: string[] = [];
+  readonly #latency: Report["latency"] = { warm: {}, idle: {} };
+  readonly #profile: Report["profile"] = {};
+  #placement: Pick<Report, "replicas" | "roundTrips"> = { replicas: [], roundTrips: [] };
+
+  constructor(deployment: Deployment, options: RunOptions) {
+    this.#deployment = deployment;
+    this.#options = options;
+    this.#work = new Connection(deployment, PHASES.work);
+    this.#platform = new PlatformMeter(this.#work, this.#namespace);
+    this.#meter = new LatencyMeter(this.#work, this.#namespace);
+  }
+
+  async run(): Promise<Report> {
+    const { signal } = this.#options;
+    await this.#requireScopes();
+    this.#progress(`testing in ${this.#namespace}, for at most 5 minutes and ${REQUESTS_MAX} requests`);
+    await this.#work
+      .run(() => this.#checkAndMeasure(), signal)
+      .catch((error) => {
+        if (!signal.aborted) this.#outcomes.measurements = failed(error);
+      });
+
+    this.#progress("removing what the self-test wrote");
+    const cleanup = new Connection(this.#deployment, PHASES.cleanup);
+    this.#outcomes.cleanup = await cleanup
+      .run(() => cleanUp(cleanup, this.#work.namespaces))
+      .catch((error) => failed(`purge the namespaces ${this.#namespace}… by hand: ${messageOf(error)}`));
+
+    const idle = new Connection(this.#deployment, PHASES.quiescence);
+    if (!signal.aborted) {
+      this.#progress("waiting for the cluster to become quiescent");
+      const outcome = await idle.run(() => checkQuiescence(idle), signal).catch(failed);
+      if (!signal.aborted) this.#outcomes.quiescence = outcome;
+    }
+    return this.#report(this.#work.requests + cleanup.requests + idle.requests);
+  }
+
+  async #requireScopes(): Promise<void> {
+    const { scopes } = await this.#work.admin().read("/v1/whoami", whoAmISchema, { signal: this.#options.signal });
+    const missing = SCOPES.filter((scope) => !scopes.includes(scope));
+    if (missing.length === 0) return;
+    throw new CliError(EXIT.unauthorized, `the token lacks scopes that selftest needs: ${missing.join(", ")}`);
+  }
+
+  /** The scratch objects come first, so that their idle time passes during the other steps. */
+  async #checkAndMeasure(): Promise<void> {
+    const [work, namespace, platform] = [this.#work, this.#namespace, this.#platform];
+    const { quick, probe } = this.#options;
+    await this.#figures("starts of new objects", async () => ({ create: await platform.starts() }));
+    await this.#figures("round trips between objects", () => platform.network());
+    await this.#figures("the time of a write", async () => ({ write: await platform.write() }));
+    await this.#check("access", "access without a token", () => checkAccess(work, namespace));
+    await this.#check("contract", "the client's contract", async () => {
+      const { tests, problems } = await runContract(work, `${namespace}-c`, describeOperations);
+      return outcomeOf(problems, `${tests} tests of values, lifetimes, purges, scans, locks and rate limits`);
+    });
+    if (!quick) await this.#startsAfter("wake", "starts after hibernation", HIBERNATED_AFTER_MS, EVICTABLE_AFTER_MS);
+    await this.#check("transactions", "transactions", () => this.#checkTransactions());
+    await this.#check("unknownOutcome", "lost replies", () => checkLostReply(work, namespace));
+    await this.#check("consistency", "a concurrent history", () => checkHistory(work, namespace));
+    await this.#measure("warm latency", async () => {
+      for (const request of REQUESTS) this.#latency.warm[request] = await this.#meter.warm(request);
+    });
+    await this.#measure("round trips between replicas", () => this.#findPlacement());
+    if (probe) await this.#figures("call depth, open calls and the clock", () => platform.limits());
+    if (!quick) {
+      for (const request of REQUESTS) {
+        await this.#measureAfter(IDLE_MS, `latency after idle time (${request})`, async () => {
+          this.#latency.idle[request] = await this.#meter.once(request);
+        });
+      }
+      await this.#startsAfter("coldStart", "cold starts", EVICTED_AFTER_MS, Number.POSITIVE_INFINITY);
+    }
+    work.signal.throwIfAborted();
+    const skipped = this.#skipped.length === 0 ? "" : `; no time was left for ${this.#skipped.join(", ")}`;
+    this.#outcomes.measurements = outcomeOf(this.#measurementProblems, `--json prints the figures${skipped}`);
+  }
+
+  async #checkTransactions(): Promise<Outcome> {
+    const { tests, problems } = await runContract(this.#work, `${this.#namespace}-t`, describeTransactions);
+    const concurrent = await transactionProblems(this.#work, this.#namespace).catch((error) => [messageOf(error)]);
+    const { shards } = await this.#work.admin().cluster();
+    const detail = `${tests} tests and concurrent snapshots passed on ${plural(shards.length, "shard")}`;
+    return outcomeOf([...problems, ...concurrent], detail);
+  }
+
+  async #findPlacement(): Promise<void> {
+    const admin = this.#work.admin();
+    const roundTrips = await this.#platform.replicaLinks(await admin.cluster());
+    // Replicas look up their data centre when they are first asked, so only a later view has it.
+    const replicas = replicasOf(await admin.cluster()).map(({ name, region, colo }) => ({ name, region, colo }));
+    this.#placement = { replicas, roundTrips };
+  }
+
+  /** Times the starts of the scratch objects when they have been idle for `fromMs` to `untilMs`. */
+  async #startsAfter(figure: "wake" | "coldStart", what: string, fromMs: number, untilMs: number): Promise<void> {
+    const { idleMs } = this.#platform;
+    if (idleMs + MEASURE_MS > untilMs) return void this.#skipped.push(what);
+    await this.#measureAfter(Math.max(0, fromMs - idleMs), what, async () => {
+      Object.assign(this.#profile, { [figure]: await this.#platform.starts() });
+    });
+  }
+
+  async #measureAfter(waitMs: number, what: string, measure: () => Promise<void>): Promise<void> {
+    if (waitMs + MEASURE_MS > this.#work.leftMs) return void this.#skipped.push(what);
+    await this.#measure(waitMs > 0 ? `${what}, in ${Math.ceil(waitMs / 1_000)} s` : what, async () => {
+      await this.#work.sleep(waitMs);
+      await measure();
+    });
+  }
+
+  #figures(what: string, measure: () => Promise<Report["profile"]>): Promise<void> {
+    return this.#measure(what, async () => void Object.assign(this.#profile, await measure()));
+  }
+
+  async #measure(what: string, measure: () => Promise<void>): Promise<void> {
+    this.#work.signal.throwIfAborted();
+    this.#progress(`measuring ${what}`);
+    await measure().catch((error) => this.#measurementProblems.push(`${what}: ${messageOf(error)}`));
+  }
+
+  async #check(name: CheckName, what: string, check: () => Promise<Outcome>): Promise<void> {
+    this.#work.signal.throwIfAborted();
+    this.#progress(`checking ${what}`);
+    const outcome = await check().catch(failed);
+    // Race: a check that is cut short fails because its requests are refused. That says nothing about the deployment.
+    this.#work.signal.throwIfAborted();
+    this.#outcomes[name] = outcome;
+  }
+
+  get #seconds(): number {
+    return Math.round((performance.now() - this.#startedMs) / 1_000);
+  }
+
+  #progress(text: string): void {
+    this.#options.onProgress(`${String(this.#seconds).padStart(3)} s  ${text}`);
+  }
+
+  #report(requests: number): Report {
+    const checks = (Object.keys(CHECKS) as CheckName[]).map((name) => ({
+      name,
+      title: CHECKS[name],
+      ...(this.#outcomes[name] ?? notChecked("the self-test stopped before this check")),
+    }));
+    const figures = { latency: this.#latency, ...this.#placement, profile: this.#profile };
+    return { namespace: this.#namespace, requests, seconds: this.#seconds, checks, ...figures };
+  }
+}

@@ -1,0 +1,35 @@
+// What the client's contract needs from a test runner. The tests pass vitest's functions, and `halo-cache selftest`,
+// which ships without vitest, its own.
+
+import type { Halo } from "../../client/index.ts";
+
+export interface ContractWorld {
+  readonly halo: Halo;
+  /** Lets this much time pass for the stored values. */
+  pass(ms: number): Promise<void>;
+}
+
+export type ErrorClass = new (...parameters: never[]) => Error;
+
+/** The matchers that the contract uses. They have the meaning of vitest's. */
+export interface Matchers {
+  toBe(expected: unknown): void;
+  toBeUndefined(): void;
+  toEqual(expected: unknown): void;
+  toMatchObject(expected: object): void;
+  toBeGreaterThan(least: number): void;
+  toBeInstanceOf(expected: ErrorClass): void;
+  toHaveLength(length: number): void;
+  readonly rejects: {
+    /** `expected`: the error's class, or a part of its message. */
+    toThrow(expected: ErrorClass | string): Promise<void>;
+    toMatchObject(expected: object): Promise<void>;
+  };
+}
+
+export interface Suite {
+  test(name: string, run: () => Promise<void>): void;
+  expect(actual: unknown): Matchers;
+  /** Returns a client with an empty namespace of its own. */
+  connect(): ContractWorld;
+}

@@ -1,0 +1,63 @@
+// The body and the reply of POST /admin/v1/probe. `halo-cache selftest` takes its types and limits from here.
+
+import * as z from "zod/mini";
+import { count, named } from "../v1/schemas/schema-parts.ts";
+
+/** The most objects that one request starts. More open calls might wait for each other. */
+export const PROBE_STARTS_MAX = 6;
+/** The most calls that one request times in a row. */
+export const PROBE_SAMPLES_MAX = 25;
+/** The longest chain of calls. */
+export const PROBE_CHAIN_MAX = 64;
+/** The number of calls that `open_calls` opens together. */
+export const PROBE_OPEN_CALLS = 10;
+/** The delay of the timer that `clock` sets. */
+export const PROBE_TIMER_MS = 1;
+
+const scratch = z
+  .string()
+  .check(z.regex(/^[a-z0-9-]{1,32}$/), z.describe("The ID of a scratch object, which is no replica and has no data."));
+const anyObject = z
+  .string()
+  .check(z.regex(/^[a-z0-9:-]{1,80}$/), z.describe("The name of a replica, or the ID of a scratch object."));
+const samples = count(1, PROBE_SAMPLES_MAX);
+
+export const experimentSchema = named(
+  "Experiment",
+  z.discriminatedUnion("kind", [
+    z
+      .strictObject({ kind: z.literal("start"), objects: z.array(scratch).check(z.maxLength(PROBE_STARTS_MAX)) })
+      .check(z.describe("Calls each object twice in a row. The first call includes the object's start.")),
+    z
+      .strictObject({ kind: z.literal("round_trip"), from: anyObject, to: anyObject, samples })
+      .check(z.describe("Makes one object call another.")),
+    z
+      .strictObject({ kind: z.literal("write"), samples })
+      .check(z.describe("Makes a scratch object write a row, delete it and wait for the confirmation.")),
+    z
+      .strictObject({ kind: z.literal("chain"), calls: count(1, PROBE_CHAIN_MAX) })
+      .check(z.describe("Makes this many nested calls to a scratch object.")),
+    z
+      .strictObject({ kind: z.literal("open_calls") })
+      .check(z.describe("Opens ten calls to a scratch object together. Each lasts half a second.")),
+    z
+      .strictObject({ kind: z.literal("clock") })
+      .check(z.describe("Makes a scratch object wait for a punctual timer of 1 ms, and then for a late one.")),
+  ]),
+);
+export type Experiment = z.infer<typeof experimentSchema>;
+
+const timedCallSchema = z.object({
+  tookMs: z.number().check(z.describe("The duration of the call, on the edge's clock.")),
+  startedMs: z.number().check(z.describe("When the object began its work, on its own clock.")),
+  endedMs: z.number().check(z.describe("When the object ended its work, on its own clock.")),
+  colo: z.optional(z.string()).check(z.describe("The code of the object's data centre, if it is known.")),
+});
+export type TimedCall = z.infer<typeof timedCallSchema>;
+
+export const experimentReplySchema = named(
+  "ExperimentReply",
+  z.object({
+    calls: z.array(timedCallSchema).check(z.describe("The edge's calls. Empty if the platform refused their depth.")),
+  }),
+);

@@ -1,0 +1,107 @@
+// POST /admin/v1/probe: times calls to objects for `halo-cache selftest`, which draws the conclusions. Replicas only make
+// and answer empty calls, which wake no group. Writes, waits and chains of calls run in scratch objects.
+
+import { problem } from "../../../common/http/problem.ts";
+import { inTime } from "../../../common/time/in-time.ts";
+import type { ProbeRequest, ProbeTarget } from "../../../durable/wire/probe.ts";
+import type { EdgeDeps } from "../../router/context.ts";
+import { jsonReply, problemReply } from "../../router/replies.ts";
+import { route } from "../../router/route.ts";
+import {
+  type Experiment,
+  experimentReplySchema,
+  experimentSchema,
+  PROBE_OPEN_CALLS,
+  PROBE_TIMER_MS,
+  type TimedCall,
+} from "../probe-schemas.ts";
+import { readTopology } from "./cluster-view.ts";
+
+const DEADLINE_MS = 15_000;
+const OPEN_CALL_MS = 500;
+/** Some tens of milliseconds of work: far less than a lease, because a scratch object may share its thread with a replica. */
+const CLOCK_SPINS = 5_000_000;
+/** The scratch object of all experiments that name none. Only this one ever has a database, which stays empty. */
+const SHARED_SCRATCH = "shared";
+/** Matches the platform's errors for a chain of calls that is too long. */
+const TOO_DEEP = /depth limit|recursed/i;
+
+export const probeRoutes = [
+  route({
+    method: "POST",
+    path: "/admin/v1/probe",
+    id: "probePlatform",
+    summary: "Times calls, writes and starts of Durable Objects for `selftest`.",
+    scope: "admin",
+    body: { schema: experimentSchema },
+    responses: { 200: { description: "The body has the times of each call.", body: experimentReplySchema } },
+    problems: ["unknown-replica", "unavailable"],
+    async handler(c) {
+      const { deps } = c.var;
+      const experiment = c.req.valid("json");
+      const unknown = await unknownReplicaIn(deps, experiment);
+      if (unknown !== undefined) return problemReply(problem("unknown-replica", `there is no replica ${unknown}`));
+      const calls = await inTime(run(deps, experiment), DEADLINE_MS, deps.timers, (error) =>
+        TOO_DEEP.test(String(error)) ? [] : undefined,
+      );
+      if (calls !== undefined) return jsonReply({ calls }, {});
+      return problemReply(problem("unavailable", "an object failed or did not answer in time"), { "Retry-After": "1" });
+    },
+  }),
+];
+
+/** Names of replicas have colons, and IDs of scratch objects have none. */
+async function unknownReplicaIn(deps: EdgeDeps, experiment: Experiment): Promise<string | undefined> {
+  const names = experiment.kind === "round_trip" ? [experiment.from, experiment.to] : [];
+  const isUnknown = (name: string) => name.includes(":") && targetOf(deps, name).name !== name;
+  // This edge may not have heard of a new replica yet.
+  if (names.some(isUnknown)) await readTopology(deps);
+  return names.find(isUnknown);
+}
+
+async function run(deps: EdgeDeps, experiment: Experiment): Promise<TimedCall[]> {
+  const shared = targetOf(deps, SHARED_SCRATCH);
+  switch (experiment.kind) {
+    case "start":
+      return (await Promise.all(experiment.objects.map((id) => inTurn(deps, targetOf(deps, id), [{}, {}])))).flat();
+    case "round_trip": {
+      const request = { path: [targetOf(deps, experiment.to)] };
+      return afterWarmUp(deps, targetOf(deps, experiment.from), Array(experiment.samples).fill(request));
+    }
+    case "write":
+      return afterWarmUp(deps, shared, Array(experiment.samples).fill({ writes: true }));
+    case "chain":
+      return inTurn(deps, shared, [{ path: Array(experiment.calls - 1).fill(shared) }]);
+    case "open_calls":
+      return Promise.all(Array.from({ length: PROBE_OPEN_CALLS }, () => timed(deps, shared, { waitMs: OPEN_CALL_MS })));
+    case "clock":
+      return afterWarmUp(deps, shared, [{ waitMs: PROBE_TIMER_MS }, { waitMs: PROBE_TIMER_MS, spins: CLOCK_SPINS }]);
+  }
+}
+
+/** Returns the replica of this name, or else a scratch object in the region of the first replica. */
+function targetOf({ topology, cluster }: EdgeDeps, id: string): ProbeTarget {
+  const replicas = topology.view.shards.flatMap((shard) => shard.replicas);
+  const named = replicas.find(({ name }) => name === id);
+  const place = named ?? replicas[0];
+  if (place === undefined) throw new Error("a topology has at least one replica");
+  return { name: named?.name ?? `halo:${cluster}:probe:${id}`, region: place.region, replica: place.replica };
+}
+
+/** Sends the first request twice and drops its first reply, so that no result includes the start of an object. */
+async function afterWarmUp(deps: EdgeDeps, target: ProbeTarget, requests: ProbeRequest[]): Promise<TimedCall[]> {
+  return (await inTurn(deps, target, [...requests.slice(0, 1), ...requests])).slice(1);
+}
+
+async function inTurn(deps: EdgeDeps, target: ProbeTarget, requests: ProbeRequest[]): Promise<TimedCall[]> {
+  const calls: TimedCall[] = [];
+  for (const request of requests) calls.push(await timed(deps, target, request));
+  return calls;
+}
+
+async function timed(deps: EdgeDeps, target: ProbeTarget, request: ProbeRequest): Promise<TimedCall> {
+  if (deps.probe === undefined) throw new Error("this edge has no objects");
+  const sentMs = deps.now();
+  const { startedMs, endedMs, colo } = await deps.probe(target, request);
+  return { tookMs: deps.now() - sentMs, startedMs, endedMs, colo };
+}
