@@ -82,7 +82,10 @@ export class HaloConflictError extends HaloError {
   override readonly name = "HaloConflictError";
 }
 
-/** The namespace is full, and its settings forbid evicting other entries. */
+/**
+ * The namespace or the database is full (slug `storage-full`), or the plan's daily quota is used up (slug
+ * `plan-quota-exceeded`; it resets after `retryAfterMs`). Nothing was changed.
+ */
 export class HaloFullError extends HaloError {
   override readonly name = "HaloFullError";
 }

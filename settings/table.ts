@@ -6,6 +6,7 @@
 
 import { BOUND_MS_MAX, type Consistency, parseConsistency } from "../common/http/consistency.ts";
 import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MAX_DEFAULT, STORAGE_BYTES_MIN } from "../common/keys/budget.ts";
+import { PLANS } from "../common/plan-limits.ts";
 import { BALANCE_POLICIES, DEFAULT_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
 import { PLACEMENTS } from "../routing/regions/home.ts";
 import { CLUSTER_NAME, SHARDS_MAX } from "../routing/topology/cluster-config.ts";
@@ -244,6 +245,12 @@ export const SETTINGS = {
     default: "0",
     reader: "both",
     help: "Rate above which a replica sheds load. 800 stays below the platform's limit.",
+  },
+  HALO_PLAN: {
+    kind: choice(PLANS),
+    default: "paid",
+    reader: "both",
+    help: "Workers plan. `free` caps the storage budget at 448 MiB.",
   },
   HALO_STORAGE_BYTES_MAX: {
     kind: integer({ unit: "bytes", min: STORAGE_BYTES_MIN, max: STORAGE_BYTES_LIMIT }),

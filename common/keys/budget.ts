@@ -4,6 +4,8 @@
 //                               eviction   eviction   writes that need room are refused
 //                               stops      starts
 
+import { PLAN_LIMITS, type Plan } from "../plan-limits.ts";
+
 /**
  * Default budget: a tenth of the platform's limit for an object. The log and replaced rows need room, too.
  */
@@ -16,10 +18,23 @@ export const STORAGE_BYTES_MIN = 64 * 1024 * 1024;
  */
 export const STORAGE_BYTES_LIMIT = 6 * 1024 * 1024 * 1024;
 /**
- * Size of the database from which on writes that need room are refused, whatever the budget counts. The rest of the 10 GB
- * is for votes, deletions and merges: an object that cannot write could not elect a leader for reads either.
+ * Largest budget on the free plan. With the log (a quarter), replaced rows (a half), the reserve and a running merge, the
+ * database stays below `databaseBytesMaxOf("free")`.
  */
-export const DATABASE_BYTES_MAX = 9_500_000_000;
+export const FREE_STORAGE_BYTES_MAX = 448 * 1024 * 1024;
+
+/** The budget that applies on a plan if HALO_STORAGE_BYTES_MAX is `wantedBytes`. */
+export function storageBudgetOf(plan: Plan, wantedBytes: number): number {
+  return plan === "free" ? Math.min(wantedBytes, FREE_STORAGE_BYTES_MAX) : wantedBytes;
+}
+
+/**
+ * Size of the database from which on writes that add data are refused, whatever the budget counts. The rest of the plan's
+ * limit is for votes, deletions and merges.
+ */
+export function databaseBytesMaxOf(plan: Plan): number {
+  return 0.95 * PLAN_LIMITS[plan].objectStorageBytes;
+}
 
 /** A namespace that uses spare space fills the budget up to here. The rest covers writes in flight before eviction starts. */
 export const SPARE_FILL_SHARE = 0.9;

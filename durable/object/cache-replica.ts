@@ -19,6 +19,7 @@ import { Ownership } from "../shard/ownership.ts";
 import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "../shard/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
+import { limitOrThrow, limitRefusal, tryWrite } from "../shard/storage-limit.ts";
 import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
 import { type Packed, pack, unpack } from "../wire/codec.ts";
 import type { ProbeReply, ProbeRequest } from "../wire/probe.ts";
@@ -88,7 +89,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const directory = createDirectoryClient(env, config.cluster);
     this.#bootstrapConfig = new BootstrapGuard(config, {
       stored: () => kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY),
-      store: (bootstrapped) => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped),
+      store: (bootstrapped) => tryWrite(() => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped)),
       bootstrap: directory.bootstrap,
       timers: this.#timers,
       areRegionsApart: areRegionsApart(env),
@@ -122,6 +123,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const replica = await this.#routed(request.to, request.epoch);
     // The cast is safe: an edge sends the type of request that belongs to its `call`.
     const reply = await replica[call](request as never);
+    const retried = call === "read" ? undefined : this.#standbyAlarm.retry();
+    if (retried !== undefined) this.ctx.waitUntil(retried);
     const timed = call === "read" ? this.#timed(reply as ReadReply, startedMs) : reply;
     return pack({ ...timed, ...correction });
   }
@@ -321,9 +324,19 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   async #routed(name: string, epoch: number): Promise<RoutedReplica> {
     this.#timers.noteArrival();
     if (this.#open?.isReadReplica === true) this.#noteRead();
-    const placed = await this.#placed(name, epoch);
-    await this.#bootstrapConfig.asking;
-    return this.#refusingOnBootstrapMismatch() ?? placed;
+    try {
+      const placed = await this.#placed(name, epoch);
+      await this.#bootstrapConfig.asking;
+      return this.#refusingOnBootstrapMismatch() ?? placed;
+    } catch (error) {
+      // An object that has never stored anything cannot start while its storage refuses writes.
+      return refusingReplica(limitRefusal(limitOrThrow(error), this.#timers.now()));
+    }
+  }
+
+  /** Whether the disk is nearly full. Only a host that can see its disk overrides this, such as the container. */
+  protected isDiskFull(): boolean {
+    return false;
   }
 
   #noteRead(): void {
@@ -401,6 +414,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       restart: (error: unknown) => this.#restart(error),
+      isDiskFull: () => this.isDiskFull(),
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
         this.ctx.waitUntil(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
     };

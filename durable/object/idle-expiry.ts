@@ -1,6 +1,8 @@
 // Ends a read replica that has no readers any more. Its alarm is always at least UNREAD_MS after the last read. When
 // the alarm fires, the object deletes its data. The next read in the region creates a new read replica.
 
+import { limitOrThrow } from "../shard/storage-limit.ts";
+
 /** How long a read replica keeps its data without a read. */
 export const UNREAD_MS = 24 * 3_600_000;
 
@@ -35,7 +37,16 @@ export class IdleExpiry {
     this.#atMs = atMs;
     const storedMs = isUnknown ? await this.#storage.getAlarm() : null;
     if (storedMs !== null && storedMs - nowMs >= UNREAD_MS) this.#atMs = storedMs;
-    else await this.#storage.setAlarm(atMs);
+    else await this.#setAlarm(atMs);
+  }
+
+  /** If a limit refuses the write, the next attempt follows after POSTPONE_EVERY_MS. */
+  async #setAlarm(atMs: number): Promise<void> {
+    try {
+      await this.#storage.setAlarm(atMs);
+    } catch (error) {
+      limitOrThrow(error);
+    }
   }
 
   /**

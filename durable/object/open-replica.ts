@@ -16,6 +16,7 @@ import { IsolateMemory } from "../shard/isolate-memory.ts";
 import type { Ownership } from "../shard/ownership.ts";
 import type { MovePort, StandbyBacklog } from "../shard/ports.ts";
 import { ShardReplica } from "../shard/shard-replica.ts";
+import type { StorageLimit } from "../shard/storage-limit.ts";
 import { DEFAULT_STORAGE_LIMITS, SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { pack, unpack } from "../wire/codec.ts";
 import { KeptStubs } from "../wire/kept-stubs.ts";
@@ -42,6 +43,7 @@ export interface ReplicaHost {
   readonly pausedUntilMs: number | undefined;
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
+  readonly isDiskFull: () => boolean;
   /** As in `ShardReplicaPorts`. */
   readonly scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) => void;
 }
@@ -65,6 +67,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     () => ownership.epoch,
   );
   const storage = openStorage(host, name, identity.shard);
+  let loggedLimit: StorageLimit | undefined;
   const replica = new ShardReplica(
     { ...identity, name, region, ...replicaSettings(settings), pausedUntilMs, random: Math.random },
     {
@@ -74,6 +77,11 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       ownership,
       memory,
       restart,
+      limitReached(limit) {
+        if (limit !== loggedLimit) console.error(JSON.stringify({ event: "replica_read_only", replica: name, limit }));
+        loggedLimit = limit;
+      },
+      isDiskFull: host.isDiskFull,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
         for (const to of ownership.placed(shard))

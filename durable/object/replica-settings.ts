@@ -1,6 +1,6 @@
 // The options of a replica that come from the deployment's settings.
 
-import { PROXY_SHARE } from "../../common/keys/budget.ts";
+import { databaseBytesMaxOf, PROXY_SHARE, storageBudgetOf } from "../../common/keys/budget.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { type Namespaces, NO_NAMESPACES } from "../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
@@ -10,6 +10,7 @@ import type { ShardReplicaOptions } from "../shard/replica-options.ts";
 export function replicaSettings(
   settings: ObjectSettings,
 ): Pick<ShardReplicaOptions, "settings" | "timing" | "storage"> {
+  const budget = storageBudgetOf(settings.HALO_PLAN, settings.HALO_STORAGE_BYTES_MAX);
   return {
     settings,
     timing: timingFor({
@@ -18,15 +19,16 @@ export function replicaSettings(
       quiesceAfterMs: settings.HALO_QUIESCE_MS,
     }),
     storage: {
-      storageBytesMax: settings.HALO_STORAGE_BYTES_MAX,
-      namespaces: namespacesOf(settings),
+      storageBytesMax: budget,
+      databaseBytesMax: databaseBytesMaxOf(settings.HALO_PLAN),
+      namespaces: namespacesOf(settings, budget),
     },
   };
 }
 
 /** Anonymous visitors fill the proxy's namespace, so it has a quota by default and never displaces other entries. */
-function namespacesOf(settings: ObjectSettings): Namespaces {
-  const { HALO_NAMESPACES: namespaces = NO_NAMESPACES, HALO_STORAGE_BYTES_MAX: budget } = settings;
+function namespacesOf(settings: ObjectSettings, budget: number): Namespaces {
+  const { HALO_NAMESPACES: namespaces = NO_NAMESPACES } = settings;
   if (settings.HALO_ORIGIN === undefined) return namespaces;
   const given = namespaces.get(PROXY_NAMESPACE);
   const spareBytesMax = given?.quotaBytes === undefined ? budget * PROXY_SHARE : budget;

@@ -3,6 +3,7 @@
 
 import type { StandbyRegion } from "../../routing/regions/standby.ts";
 import type { StandbyBacklog } from "../shard/ports.ts";
+import { limitOrThrow, tryWrite } from "../shard/storage-limit.ts";
 import type { AlarmStorage } from "./idle-expiry.ts";
 
 /** Key in the object's key-value storage: what the alarm is about. Only replicas that vote have it. */
@@ -17,6 +18,8 @@ export interface ScheduledSync extends StandbyBacklog {
 
 export class StandbyAlarm {
   readonly #storage: Pick<AlarmStorage, "getAlarm" | "setAlarm"> & Pick<DurableObjectStorage, "kv">;
+  /** The alarm that a limit of the storage has refused. */
+  #refused: Parameters<StandbyAlarm["schedule"]> | undefined;
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
@@ -33,13 +36,25 @@ export class StandbyAlarm {
   }
 
   noteActedOn(setting: StandbyRegion): void {
-    if (this.isNew(setting)) this.#storage.kv.put(SETTING_KEY, setting);
+    if (this.isNew(setting)) tryWrite(() => this.#storage.kv.put(SETTING_KEY, setting));
   }
 
   async schedule(scheduled: ScheduledSync, atMs: number): Promise<void> {
     // An earlier instance has set it, for older writes.
     if ((await this.#storage.getAlarm()) !== null) return;
-    this.#storage.kv.put(SCHEDULED_SYNC_KEY, scheduled);
-    await this.#storage.setAlarm(atMs);
+    try {
+      this.#storage.kv.put(SCHEDULED_SYNC_KEY, scheduled);
+      await this.#storage.setAlarm(atMs);
+    } catch (error) {
+      limitOrThrow(error);
+      this.#refused = [scheduled, atMs];
+    }
+  }
+
+  /** Called after each write. Sets the alarm that was refused, because the replica asks for it only once. */
+  retry(): Promise<void> | undefined {
+    const refused = this.#refused;
+    this.#refused = undefined;
+    return refused && this.schedule(...refused);
   }
 }

@@ -9,6 +9,7 @@ import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { Ownership } from "../shard/ownership.ts";
+import { tryWrite } from "../shard/storage-limit.ts";
 
 /**
  * Minimum time between two calls of `suspect` that ask the Directory. A replica without a leader suspects its topology
@@ -97,11 +98,11 @@ export class TopologyWatch {
     if (topology !== undefined) this.take(topology);
   }
 
-  /** Installs the topology if it is newer than the current one. */
+  /** Installs the topology if it is newer than the current one, and can be stored. */
   take(topology: Topology): void {
     const { ownership, store, onInstalled } = this.#options;
     if (topology.epoch <= ownership.epoch) return;
-    store(topology);
+    if (tryWrite(() => store(topology)) !== undefined) return;
     ownership.install(topology);
     onInstalled();
   }

@@ -37,8 +37,10 @@ export function electionTimedOut(replica: ReplicaState): void {
     replica.electionDeadlineMs = retryMs(replica);
     return;
   }
-  // Neither a client nor a leader needs this replica, so it quiesces instead of campaigning for ever.
-  if (replica.nowMs - replica.lastActivityMs >= replica.config.quiesceAfterMs) {
+  // Neither a client nor a leader needs this replica, so it quiesces instead of campaigning for ever. So does a
+  // member of a group that cannot store its own vote.
+  const isIdle = replica.nowMs - replica.lastActivityMs >= replica.config.quiesceAfterMs;
+  if (isIdle || (replica.isReadOnly && !replica.isSoleMember)) {
     becomeFollower(replica, replica.term, undefined);
     replica.quiescent = true;
     return;

@@ -80,6 +80,12 @@ export function wakeLeader(replica: ReplicaState): void {
 
 /** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */
 export function openTerm(replica: ReplicaState): void {
+  if (replica.isReadOnly && replica.leaderState !== undefined) {
+    // A sole member needs no such entry: no other replica can have a log that replaces its own.
+    replica.commitTo(replica.log.lastIndex);
+    replica.leaderState.readableFrom = replica.commitIndex;
+    return;
+  }
   replica.appendToLog([
     withChecksum({ index: replica.log.lastIndex + 1, term: replica.term, kind: "noop", data: NO_DATA }),
   ]);

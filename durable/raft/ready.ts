@@ -8,7 +8,7 @@
 // they are sent after the write and the gate holds them back.
 
 import type { LogEntry } from "./log/entry.ts";
-import type { HardState } from "./log/log-reader.ts";
+import type { HardState, LogReader } from "./log/log-reader.ts";
 import type { AppendMessage, Message } from "./message.ts";
 
 export interface ReadState {
@@ -33,4 +33,20 @@ export interface Ready {
   readonly readStates: readonly ReadState[];
   /** Members that need compacted entries. Send each a snapshot, then call `snapshotFinished`. */
   readonly snapshotsNeeded: readonly string[];
+}
+
+/**
+ * The hard state to store before the entries, if that of `ready` makes claims about them. Race: a full storage may take
+ * the hard state and refuse the entries. Undefined: there are no such claims, so one write is enough.
+ */
+export function interimHardState(
+  { hardState, entries: [first] }: Ready,
+  stored: Pick<LogReader, "hardState" | "lastIndex">,
+): HardState | undefined {
+  if (hardState === undefined || first === undefined) return undefined;
+  const { commit = 0, storedInTerm, lost, ...rest } = hardState;
+  // A commit index beyond the end of the log is harmless, unless it covers entries that are about to be replaced.
+  const commitsReplaced = first.index <= Math.min(commit, stored.lastIndex);
+  const hasClaims = commitsReplaced || (storedInTerm?.index ?? 0) >= first.index || lost !== stored.hardState.lost;
+  return hasClaims ? { ...rest, lost: stored.hardState.lost } : undefined;
 }

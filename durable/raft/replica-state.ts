@@ -59,6 +59,9 @@ export class ReplicaState {
   /** Whether this replica has granted long leases (see HardState.grantsLongLeases). Persisted. */
   grantsLongLeases: boolean;
 
+  /** Whether the storage refuses writes (read-only.ts). */
+  isReadOnly = false;
+
   role: Role = "follower";
   /** Leader of `term`. Undefined until it is known. */
   leader: string | undefined;
@@ -183,6 +186,20 @@ export class ReplicaState {
     return this.membership.voters.includes(this.id);
   }
 
+  /** Whether this replica is the whole group, by a membership that is stored. */
+  get isSoleMember(): boolean {
+    const { voters, learners } = this.membership;
+    const isAlone = this.isVoter && voters.length + learners.length === 1;
+    return isAlone && this.#memberships.index <= this.log.stableIndex;
+  }
+
+  /** Drops the entries after `index`. Those up to it are stored. */
+  dropEntriesAfter(index: number): void {
+    invariant(index >= this.commitIndex, "committed entries are never dropped");
+    if (index < this.log.lastIndex) this.log.truncateFrom(index + 1);
+    this.log.markStable();
+  }
+
   metaAt(index: number): SnapshotMeta | undefined {
     const term = this.log.term(index);
     return term === undefined ? undefined : { index, term, membership: this.#memberships.at(index) };
@@ -273,7 +290,8 @@ export class ReplicaState {
       isVoter: this.isVoter,
       mayBeSkipped: quiescent || (isNearGroup(this) && !this.readers.areReported),
       tenure: leaderState?.tenure,
-      canPropose: leaderState?.canPropose(this) ?? false,
+      isReadOnly: this.isReadOnly,
+      canPropose: !this.isReadOnly && (leaderState?.canPropose(this) ?? false),
       isRoundDue: leaderState !== undefined && leaderState.roundWanted !== "none",
     };
   }

@@ -23,6 +23,7 @@ import type { HardState, LogReader } from "./log/log-reader.ts";
 import { changedMembership, encodeMembership, type MembershipChange } from "./membership/membership.ts";
 import type { Message, SnapshotMeta } from "./message.ts";
 import { noteRequest, WRITE_WEIGHT, wake, wakeBriefly, wakeLeader } from "./quiescence.ts";
+import { resumeWrites, suspendWrites } from "./read-only.ts";
 import type { Ready } from "./ready.ts";
 import { ReplicaState } from "./replica-state.ts";
 import { flushAppends, tickQuiescent } from "./rounds.ts";
@@ -47,12 +48,14 @@ export function wantsSnapshot(core: Pick<Replica, "status" | "metaAt">, meta: Sn
 
 export class Replica {
   readonly #state: ReplicaState;
+  readonly #reader: LogReader;
   #persisted: HardState;
   #status: RaftStatus | undefined;
 
   /** Starts the replica from its storage. `appliedIndex`: last entry in the state machine's checkpoint. */
   constructor(config: ReplicationConfig, reader: LogReader, appliedIndex: number, nowMs: number) {
     this.#state = new ReplicaState(config, reader, appliedIndex, nowMs);
+    this.#reader = reader;
     this.#persisted = reader.hardState;
     if (!this.#state.quiescent) resetElectionTimer(this.#state);
   }
@@ -110,6 +113,7 @@ export class Replica {
     const replica = this.#change();
     const { appliedIndex, commitIndex, leaderState, log, outbox } = replica;
     if (leaderState !== undefined) flushAppends(replica, leaderState);
+    if (replica.isReadOnly) return readOnlyReady(replica);
     const entries = log.unstable();
     const committed = log.slice(appliedIndex + 1, commitIndex, COMMITTED_BYTES_MAX) ?? [];
     const hardState = replica.hardStateUnless(this.#persisted);
@@ -123,11 +127,22 @@ export class Replica {
   advance(ready: Ready): void {
     const replica = this.#change();
     this.#persisted = ready.hardState ?? this.#persisted;
-    replica.log.markStable(replica.config.mayCacheLog?.());
+    if (!replica.isReadOnly) replica.log.markStable(replica.config.mayCacheLog?.());
     replica.appliedIndex = ready.committed.at(-1)?.index ?? replica.appliedIndex;
     if (replica.leaderState === undefined) return;
     maybeCommit(replica, replica.leaderState);
     resolveReads(replica, replica.leaderState);
+  }
+
+  /** Called in place of `advance` if the storage has refused the writes of a ready(). See read-only.ts. */
+  suspendWrites(): void {
+    this.#persisted = this.#reader.hardState;
+    suspendWrites(this.#change(), this.#reader.lastIndex);
+  }
+
+  /** The next ready() has all that is not stored yet. */
+  resumeWrites(): void {
+    resumeWrites(this.#change());
   }
 
   /**
@@ -307,9 +322,18 @@ export class Replica {
   }
 }
 
+/** Stores nothing, and applies only what is stored. Of all messages, only the answer to a pre-vote promises nothing. */
+function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: ReplicaState): Ready | undefined {
+  const committed = log.slice(appliedIndex + 1, Math.min(commitIndex, log.stableIndex), COMMITTED_BYTES_MAX) ?? [];
+  if (committed.length === 0 && outbox.isEmpty) return undefined;
+  const leaving = outbox.take();
+  const messages = leaving.messages.filter(({ kind }) => kind === "pre_vote_reply");
+  return { ...leaving, appends: [], messages, entries: [], committed };
+}
+
 function append(replica: ReplicaState, kind: EntryKind, data: Uint8Array, isClients: boolean): Position | undefined {
   const leader = replica.leaderState;
-  if (leader === undefined || !leader.canPropose(replica)) return undefined;
+  if (leader === undefined || replica.isReadOnly || !leader.canPropose(replica)) return undefined;
   // Garbage collection comes with a client's request, and wakes the group no more than that does.
   if (kind !== "batch") wake(replica);
   else if (isClients) noteRequest(replica, WRITE_WEIGHT);

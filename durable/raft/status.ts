@@ -77,6 +77,8 @@ export interface RaftStatus extends LeaderContact {
   readonly mayBeSkipped: boolean;
   /** Undefined: this replica does not lead. */
   readonly tenure: Tenure | undefined;
+  /** Whether the storage refuses writes. Only a sole member leads then, and its whole log is committed. */
+  readonly isReadOnly: boolean;
   /** Whether `propose` would accept an entry. */
   readonly canPropose: boolean;
   /** Whether the next `ready` starts a round of appends. */

@@ -58,15 +58,21 @@ export function assembleReplica(
     },
     readConfirmed: (id, index) => parts.reads.confirm(id, index),
     snapshotNeeded: (id) => parts.checkpoints.sendSnapshot(id),
-    outgoing: (message) => parts.states.outgoing(message),
+    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(message)),
     incoming: (message) => {
       parts.states.incoming(message);
+      parts.admission.space.incoming(message);
       // A member says that this replica is not in the group.
       if (message.kind === "pre_vote_reply" && message.stranger) ports.topologySuspected?.();
     },
     turnEnded,
     isBusy: () => parts.reads.waiting + parts.held.waiting + parts.leadership.waiting > 0 || parts.writes.isBusy,
     dueMs: () => parts.locks.nextDeadlineMs,
+    limitReached: (limit) => {
+      parts.writes.limitReached(limit);
+      parts.collector.leadershipChanged();
+      ports.limitReached?.(limit);
+    },
     fatal: ports.restart,
   });
   const parts: ReplicaParts = createParts({ ...createServices(options, ports, driver, store), activity });

@@ -5,12 +5,13 @@
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { invariant } from "../raft/invariant.ts";
 import type { LogEntry } from "../raft/log/entry.ts";
-import type { Ready } from "../raft/ready.ts";
+import { interimHardState, type Ready } from "../raft/ready.ts";
 import type { Replica } from "../raft/replica.ts";
 import { PeerCalls } from "./peer-calls.ts";
 import type { PeerMessage } from "./peer-message.ts";
 import type { ReplicaStorage, ReplicaTransport } from "./ports.ts";
 import { Replication } from "./replication.ts";
+import { LIMIT_REASONS, type StorageLimit, tryWrite } from "./storage-limit.ts";
 
 export interface DriverHooks {
   /** Applies one committed entry to the state machine. */
@@ -32,6 +33,8 @@ export interface DriverHooks {
   isBusy(): boolean;
   /** When a waiting request needs a turn. Absent: the regular turns are enough. */
   dueMs?(): number;
+  /** Called within a turn, when the storage has refused a write and the core has become read-only. */
+  limitReached?(limit: StorageLimit): void;
   /** An invariant was broken or the storage has failed: the instance must end. */
   fatal(error: unknown): void;
 }
@@ -51,13 +54,25 @@ const HOUSEKEEPING_MS = 100;
 /** How long a peer's call waits for an answer of a later turn. Then the answer becomes a call of its own. */
 const LATE_ANSWER_MS = 50;
 
+/** How long a read-only replica waits before a turn tries to write again. */
+const RETRY_WRITES_MS = 1_000;
+
 /** The part of the storage in which the driver keeps what the core wants to persist. */
-export type LogStorage = Pick<ReplicaStorage, "saveHardState" | "appendLog" | "assertNotFenced">;
+export type LogStorage = Pick<
+  ReplicaStorage,
+  "saveHardState" | "appendLog" | "assertNotFenced" | "hardState" | "lastIndex"
+>;
 
 /**
  * Stores nothing. For read replicas: they promise nothing to their group, and get lost entries from the leader again.
  */
-export const NO_LOG: LogStorage = { saveHardState() {}, appendLog() {}, assertNotFenced() {} };
+export const NO_LOG: LogStorage = {
+  hardState: { term: 0, quiesced: true },
+  lastIndex: 0,
+  saveHardState() {},
+  appendLog() {},
+  assertNotFenced() {},
+};
 
 /** The core's limits with NO_LOG: entries stay in memory until they are applied. */
 export const NO_LOG_LIMITS = { logCacheBytesMax: Number.POSITIVE_INFINITY };
@@ -80,6 +95,8 @@ export class Driver {
   #isRunning = false;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   #failed = false;
+  #limit: StorageLimit | undefined;
+  #retryWritesMs = 0;
   /** `traceparent` for the entries that are sent in this turn. Undefined: the turn is not traced. */
   trace: string | undefined;
   /** Number of calls made to other replicas. */
@@ -110,6 +127,16 @@ export class Driver {
     return this.#calls.size;
   }
 
+  /** The limit that keeps this replica from writing (raft/read-only.ts). Undefined: none is known. */
+  get limit(): StorageLimit | undefined {
+    return this.#limit;
+  }
+
+  /** Lets the next turn try to write, because the limit may have ended. */
+  retryWrites(): void {
+    this.#retryWritesMs = 0;
+  }
+
   /**
    * Runs `action` on the core and does everything that follows from it. Turns do not nest: hooks act on the core
    * directly.
@@ -120,6 +147,7 @@ export class Driver {
     this.#isRunning = true;
     try {
       const nowMs = this.#timers.now();
+      if (this.#limit !== undefined && nowMs >= this.#retryWritesMs) this.#resumeWrites(nowMs);
       action?.(nowMs);
       this.#pump(nowMs);
       this.#hooks.turnEnded();
@@ -161,6 +189,8 @@ export class Driver {
     } finally {
       this.#replyTo = undefined;
     }
+    // The peer treats this replica as unreachable, and turns to another without waiting.
+    if (this.#limit !== undefined && message.kind !== "pre_vote") throw new Error(LIMIT_REASONS[this.#limit]);
     return replies;
   }
 
@@ -179,6 +209,7 @@ export class Driver {
   }
 
   #step(message: PeerMessage, nowMs: number): void {
+    if (this.#limit !== undefined && message.kind !== "pre_vote") return;
     this.replication.step(message, nowMs);
     this.#hooks.incoming(message);
   }
@@ -192,7 +223,7 @@ export class Driver {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const ready = this.core.ready();
       if (ready !== undefined) this.#carryOut(ready);
-      else if (isShipped || !this.replication.shipper.flush(nowMs)) return;
+      else if (isShipped || this.#limit !== undefined || !this.replication.shipper.flush(nowMs)) return;
       isShipped = ready === undefined;
     }
     invariant(false, "the core has work left after the last round of the turn");
@@ -200,24 +231,51 @@ export class Driver {
 
   #carryOut(ready: Ready): void {
     for (const append of ready.appends) this.#call(this.#hooks.outgoing(append));
-    this.#persist(ready);
+    const limit = tryWrite(() => this.#persist(ready));
+    if (limit !== undefined) {
+      this.#suspendWrites(limit, ready);
+      return;
+    }
     for (const message of ready.messages) this.#post(message);
     for (const entry of ready.committed) this.#hooks.apply(entry);
     this.core.advance(ready);
+    this.#confirmReads(ready);
+    for (const id of ready.snapshotsNeeded) this.#hooks.snapshotNeeded(id);
+  }
+
+  #confirmReads(ready: Ready): void {
     for (const { id, index } of ready.readStates) {
       if (id < 0) this.replication.shipper.readConfirmed(id);
       else this.#hooks.readConfirmed(id, index);
     }
-    for (const id of ready.snapshotsNeeded) this.#hooks.snapshotNeeded(id);
+  }
+
+  /** The votes and acknowledgements in `ready` are never sent. Its committed entries come again with the next one. */
+  #suspendWrites(limit: StorageLimit, ready: Ready): void {
+    this.#storage.assertNotFenced();
+    this.#limit = limit;
+    this.#retryWritesMs = this.#timers.now() + RETRY_WRITES_MS;
+    this.core.suspendWrites();
+    this.#confirmReads(ready);
+    this.#hooks.limitReached?.(limit);
+  }
+
+  #resumeWrites(nowMs: number): void {
+    this.#limit = undefined;
+    this.core.resumeWrites();
+    this.#pump(nowMs);
   }
 
   #persist(ready: Ready): void {
-    if (ready.hardState !== undefined) this.#storage.saveHardState(ready.hardState);
+    const interim = interimHardState(ready, this.#storage);
+    if (ready.hardState !== undefined) this.#storage.saveHardState(interim ?? ready.hardState);
     if (ready.entries.length > 0) this.#storage.appendLog(ready.entries, this.core.status.commitIndex);
+    if (ready.hardState !== undefined && interim !== undefined) this.#storage.saveHardState(ready.hardState);
     if (ready.mustCheckFence) this.#storage.assertNotFenced();
   }
 
   #post(plain: PeerMessage): void {
+    if (this.#limit !== undefined && plain.kind !== "pre_vote_reply") return;
     const message = this.#hooks.outgoing(plain);
     const isShipped = message.kind === "ship_append";
     const answer = isShipped ? this.#lateAnswers.get(message.to) : undefined;

@@ -15,6 +15,8 @@ export interface StateCheck {
 export type PeerMessage = (Message | ShippingMessage) & {
   /** To the leader: the sender's newest state hash. Absent: the leader already has it. */
   readonly check?: StateCheck | undefined;
+  /** To the leader: the sender's database is full (`DatabaseSpace.evictToBytes`). Absent: it has space. */
+  readonly evictToBytes?: number | undefined;
   /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
   readonly repair?: string | undefined;
 };

@@ -15,7 +15,8 @@ export type SnapshotCursor = unknown;
 /**
  * Stores the replica's log, checkpoint and own values. All methods are synchronous. Writes of one turn become durable
  * together. What the object sends after a write leaves once the write is durable (the platform's output gate, which the
- * simulator models). A failed write throws and ends the instance.
+ * simulator models). A failed write throws and ends the instance, unless a limit has stopped it (storage-limit.ts). The
+ * storage then stays usable. If that write was part of a checkpoint, a merge or an import, all unfinished ones are dropped.
  */
 export interface ReplicaStorage extends LogReader, CheckpointReader {
   /** Log index of the last checkpoint. `checkpointState`: the state that was saved with it. */
@@ -27,6 +28,8 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   readonly rowsRead?: number | undefined;
   /** Size of everything stored, in bytes. Absent: not known. */
   readonly storedBytes?: number | undefined;
+  /** Space that is held back for a full database (storage/space-reserve.ts). Absent: there is none. */
+  readonly reserve?: { readonly isReleased: boolean; restore(nowMs: number, owedBytes: number): void } | undefined;
   /** Size of the entries in the log table, in bytes, as far as this instance knows them. */
   readonly logBytes: number;
   /** The part of `logBytes` in the entries after `index`, which is at most the last index. */
@@ -52,9 +55,9 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   saveCheckpoint(state: StoreState, index: number): void;
   /**
    * Runs one short step of merging, which keeps reads fast and deletes old data. The visible state does not change.
-   * Returns whether more is due.
+   * Returns whether more is due. `isFull`: even a little space is worth a merge of everything.
    */
-  compact(): boolean;
+  compact(isFull?: boolean): boolean;
   /** Deletes log entries up to `meta.index`, which is at most the checkpoint's index. */
   compactLog(meta: SnapshotMeta): void;
   /**

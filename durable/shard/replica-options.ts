@@ -14,11 +14,14 @@ import type { CheckpointLimits } from "./maintenance/checkpoint-limits.ts";
 import type { MigrationLimits } from "./migration/migration-limits.ts";
 import type { Ownership } from "./ownership.ts";
 import type { MovePort, ReplicaStorage, ReplicaTransport, ShardPort, StandbyBacklog } from "./ports.ts";
+import type { StorageLimit } from "./storage-limit.ts";
 import type { QueueLimits } from "./writes/write-queue.ts";
 
 export interface StorageOptions {
   /** Storage budget of one replica, in bytes as `accountedBytes` counts them. */
   readonly storageBytesMax: number;
+  /** Size of the database from which on it counts as full. Default: that of the paid plan. */
+  readonly databaseBytesMax?: number | undefined;
   readonly namespaces: Namespaces;
   /** Maximum size of all idempotency records. Default: OUTCOMES_SHARE of the budget, and at least what a namespace keeps. */
   readonly outcomeBytesMax?: number | undefined;
@@ -62,6 +65,10 @@ export interface ShardReplicaPorts {
   readonly memory?: IsolateMemory | undefined;
   /** Restarts the instance from its storage, after it has broken an invariant or lost access to the storage. */
   readonly restart: (error: unknown) => void;
+  /** Called each time that the storage refuses an entry or a vote. */
+  readonly limitReached?: ((limit: StorageLimit) => void) | undefined;
+  /** Whether the disk under the database is nearly full. Absent: the host does not know. */
+  readonly isDiskFull?: (() => boolean) | undefined;
   /**
    * Asks the Directory for the topology. Called if the known topology may be outdated, or this replica may have been
    * removed.

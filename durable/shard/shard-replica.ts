@@ -116,7 +116,11 @@ export class ShardReplica {
     const { mutation } = traced;
     const reply =
       mutation.kind === "transaction" ? transactions.coordinator.run(traced, mutation) : writes.write(traced);
-    return tracer.timed({ operation, level: null, key, trace }, held.hold(reply, shown));
+    return tracer.timed({ operation, level: null, key, trace }, held.hold(this.#orLimit(reply), shown));
+  }
+
+  #orLimit<Reply extends { readonly status: string }>(reply: Promise<Reply>): Promise<Reply | Refusal> {
+    return reply.then((ready) => this.#parts.leadership.orLimit(ready));
   }
 
   /** Whether the write counts as a write to a hot key. Its mutation is not validated yet, and may be of any kind. */
@@ -133,9 +137,10 @@ export class ShardReplica {
     const shown = (ready: BatchReply) => (isStrong(ready) ? held.slotsServed(request.operations) : []);
     if (shed !== undefined) return Promise.resolve(held.hold(batches.withFirstAnswers(request, shed), shown));
     const trace = tracer.traceOf(request.trace);
+    const hasWrites = request.operations.some(({ kind }) => kind !== "get");
     return tracer.timed(
       { operation: "batch", level: request.level, key: null, trace },
-      held.hold(batches.run(request), shown),
+      held.hold(hasWrites ? this.#orLimit(batches.run(request)) : batches.run(request), shown),
     );
   }
 
@@ -158,7 +163,7 @@ export class ShardReplica {
     const { held, purges, telemetry, tracer } = this.#parts;
     telemetry.count("client_requests");
     const trace = tracer.traceOf(request.trace);
-    const reply = held.hold(purges.purge(request), () => {
+    const reply = held.hold(this.#orLimit(purges.purge(request)), () => {
       return request.scopes.some(({ namespace }) => held.isNamespaceServed(namespace)) ? "all" : [];
     });
     return tracer.timed({ operation: "purge", level: null, key: null, trace }, reply);

@@ -83,6 +83,8 @@ interface StoredCheckpoint extends Saved {
  * second factor is lower, so that a day of records does not mask the space that deleted values still use.
  */
 const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
+/** Replaces the factor for entries in a full database. */
+const FULL_SPACE_AMPLIFICATION = 9 / 8;
 
 const START_OF_ALL = new Uint8Array([METADATA]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
@@ -107,6 +109,7 @@ export class Checkpoint implements CheckpointReader {
   /** The rows of the next checkpoint that have been written so far. */
   #staged: RunWriter | undefined;
   #import: Import | undefined;
+  #isFull = false;
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
   readonly isDamaged: boolean;
 
@@ -121,7 +124,8 @@ export class Checkpoint implements CheckpointReader {
     const { entries, outcomes } = SPACE_AMPLIFICATION;
     this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
-      bytesMax: () => entries * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
+      bytesMax: () =>
+        (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
     });
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
   }
@@ -208,15 +212,20 @@ export class Checkpoint implements CheckpointReader {
   }
 
   /** Runs a bounded amount of compaction. Returns whether more is due. */
-  compact(): boolean {
+  compact(isFull = false): boolean {
+    this.#isFull = isFull;
     return this.#storage.transactionSync(() => {
       for (let steps = this.#tree.pace; steps > 0; steps--) {
-        const progress = this.#tree.compact();
+        const progress = this.#tree.compact(isFull);
         if (progress === "idle") return false;
         if (progress === "changed") this.#store(this.#saved);
       }
       return true;
     });
+  }
+
+  dropUnused(): void {
+    this.#tree.dropUnused();
   }
 
   // --- snapshots ---

@@ -11,6 +11,8 @@ export type MetaName =
   | "compacted"
   /** The manifest of the last checkpoint: its index, its state and its live segments (`StoredCheckpoint`). */
   | "checkpoint"
+  /** Set while the reserve is released (space-reserve.ts). */
+  | "full"
   /** Set when corruption was found. The next instance must reset the storage. */
   | "condemned";
 

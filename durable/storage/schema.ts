@@ -1,6 +1,7 @@
 // The tables of one replica:
 //
 //   meta         the replica's metadata, by name (meta-table.ts)
+//   reserve      filler rows, which are dropped when the database is full (space-reserve.ts)
 //   log_N        a part of the log, from index N on (log-table.ts)
 //   segment_N    pages of the checkpoint (block-tables.ts)
 //

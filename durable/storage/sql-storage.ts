@@ -14,6 +14,7 @@ import { decodeMembership, type Membership } from "../raft/membership/membership
 import type { SnapshotMeta } from "../raft/message.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../shard/ports.ts";
+import { limitOf, tryWrite } from "../shard/storage-limit.ts";
 import type {
   CheckpointRows,
   Entry,
@@ -30,6 +31,7 @@ import { DEFAULT_LOG_LIMITS, LogTable } from "./log-table.ts";
 import { MetaTable } from "./meta-table.ts";
 import { MeteredSql } from "./metered-sql.ts";
 import { META_SCHEMA } from "./schema.ts";
+import { SpaceReserve } from "./space-reserve.ts";
 import type { SqlPort } from "./sql-port.ts";
 
 export const DEFAULT_STORAGE_LIMITS = { log: DEFAULT_LOG_LIMITS, checkpoint: DEFAULT_CHECKPOINT_STORAGE_LIMITS };
@@ -41,8 +43,10 @@ export class SqlReplicaStorage implements ReplicaStorage {
   readonly #sql: MeteredSql;
   readonly #onDamage: (error: DamagedStorageError) => void;
   readonly #meta: MetaTable;
-  readonly #log: LogTable;
-  readonly #checkpoint: Checkpoint;
+  readonly #limits: StorageLimits;
+  readonly reserve: SpaceReserve;
+  #log: LogTable;
+  #checkpoint: Checkpoint;
   #hardState: HardState;
   #snapshot: SnapshotMeta;
   #commitIndex: number;
@@ -63,12 +67,14 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#storage = storage;
     this.#sql = new MeteredSql(storage.sql);
     this.#onDamage = onDamage;
+    this.#limits = limits;
     this.#sql.exec(META_SCHEMA);
     this.#meta = new MetaTable(this.#sql);
     this.#hardState = this.#meta.get<HardState>("hard_state") ?? { term: 0, quiesced: true };
     this.#snapshot = this.#meta.get<SnapshotMeta>("compacted") ?? this.#bootstrap(bootstrap);
     this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
     this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint);
+    this.reserve = new SpaceReserve(storage, this.#sql, this.#meta);
     this.recovered = this.#recover();
     this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.checkpointIndex);
   }
@@ -138,20 +144,22 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   appendLog(entries: readonly LogEntry[], commitIndex: number): void {
-    this.#log.append(entries, commitIndex);
+    this.#writeLog(() => this.#log.append(entries, commitIndex));
   }
 
   compactLog(meta: SnapshotMeta): void {
     invariant(meta.index <= this.checkpointIndex, "the log is kept from the checkpoint on");
-    this.#storage.transactionSync(() => {
-      this.#log.deleteUpTo(meta.index);
-      this.#meta.set("compacted", meta);
-    });
+    this.#writeLog(() =>
+      this.#storage.transactionSync(() => {
+        this.#log.deleteUpTo(meta.index);
+        this.#meta.set("compacted", meta);
+      }),
+    );
     this.#snapshot = meta;
   }
 
   saveHardState(state: HardState): void {
-    this.#meta.set("hard_state", state);
+    this.#writeLog(() => this.#meta.set("hard_state", state));
     this.#hardState = state;
   }
 
@@ -191,15 +199,19 @@ export class SqlReplicaStorage implements ReplicaStorage {
 
   stageRows(rows: CheckpointRows): void {
     this.assertNotFenced();
-    this.#checkpoint.stageRows(rows);
+    this.#writeTree(() => this.#checkpoint.stageRows(rows));
   }
 
   saveCheckpoint(state: StoreState, index: number): void {
-    this.#checkpoint.save({ state, index, configs: this.#configs(index) });
+    this.#writeTree(() => this.#checkpoint.save({ state, index, configs: this.#configs(index) }));
+    this.reserve.grow();
   }
 
-  compact(): boolean {
-    return this.#checked(() => this.#checkpoint.compact());
+  compact(isFull = false): boolean {
+    return this.#writeTree(() => {
+      if (this.reserve.isSpent) throw new Error("SQLITE_FULL: the rest of the reserve is for the log");
+      return this.#checked(() => this.#checkpoint.compact(isFull));
+    });
   }
 
   // --- snapshots ---
@@ -218,16 +230,54 @@ export class SqlReplicaStorage implements ReplicaStorage {
 
   importChunk(bytes: Uint8Array): void {
     this.assertNotFenced();
-    this.#checkpoint.importChunk(bytes);
+    this.#writeTree(() => this.#checkpoint.importChunk(bytes));
   }
 
   finishImport(meta: SnapshotMeta): void {
-    this.#checkpoint.finishImport(meta.index, () => {
-      this.#log.restartAfter(meta.index);
-      this.#meta.set("compacted", meta);
-    });
+    this.#writeTree(() =>
+      this.#checkpoint.finishImport(meta.index, () => {
+        this.#log.restartAfter(meta.index);
+        this.#meta.set("compacted", meta);
+      }),
+    );
     this.#snapshot = meta;
     this.#commitIndex = meta.index;
+  }
+
+  // --- limits ---
+
+  /** Runs a write of the log or the hard state. If the database is full, it may use the reserve. */
+  #writeLog(write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      const limit = limitOf(error);
+      if (limit !== undefined) this.#reopenLog();
+      if (limit !== "full" || !this.reserve.release()) throw error;
+      this.#writeLog(write);
+    }
+  }
+
+  /** Runs a write of the tree. If a limit stops it, the tree is opened again, as after a crash. */
+  #writeTree<T>(write: () => T): T {
+    try {
+      return write();
+    } catch (error) {
+      const limit = limitOf(error);
+      if (limit === undefined) throw error;
+      this.#reopenLog();
+      this.#checkpoint = new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint);
+      if (limit === "full") {
+        this.reserve.release();
+        tryWrite(() => this.#checkpoint.dropUnused());
+      }
+      throw error;
+    }
+  }
+
+  /** A rollback restores the tables, but not what `#log` knows about them. */
+  #reopenLog(): void {
+    this.#log = new LogTable(this.#storage, this.#sql, this.#snapshot.index, this.#limits.log);
   }
 
   // --- opening and recovery ---

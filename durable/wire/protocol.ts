@@ -191,9 +191,14 @@ export type Refusal =
   /**
    * The write needs more space than the namespace's quota or the shard's budget has left, and nothing can be evicted.
    * `isTable`: the caller has used up its share of one of the shard's tables (purges, fills). Its share is freed when
-   * its own rows there expire.
+   * its own rows there expire. `resetsInMs`: the plan's daily quota is used up, and resets after this time.
    */
-  | { readonly status: "full"; readonly reason: string; readonly isTable?: true | undefined }
+  | {
+      readonly status: "full";
+      readonly reason: string;
+      readonly isTable?: true | undefined;
+      readonly resetsInMs?: number | undefined;
+    }
   /** The request is wrong: it names another replica, has an unknown protocol version, or is too large. */
   | { readonly status: "invalid"; readonly reason: string; readonly code?: InvalidCode | undefined };
 
@@ -256,7 +261,8 @@ export type BatchItem =
   /** This value of `size` bytes does not fit into the reply. */
   | { readonly kind: "left_out"; readonly size: number }
   | { readonly kind: "outcome"; readonly outcome: Outcome }
-  | { readonly kind: "unknown" | "full"; readonly reason: string }
+  | { readonly kind: "unknown"; readonly reason: string }
+  | { readonly kind: "full"; readonly reason: string; readonly resetsInMs?: number | undefined }
   | { readonly kind: "invalid"; readonly reason: string; readonly code?: InvalidCode | undefined }
   /**
    * The operation was not done. `moved`: where the slot went during the batch. `elsewhere`: the log does not say to

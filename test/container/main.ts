@@ -154,19 +154,25 @@ try {
   await step("keeps what it has acknowledged when its disk gets full", async () => {
     const freePortText = String(await freePort());
     const place = { url: `http://${LOOPBACK}:${freePortText}`, token: cluster.token };
-    const variables = { PORT: freePortText, HALO_TOKEN: cluster.token, HALO_SHARDS: "1" };
+    const variables = {
+      PORT: freePortText,
+      HALO_TOKEN: cluster.token,
+      HALO_SHARDS: "1",
+      HALO_NAMESPACES: '{"kept": {"evict": false}}',
+    };
     const small = new Container({ ...common, data: SMALL_DISK_BYTES, environment: variables });
     containers.push(small);
     await untilReady(place, small);
     small.run("sh", "-c", `head -c ${SMALL_DISK_BYTES / 2} /dev/zero > /data/filler`);
-    const headers = { Authorization: `Bearer ${place.token}` };
+    const headers = { Authorization: `Bearer ${place.token}`, "Halo-Namespace": "kept" };
     const body = randomBytes(SMALL_DISK_BYTES / 100);
     const stored: string[] = [];
     for (;;) {
       const url = `${place.url}/v1/kv/${stored.length}`;
       const { ok, status } = await fetch(url, { method: "PUT", headers, body });
       if (!ok) {
-        assert.equal(status, 503);
+        // On so small a volume, the writes may use up the reserve between two checks of the free space.
+        assert.ok(status === 507 || status === 503, `status ${status}`);
         break;
       }
       stored.push(url);

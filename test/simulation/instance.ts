@@ -15,6 +15,7 @@ import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import type { Store } from "../../durable/store/store.ts";
 import { KeptStubs } from "../../durable/wire/kept-stubs.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
+import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import type { SlotMove } from "../../routing/topology/topology.ts";
 import { HeldClock } from "../../tools/platform/held-clock.ts";
@@ -551,7 +552,9 @@ export class Instance implements Caller {
     const { world } = this.host;
     // The production code waits until this is stored.
     if (error instanceof DamagedStorageError) this.host.disk.isCondemned ||= this.storage.content.isCondemned;
-    const isExpected = [StorageGoneError, DamagedStorageError, StorageLimitError].some((kind) => error instanceof kind);
+    // A limit never restarts a member. A read replica restarts when its unwritten changes outgrow its memory.
+    const mayHitLimit = isReadReplica(this.host.options.replica) && error instanceof StorageLimitError;
+    const isExpected = mayHitLimit || error instanceof StorageGoneError || error instanceof DamagedStorageError;
     if (!isExpected && !isFollowUp(error)) {
       world.checks.report("invariants", `${this.label}: ${error instanceof Error ? error.message : String(error)}`);
     }

@@ -281,12 +281,12 @@ export class SimStorage implements ReplicaStorage {
   }
 
   stageRows(rows: CheckpointRows): void {
-    this.#admit(true);
+    this.#admitToTree(true);
     this.#write(stageRows(rows));
   }
 
   saveCheckpoint(state: StoreState, index: number): void {
-    this.#admit(false);
+    this.#admitToTree(false);
     this.coverage?.count(this.content.staged.length > 1 ? "checkpoint in slices" : "checkpoint");
     this.#write(saveCheckpoint(state, index));
   }
@@ -344,17 +344,17 @@ export class SimStorage implements ReplicaStorage {
   }
 
   beginImport(): void {
-    this.#admit(false);
+    this.#admitToTree(false);
     this.#write(beginImport());
   }
 
   importChunk(bytes: Uint8Array): void {
-    this.#admit(true);
+    this.#admitToTree(true);
     this.#write(importChunk(decodeSnapshotChunk(bytes)));
   }
 
   finishImport(meta: SnapshotMeta): void {
-    this.#admit(false);
+    this.#admitToTree(false);
     this.#write(finishImport(meta));
     this.logBytes = 0;
     this.coverage?.count("snapshot installed");
@@ -364,6 +364,16 @@ export class SimStorage implements ReplicaStorage {
   /** An instance that was superseded fails for that reason first. */
   #admit(grows: boolean): void {
     if (!this.isGone) this.assertWritable(grows);
+  }
+
+  /** As in the production adapter, a refusal drops the unfinished checkpoint. */
+  #admitToTree(grows: boolean): void {
+    try {
+      this.#admit(grows);
+    } catch (error) {
+      if (this.content.staged.length > 0) this.#write(dropStaged());
+      throw error;
+    }
   }
 
   #write(write: DiskWrite): void {

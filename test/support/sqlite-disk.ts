@@ -21,7 +21,7 @@ type Row = Record<string, SqlValue>;
 
 export class SqliteDisk {
   /** Called before each statement of an instance; what it throws is the statement's failure. */
-  onStatement: (query: string) => void = () => {};
+  onStatement: (query: string, bindings: readonly SqlValue[]) => void = () => {};
   /** Called before the first write of each turn. */
   onTurn: () => void = () => {};
   readonly #db: DatabaseSync;
@@ -116,7 +116,7 @@ export class SqliteDisk {
     let rows: Row[] = [];
     let rowsWritten = 0;
     for (const query of queries) {
-      this.onStatement(query);
+      this.onStatement(query, bindings);
       const done = this.#run(query, bindings);
       rows = done.rows;
       rowsWritten += done.rowsWritten;

@@ -13,6 +13,7 @@ import { announce } from "../local/running.ts";
 import { keptToken } from "../local/token.ts";
 import { until } from "../local/until.ts";
 import { openDataDirectory } from "./data-directory.ts";
+import { watchDisk } from "./disk-watch.ts";
 import { log } from "./log.ts";
 import { PORT_DEFAULT, probe } from "./probe.ts";
 import { Runtime, type RuntimeOptions } from "./runtime.ts";
@@ -37,6 +38,7 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
   const tokenFile = given.HALO_TOKEN === undefined ? `${directory}/token` : undefined;
   // The command `halo` in this container finds the cluster by this file.
   await announce({ url: `http://${LOOPBACK}:${port}`, token }, environment);
+  const stopWatching = await watchDisk(data.databases);
   const options = { port, data, environment: { ...environment, ...given, HALO_TOKEN: token } };
   try {
     for (let crashes = 0; crashes < CRASHES_MAX; crashes += 1) {
@@ -46,6 +48,7 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
       `the runtime has crashed ${CRASHES_MAX} times: see the lines above, and check the memory limit`,
     );
   } finally {
+    stopWatching();
     data.release();
   }
 }

@@ -18,6 +18,11 @@ const EMPTY_CACHE = `export default {
 
 export function runtimeConfig({ name, compatibilityDate, compatibilityFlags, classes }: WorkerConfig): string {
   const bindings = SETTING_NAMES.map((setting) => `(name = "${setting}", fromEnvironment = "${setting}")`);
+  // With these, a replica sees whether the volume is full (replica.ts).
+  bindings.push(
+    '(name = "DATABASES", service = "databases")',
+    `(name = "REPLICA_FOLDER", text = "${name}-HaloReplica")`,
+  );
   // The keys name the directories of the databases. They are Miniflare's, so that `npm start` can use the same data.
   const namespaces = classes.map((each) => `(className = "${each}", uniqueKey = "${name}-${each}", enableSql = true)`);
   return `using Workerd = import "/workerd/workerd.capnp";

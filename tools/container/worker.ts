@@ -4,7 +4,8 @@ import halo from "../../worker/index.ts";
 import { Readiness } from "./readiness.ts";
 import { requestUrl } from "./request-url.ts";
 
-export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/index.ts";
+export { HaloDirectory, HaloEntrypoint } from "../../worker/index.ts";
+export { HaloReplica } from "./replica.ts";
 
 const MALFORMED = "expected a path, and a Host header with a host name and an optional port\n";
 

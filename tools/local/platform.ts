@@ -11,7 +11,7 @@ import type { Endpoint } from "./status.ts";
 export const PLATFORM_MAIN = "tools/platform/workerd/entry.ts";
 
 /** The variables that `halo-cache init` sets for the free plan. */
-const FREE_PLAN_VARIABLES = { HALO_REPLICAS: "1" };
+const FREE_PLAN_VARIABLES = { HALO_PLAN: "free", HALO_REPLICAS: "1" };
 
 /** Parses `--platform`: the name of a profile, or the path of a file that `halo-cache selftest --json` has written. */
 export function parsePlatform(text: string | undefined): Profile | undefined {

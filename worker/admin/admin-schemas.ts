@@ -2,6 +2,7 @@
 // their types from here. They must ignore unknown fields in replies.
 
 import * as z from "zod/mini";
+import { PLANS } from "../../common/plan-limits.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
 import { named, queryFlag, queryNumber, shardNumber } from "../v1/schemas/schema-parts.ts";
 import { readValueSchema } from "../v1/schemas/values.ts";
@@ -402,6 +403,8 @@ export const costSchema = named(
       z.describe("The cost of one million client requests with the current workload, in US dollars."),
     ),
     requestsPerDay: z.number(),
+    plan: z.enum(PLANS).check(z.meta({ description: "The value of HALO_PLAN" })),
+    largestDatabaseBytes: z.number(),
     lines: z.array(z.object({ what: z.string(), units: z.number(), unit: z.string(), usd: dollars })),
     prices: z.object({ asOf: z.string(), plan: z.string(), sources: z.array(z.string()) }),
     unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond and are not included.")),

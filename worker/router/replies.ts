@@ -86,15 +86,21 @@ export function problemOfRefusal(refusal: FinalRefusal): Problem {
     case "overloaded":
       return problem("overloaded", "the request was shed before anything was done");
     case "full":
-      return problem(
-        refusal.isTable === true ? "table-full" : "storage-full",
-        `${refusal.reason}; nothing was changed`,
-      );
+      return problemOfFull(refusal);
     case "forbidden":
       return problem("forbidden", refusal.reason);
     case "invalid":
       return problemOfInvalid(refusal);
   }
+}
+
+export function problemOfFull({
+  reason,
+  isTable,
+  resetsInMs,
+}: Omit<Extract<FinalRefusal, { status: "full" }>, "status">) {
+  const ofStorage = resetsInMs === undefined ? "storage-full" : "plan-quota-exceeded";
+  return problem(isTable === true ? "table-full" : ofStorage, `${reason}; nothing was changed`);
 }
 
 /**
@@ -116,6 +122,7 @@ export function refusalReply(refusal: FinalRefusal): Response {
 
 function retryAfterSeconds(refusal: FinalRefusal): number {
   if (refusal.status === "full" && refusal.isTable === true) return TABLE_RETRY_AFTER_SECONDS;
+  if (refusal.status === "full" && refusal.resetsInMs !== undefined) return Math.ceil(refusal.resetsInMs / 1_000);
   return refusal.status === "overloaded"
     ? Math.max(RETRY_AFTER_SECONDS, Math.ceil(refusal.retryAfterMs / 1_000))
     : RETRY_AFTER_SECONDS;

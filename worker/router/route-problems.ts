@@ -7,6 +7,7 @@ export const WRITE_PROBLEMS = [
   "unknown-outcome",
   "table-full",
   "storage-full",
+  "plan-quota-exceeded",
 ] as const;
 export const TOPOLOGY_PROBLEMS = [
   "unavailable",

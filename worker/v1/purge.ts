@@ -98,7 +98,7 @@ export const purgeRoutes = [
     headers: [...NAMESPACE, "Idempotency-Key"],
     body: { schema: purgeSchema, bytesMax: JSON_BODY_BYTES_MAX },
     responses: { 200: { description: "Every shard has applied the purge.", body: purgeReplySchema } },
-    problems: ["purge-incomplete", "table-full"],
+    problems: ["purge-incomplete", "table-full", "storage-full", "plan-quota-exceeded"],
     handler: (c) => handlePurge(c, c.req.valid("json")),
   }),
 ];
@@ -149,6 +149,14 @@ export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSche
       `${failed[0]?.detail}; what is marked as done is done. Send the purge again later`,
     );
     return problemReply(full, { "Retry-After": String(TABLE_RETRY_AFTER_SECONDS) }, { shards });
+  }
+  const limit = (["storage-full", "plan-quota-exceeded"] as const).find((slug) => slug === failed[0]?.status);
+  if (limit !== undefined && failedKeys.length === 0 && failed.every(({ status }) => status === limit)) {
+    return problemReply(
+      problem(limit, `${failed[0]?.detail} in the shards that are not marked as done`),
+      {},
+      { shards },
+    );
   }
   const detail = "not every shard has confirmed; what is marked as done is done. Send the purge again";
   const members = failedKeys.length === 0 ? { shards } : { shards, keys: failedKeys };

@@ -107,7 +107,7 @@ export class ReplicatedLog {
       first.index <= this.#lastIndex + 1 && first.index > this.#snapshot.index,
       "appended entries are contiguous",
     );
-    if (first.index <= this.#lastIndex) this.#truncateFrom(first.index);
+    if (first.index <= this.#lastIndex) this.truncateFrom(first.index);
     for (const entry of entries) {
       this.#window.push(entry);
       this.#windowBytes += entryBytes(entry);
@@ -189,7 +189,7 @@ export class ReplicatedLog {
     return windowFirst === undefined || index < windowFirst ? undefined : this.#window[index - windowFirst];
   }
 
-  #truncateFrom(index: number): void {
+  truncateFrom(index: number): void {
     const keep = this.#window.findIndex((entry) => entry.index >= index);
     const removed = keep === -1 ? [] : this.#window.splice(keep);
     for (const entry of removed) this.#windowBytes -= entryBytes(entry);

@@ -7,6 +7,7 @@ import type { Driver } from "../driver.ts";
 import { replicaOf } from "../ownership.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import type { ShardReplicaPorts } from "../replica-options.ts";
+import { LIMIT_REASONS, limitRefusal } from "../storage-limit.ts";
 
 /** Maximum number of requests that wait for an election at the same time. */
 const AWAITING_MAX = 8_192;
@@ -54,7 +55,9 @@ export class Leadership {
   }
 
   settle(): void {
-    const { leader, suspectsLeader } = this.#deps.core.status;
+    const { isReadOnly, leader, role, suspectsLeader } = this.#deps.core.status;
+    // A read-only member of a group hears of no election.
+    if (isReadOnly && role !== "leader") this.expire(Number.POSITIVE_INFINITY);
     if (leader === undefined || suspectsLeader) return;
     for (const { settle } of this.#awaiting.splice(0)) settle(true);
   }
@@ -79,7 +82,10 @@ export class Leadership {
         core.wake(nowMs);
         core.tick(nowMs);
       });
-      if (!(await known)) return this.unavailable("no leader was elected in time");
+      if (!(await known)) {
+        const { limit } = this.#deps.driver;
+        return this.unavailable(limit === undefined ? "no leader was elected in time" : LIMIT_REASONS[limit]);
+      }
     }
     return core.status.role === "leader" ? undefined : this.notLeader();
   }
@@ -87,6 +93,22 @@ export class Leadership {
   /** The refusal of a write that was certainly not applied. */
   notApplied(reason: string): Refusal {
     return this.#deps.core.status.role === "leader" ? this.unavailable(reason) : this.notLeader();
+  }
+
+  /**
+   * The final refusal of a write that was not applied, if no other replica could store it either: the quota is the
+   * account's, and a read-only leader is the only member. Undefined: the write may succeed elsewhere.
+   */
+  limitRefusal(): ReturnType<typeof limitRefusal> | undefined {
+    const { core, driver, ports } = this.#deps;
+    const { limit } = driver;
+    if (limit === undefined || (limit === "full" && core.status.role !== "leader")) return undefined;
+    return limitRefusal(limit, ports.timers.now());
+  }
+
+  /** Replaces a reply that says "not applied, try again" by `limitRefusal`. */
+  orLimit<Reply extends { readonly status: string }>(reply: Reply): Reply | Refusal {
+    return reply.status === "unavailable" || reply.status === "not_leader" ? (this.limitRefusal() ?? reply) : reply;
   }
 
   notLeader(): Refusal {

@@ -12,6 +12,7 @@ import type { SnapshotPart, SnapshotPartReply } from "../ports.ts";
 import type { StandbySync } from "../read-replicas/standby-sync.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
+import { LIMIT_REASONS, type StorageLimit, tryWrite } from "../storage-limit.ts";
 import {
   CHECKPOINT_PAUSE_MS,
   CHECKPOINT_STAGGER,
@@ -40,15 +41,19 @@ const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
  * it reads.
  */
 const NEWLY_QUIESCENT_SHARE = 1 / 3;
+/** In a full database, a checkpoint is due as soon as it would free this many bytes of log and of deleted values. */
+const FULL_GAIN_BYTES = 256 * 1024;
+/** Pause after the storage has refused a checkpoint or a merge. It doubles until a checkpoint is saved. */
+const RETRY_MS = { min: 250, max: 8_000 };
 
 type CheckpointsDeps = Options<"checkpoints" | "replica" | "storage"> &
   Ports<"restart" | "storage" | "timers" | "transport"> &
-  Services<"isReadReplica" | "core" | "driver" | "store" | "telemetry">;
+  Services<"isReadReplica" | "core" | "driver" | "store" | "telemetry" | "admission">;
 
 export class Checkpoints {
   readonly #deps: CheckpointsDeps;
   readonly #limits: ReturnType<typeof withinBudget>;
-  readonly #receiver: SnapshotReceiver;
+  #receiver: SnapshotReceiver;
   readonly #standby: StandbySync;
   /** Called when a snapshot up to `index` has replaced log and store. */
   readonly #onInstalled: (index: number) => void;
@@ -64,6 +69,9 @@ export class Checkpoints {
   /** Size of the log that the last checkpoint has kept for followers. It does not count towards the next checkpoint. */
   #logBytesKept = 0;
   #streams = 0;
+  #retry = { atMs: Number.NEGATIVE_INFINITY, pauseMs: RETRY_MS.min };
+  /** Whether a merge has started since the database became full. */
+  #hasMergedWhileFull = false;
 
   constructor(deps: CheckpointsDeps, standby: StandbySync, onInstalled: (index: number) => void) {
     this.#deps = deps;
@@ -114,8 +122,13 @@ export class Checkpoints {
   applied(index: number, isShortOfMemory = false): void {
     const isUrgent = isShortOfMemory && this.#streams === 0;
     if (!isUrgent && this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
-    if (this.#writer !== undefined) this.#finish(this.#writer);
-    this.#finish(this.#begin(index));
+    const save = (): void => {
+      if (this.#writer !== undefined) this.#finish(this.#writer);
+      this.#finish(this.#begin(index));
+    };
+    // A voter applies only what fits into its log. Nothing limits the memory of a read replica, so it restarts instead.
+    if (this.#deps.isReadReplica) save();
+    else if (this.#isPaused || this.#attempt(save) !== undefined) return;
     // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.
     if (this.#deps.isReadReplica) this.#compactLog();
     else this.#isCompactionDue = true;
@@ -123,9 +136,35 @@ export class Checkpoints {
 
   /** Called at the end of a turn. Schedules a checkpoint if one is due. */
   turnEnded(): void {
-    if (this.#isCompactionDue) this.#compactLog();
+    const isFull = this.#deps.admission.space.isFullHere();
+    // The last checkpoint may have kept the log for a follower that has caught up since.
+    const hasSpareLog = isFull && !this.#deps.isReadReplica && this.#logBytesKept >= FULL_GAIN_BYTES;
+    if (this.#isCompactionDue || hasSpareLog) this.#compactLog();
     if (this.#deps.isReadReplica) this.#dropAppliedLog();
-    this.#maybeSchedule();
+    if (!this.#isPaused) this.#maybeSchedule(isFull);
+    if (!isFull) this.#hasMergedWhileFull = false;
+    else if (!this.#hasMergedWhileFull && !this.#isMerging) this.#mergeLater();
+    else if (!this.isUnderWay && !this.#isPaused) this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
+  }
+
+  get #isPaused(): boolean {
+    return this.#deps.ports.timers.now() < this.#retry.atMs;
+  }
+
+  /** Runs `write`. If a limit stops it, the storage has dropped all unfinished work, so this forgets that work too. */
+  #attempt(write: () => void): StorageLimit | undefined {
+    const limit = tryWrite(write);
+    if (limit === undefined) return undefined;
+    const { storage, timers } = this.#deps.ports;
+    const { pauseMs } = this.#retry;
+    // Not even the work that frees space fits, so there must be fewer values.
+    if (limit === "full" && this.#hasMergedWhileFull)
+      this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
+    this.#writer = undefined;
+    this.#isDue = false;
+    this.#receiver = new SnapshotReceiver(storage);
+    this.#retry = { atMs: timers.now() + pauseMs, pauseMs: Math.min(2 * pauseMs, RETRY_MS.max) };
+    return limit;
   }
 
   /**
@@ -138,7 +177,7 @@ export class Checkpoints {
     if (upTo >= core.status.firstIndex) core.compactTo(upTo);
   }
 
-  #maybeSchedule(): void {
+  #maybeSchedule(isFull: boolean): void {
     if (this.#isDue) return;
     const { core, driver, options, ports, store } = this.#deps;
     const { storage, timers } = ports;
@@ -150,6 +189,7 @@ export class Checkpoints {
     // replica would need a snapshot of everything.
     const isLeftBehind = driver.replication.receiver.status.senderFirstIndex > storage.lastIndex + 1;
     const isDue =
+      (isFull && this.#freesSpace()) ||
       dirtyKeys >= limits.dirtyKeys * stagger ||
       // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
@@ -161,6 +201,13 @@ export class Checkpoints {
     this.#keepsLog = !isDue;
     // Writes the checkpoint in a turn of its own, so that replies do not wait for its flush.
     timers.after(isDue ? 0 : CHECKPOINT_PAUSE_MS, () => this.#take());
+  }
+
+  #freesSpace(): boolean {
+    const { core, ports, store } = this.#deps;
+    const { checkpointIndex, checkpointState, logBytes } = ports.storage;
+    const gainBytes = logBytes - this.#logBytesKept + Math.max(0, checkpointState.bytes - store.usage.bytes);
+    return core.status.appliedIndex > checkpointIndex && gainBytes >= FULL_GAIN_BYTES;
   }
 
   /**
@@ -186,7 +233,7 @@ export class Checkpoints {
   #take(): void {
     // Race: `storeAll` may have written the checkpoint that was due.
     if (this.#writer !== undefined || !this.#isDue) return;
-    this.#deps.driver.backgroundTurn(() => this.#write(this.#begin()));
+    this.#deps.driver.backgroundTurn(() => this.#attempt(() => this.#write(this.#begin())));
   }
 
   #begin(index = this.#deps.core.status.appliedIndex): CheckpointWriter {
@@ -200,19 +247,28 @@ export class Checkpoints {
    * survive. `shipped`: the entries of this sync. If they continue the stored log, they cost one row instead of a checkpoint.
    */
   storeShipped(shipped: readonly LogEntry[]): void {
-    const { core, driver, ports } = this.#deps;
+    const { core, ports } = this.#deps;
     const { checkpointIndex, lastIndex } = ports.storage;
     const { appliedIndex } = core.status;
     const added = shipped.filter((entry) => entry.index > lastIndex && entry.index <= appliedIndex && isIntact(entry));
     const isWhole = added.length === appliedIndex - lastIndex;
     if (!isWhole || appliedIndex - checkpointIndex >= this.#quiescentEntriesMax) this.storeAll();
-    else if (added.length > 0) driver.turn(() => ports.storage.appendLog(added, appliedIndex));
+    else if (added.length > 0) this.#storeOrThrow(tryWrite, () => ports.storage.appendLog(added, appliedIndex));
+  }
+
+  /** Runs `write` in a turn. If a limit stops it, the caller fails, but not the replica. */
+  #storeOrThrow(attempt: typeof tryWrite, write: () => void): void {
+    let limit = undefined as StorageLimit | undefined;
+    this.#deps.driver.turn(() => {
+      limit = attempt(write);
+    });
+    if (limit !== undefined) throw new Error(LIMIT_REASONS[limit]);
   }
 
   /** Takes a checkpoint of everything that is applied, in one turn. */
   storeAll(): void {
-    const { core, driver, ports } = this.#deps;
-    driver.turn(() => {
+    const { core, ports } = this.#deps;
+    this.#storeOrThrow(this.#attempt.bind(this), () => {
       if (this.#writer !== undefined) this.#write(this.#writer, true);
       if (core.status.appliedIndex > ports.storage.checkpointIndex) this.#write(this.#begin(), true);
     });
@@ -231,7 +287,7 @@ export class Checkpoints {
     }
     ports.timers.after(CHECKPOINT_PAUSE_MS, () => {
       // Race: a snapshot may have replaced the state meanwhile.
-      if (this.#writer === writer) driver.backgroundTurn(() => this.#write(writer));
+      if (this.#writer === writer) driver.backgroundTurn(() => this.#attempt(() => this.#write(writer)));
     });
   }
 
@@ -243,6 +299,7 @@ export class Checkpoints {
   #saved({ delta }: CheckpointWriter): void {
     this.#deps.telemetry.count("checkpoints");
     this.#deps.store.markCheckpointed(delta);
+    this.#retry = { atMs: Number.NEGATIVE_INFINITY, pauseMs: RETRY_MS.min };
     this.#end();
   }
 
@@ -258,8 +315,11 @@ export class Checkpoints {
     this.#isMerging = true;
     ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
-        if (ports.storage.compact()) this.#mergeLater();
-        else this.#isMerging = false;
+        this.#hasMergedWhileFull = this.#deps.admission.space.isFullHere();
+        this.#isMerging = false;
+        this.#attempt(() => {
+          if (ports.storage.compact(this.#hasMergedWhileFull)) this.#mergeLater();
+        });
       });
     });
   }
@@ -271,19 +331,23 @@ export class Checkpoints {
     if (this.#deps.isReadReplica) {
       const meta = core.metaAt(storage.checkpointIndex);
       invariant(meta !== undefined, "a read replica knows the term of its checkpoint");
-      storage.compactLog(meta);
+      // This write must be stored with the checkpoint or not at all, so a limit ends the instance like any other error.
+      const limit = tryWrite(() => storage.compactLog(meta));
+      if (limit !== undefined) throw new Error(`the log of a read replica was not cut: ${limit}`);
       return;
     }
     const { entriesKept, logBytes, keptBytesMax } = this.#limits;
-    let compactTo = this.#keepingAtMost(logBytes, storage.checkpointIndex - entriesKept);
+    const isFull = this.#deps.admission.space.isFullHere();
+    let compactTo = this.#keepingAtMost(isFull ? 0 : logBytes, storage.checkpointIndex - entriesKept);
+    const standbyFrom = isFull ? Number.POSITIVE_INFINITY : this.#standby.neededFrom;
     // A member that has just got a snapshot needs the entries after it, and a busy shard takes several checkpoints
     // between two syncs of its standby. Without these entries they would need snapshots again and again. But a replica
     // that stays far behind must not make the log grow without limit.
-    for (const neededFrom of [driver.replication.lowestIndexNeeded(ports.timers.now()), this.#standby.neededFrom]) {
+    for (const neededFrom of [driver.replication.lowestIndexNeeded(ports.timers.now()), standbyFrom]) {
       if (neededFrom <= compactTo && storage.logBytesAfter(neededFrom - 1) <= keptBytesMax) compactTo = neededFrom - 1;
     }
-    if (compactTo >= core.status.firstIndex) storage.compactLog(core.compactTo(compactTo));
-    this.#logBytesKept = storage.logBytes;
+    if (compactTo >= core.status.firstIndex) tryWrite(() => storage.compactLog(core.compactTo(compactTo)));
+    this.#logBytesKept = storage.logBytes - (isFull ? storage.logBytesAfter(storage.checkpointIndex) : 0);
   }
 
   /** The lowest index from `from` on after which the log has at most `bytesMax`, but at most that of the checkpoint. */
@@ -331,13 +395,17 @@ export class Checkpoints {
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
     const { core, driver, telemetry } = this.#deps;
-    if (part.term < core.status.term) return { status: "refused", term: core.status.term };
+    if (part.term < core.status.term || this.#isPaused || driver.limit !== undefined)
+      return { status: "refused", term: core.status.term };
     if (!wantsSnapshot(core, part.meta)) return { status: "done" };
     let progress = "out_of_order" as ReturnType<SnapshotReceiver["accept"]>;
     // Runs in a turn, so that a failing storage ends this instance.
     driver.turn((nowMs) => {
-      progress = this.#receiver.accept(part);
-      if (progress === "complete") this.#install(part, nowMs);
+      const limit = this.#attempt(() => {
+        progress = this.#receiver.accept(part);
+        if (progress === "complete") this.#install(part, nowMs);
+      });
+      if (limit !== undefined) progress = "out_of_order";
     });
     if (progress === "damaged") {
       telemetry.count("parts_damaged");

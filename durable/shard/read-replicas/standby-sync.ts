@@ -71,7 +71,8 @@ export class StandbySync {
   turnEnded(): void {
     const { core, driver } = this.#deps;
     const { tenure } = core.status;
-    if (!driver.replication.shipper.isSyncing) this.#syncEnded?.();
+    // A read-only replica ships nothing.
+    if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#syncEnded?.();
     if (this.#backlog === undefined || this.#isScheduled || tenure === undefined) return;
     // An earlier leader has probably shipped its own entries. If not, the standby says so.
     if (this.#backlog.from < tenure.startIndex) {

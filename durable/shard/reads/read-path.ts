@@ -232,7 +232,9 @@ export class ReadPath {
   }
 
   turnEnded(nowMs: number): void {
-    this.#queue.settleApplied(this.#deps.core.status.appliedIndex);
+    const { appliedIndex, isReadOnly, role } = this.#deps.core.status;
+    // A read-only leader has applied its whole log. Entries beyond it were dropped, so reads must not wait for them.
+    this.#queue.settleApplied(isReadOnly && role === "leader" ? Number.POSITIVE_INFINITY : appliedIndex);
     this.#replicaReads?.turnEnded(nowMs);
   }
 

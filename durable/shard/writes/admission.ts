@@ -6,7 +6,6 @@
 // hold, which is limited. Platform-free.
 
 import {
-  DATABASE_BYTES_MAX,
   EVICTION_START_SHARE,
   EVICTION_STOP_SHARE,
   NAMESPACE_OUTCOME_BYTES_MIN,
@@ -38,6 +37,8 @@ import type { Store } from "../../store/store.ts";
 import type { ArrivalSize, Refusal } from "../../wire/protocol.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts, StorageOptions } from "../replica-options.ts";
+import { LIMIT_REASONS } from "../storage-limit.ts";
+import { DatabaseSpace } from "./database-space.ts";
 
 export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
@@ -57,7 +58,7 @@ export interface Excess {
 
 interface AdmissionDeps {
   readonly options: Pick<ShardReplicaOptions, "shard" | "storage">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "storage">;
+  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "ownership" | "storage" | "timers">;
   readonly store: Store;
   readonly eviction: EvictionPolicy;
   readonly onShortage: () => void;
@@ -91,12 +92,12 @@ export class Admission {
    */
   #hasRefusedForSpace = false;
   #isCapacityAwaited = false;
-  /** Index of the checkpoint with which the database was last found to have capacity. */
-  #notFullAtIndex: number | undefined;
+  readonly space: DatabaseSpace;
 
   constructor(deps: AdmissionDeps) {
     const { storageBytesMax, namespaces, outcomeBytesMax } = deps.options.storage ?? DEFAULT_STORAGE_OPTIONS;
     this.#deps = deps;
+    this.space = new DatabaseSpace(deps);
     this.#bytesMax = storageBytesMax;
     this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
     this.#namespaces = namespaces;
@@ -110,13 +111,14 @@ export class Admission {
     this.#deps.eviction.noteWrite(mutation.key);
     if (mutation.kind === "stage") this.mayHaveParts = true;
     if (
-      this.#isDatabaseFull() &&
+      this.space.isFull() &&
       (growthsOf(mutation).some((one) => !isPinnedKey(one.key) || this.#addedBytes(one) > 0) ||
         remembersReads(whole)) &&
       !this.#isRepeated(mutation)
     ) {
+      this.#hasRefusedForSpace = true;
       this.requestCapacity();
-      return { status: "full", reason: "the shard's Durable Object is full: delete values, or add a shard" };
+      return { status: "full", reason: LIMIT_REASONS.full };
     }
     const isNearlyFull = this.#usedBytes >= this.#bytesMax * EVICTION_START_SHARE;
     if (!isNearlyFull && this.#namespaces.size === 0 && !isPinnedKey(mutation.key))
@@ -187,23 +189,12 @@ export class Admission {
     return () => count(-1);
   }
 
-  /**
-   * Checks the size once per checkpoint while the database is not full. Between two checkpoints, the database grows by
-   * a few megabytes.
-   */
-  #isDatabaseFull(): boolean {
-    const { storage } = this.#deps.ports;
-    if (this.#notFullAtIndex === storage.checkpointIndex) return false;
-    if ((storage.storedBytes ?? 0) >= DATABASE_BYTES_MAX) return true;
-    this.#notFullAtIndex = storage.checkpointIndex;
-    return false;
-  }
-
   /** How many bytes must be evicted from the shard. 0: none. `isUnderWay`: whether eviction has started. */
   excessBytes(isUnderWay: boolean): number {
     const bytes = this.#usedBytes;
     const start = this.#bytesMax * (isUnderWay ? EVICTION_STOP_SHARE : EVICTION_START_SHARE);
-    return bytes > start ? bytes - this.#bytesMax * EVICTION_STOP_SHARE : 0;
+    const aboveBudget = bytes > start ? bytes - this.#bytesMax * EVICTION_STOP_SHARE : 0;
+    return Math.max(aboveBudget, this.#deps.store.usage.bytes - this.space.evictToBytes);
   }
 
   /** The namespaces above their quota that allow eviction. `isUnderWay`: whether eviction has started. */
@@ -271,6 +262,7 @@ export class Admission {
    */
   arrivalProblem(size: ArrivalSize, promised: readonly ArrivalSize[]): string | undefined {
     const { usage } = this.#deps.store;
+    if (this.space.isFull()) return LIMIT_REASONS.full;
     const coming = [size, ...promised];
     const kept = [...this.#namespaces.keys()].filter((name) => !isEvictableNamespace(this.#namespaces, name));
     const keptBytes = kept

@@ -203,8 +203,11 @@ export class BatchPath {
         return { kind: "outcome", outcome: result.outcome };
       case "unknown":
         return { kind: "unknown", reason: result.reason };
-      case "not_applied":
+      case "not_applied": {
+        const full = this.#deps.leadership.limitRefusal();
+        if (full !== undefined) return { kind: "full", reason: full.reason, resetsInMs: full.resetsInMs };
         return { kind: "not_done", reason: result.reason };
+      }
       case "moved":
         return this.#movedItem(result.slot);
     }

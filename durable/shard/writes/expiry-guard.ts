@@ -55,6 +55,11 @@ export class ExpiryGuard {
     if (this.#proposed.length > 0) this.#proposed = this.#proposed.filter((one) => one.index > index);
   }
 
+  /** Called when the entries after `index` were dropped. */
+  dropped(index: number): void {
+    this.#proposed = this.#proposed.filter((one) => one.index <= index);
+  }
+
   /** Whether the read of a key must wait for the leader's log. */
   isUndecided(key: string, time: ReadTime): boolean {
     if (this.#finalUntilMs(key, time) >= time.clockMs) return false;
@@ -73,6 +78,7 @@ export class ExpiryGuard {
     const { core, store } = this.#deps;
     // The weaker levels promise no order between reads.
     if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
+    if (core.status.isReadOnly && core.status.role === "leader") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry
     // that it lacks may still be committed by a later leader (Raft paper, figure 8).
     if (core.status.appliedIndex < (core.status.tenure?.startIndex ?? Number.POSITIVE_INFINITY)) {

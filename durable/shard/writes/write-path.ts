@@ -18,6 +18,7 @@ import { LEADER_WAIT_MS } from "../ports.ts";
 import { KeyWatch } from "../reads/key-watch.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
+import { LIMIT_REASONS, type StorageLimit } from "../storage-limit.ts";
 import { LOCKED, whenUnlocked } from "../transactions/claims.ts";
 import { withIntentPositions } from "../transactions/parts.ts";
 import { BatchTiming, isUrgent } from "./batch-timing.ts";
@@ -270,6 +271,24 @@ export class WritePath {
     this.#queue.settleCutOff(this.#deps.core.status.lastIndex);
   }
 
+  /**
+   * Called when the storage has refused a write. A sole member still leads, and has dropped its unstored entries. Any
+   * other leader has sent them to its followers before it tried to store them, so their outcome is unknown.
+   */
+  limitReached(limit: StorageLimit): void {
+    const { role, stableIndex } = this.#deps.core.status;
+    const reason = LIMIT_REASONS[limit];
+    this.#queue.refuseWaiting(reason);
+    if (role !== "leader") {
+      this.#queue.settleCutOff(stableIndex, reason);
+      return;
+    }
+    this.#queue.settleDropped(stableIndex, reason);
+    // Race: other entries of this term will take these indexes.
+    for (const index of this.#proposed.keys()) if (index > stableIndex) this.#proposed.delete(index);
+    this.#deps.expiry.dropped(stableIndex);
+  }
+
   leadershipLost(): void {
     this.#timing.hasUrgent = false;
     this.#queue.refuseWaiting("this replica is not the leader any more");
@@ -358,6 +377,7 @@ export class WritePath {
       const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
       return mutations.map(() => Promise.resolve(lost));
     }
+    driver.retryWrites();
     // Computes the sizes before any promise exists. Race: if a newer instance has replaced this one, the storage is
     // lost, and this line fails. If promises existed by then, their rejections would have no handler.
     const sized = mutations.map((mutation) => {

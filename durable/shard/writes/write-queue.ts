@@ -158,9 +158,18 @@ export class WriteQueue {
    * were proposed after that index. New entries will take their indexes, and it is unknown whether another replica
    * still has the old ones.
    */
-  settleCutOff(lastIndex: number): void {
+  settleCutOff(lastIndex: number, reason = "another leader cut the log before the write was committed"): void {
     for (const batch of this.#proposed.values()) {
-      if (batch.index > lastIndex) this.#abandon(batch, "another leader cut the log before the write was committed");
+      if (batch.index > lastIndex) this.#abandon(batch, reason);
+    }
+  }
+
+  /** Called when the entries after `lastIndex` were dropped before any replica had stored them. */
+  settleDropped(lastIndex: number, reason: string): void {
+    for (const batch of this.#proposed.values()) {
+      if (batch.index <= lastIndex) continue;
+      this.#proposed.delete(batch.index);
+      for (const write of batch.writes) write.settle({ status: "not_applied", reason });
     }
   }
 

@@ -222,9 +222,9 @@ export class Tree {
 
   /**
    * Runs one compaction step: deletes an unused segment, or continues a merge. `changed`: the caller must now
-   * store `runs`, before it calls this method again. `idle`: nothing is due.
+   * store `runs`, before it calls this method again. `idle`: nothing is due. `isFull`: see `#nextMerge`.
    */
-  compact(): "idle" | "working" | "changed" {
+  compact(isFull = false): "idle" | "working" | "changed" {
     this.#findUnused();
     const [unused] = this.#unused;
     if (unused !== undefined) {
@@ -232,8 +232,15 @@ export class Tree {
       this.#unused.delete(unused);
       return "working";
     }
-    this.#merge ??= this.#nextMerge();
+    this.#merge ??= this.#nextMerge(isFull);
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
+  }
+
+  /** Deletes all unused segments at once. */
+  dropUnused(): void {
+    this.#findUnused();
+    for (const unused of this.#unused) this.#storage.drop(unused);
+    this.#unused.clear();
   }
 
   /** Finds the segments that earlier instances left unused. Deferred to the first change, so that a start is faster. */
@@ -269,10 +276,14 @@ export class Tree {
     return "working";
   }
 
-  /** Continues the merge that an earlier instance has begun, or begins one that is due. */
-  #nextMerge(): Merge | undefined {
+  /**
+   * Continues the merge that an earlier instance has begun, or begins one that is due. In a full database, a merge of all
+   * runs replaces a begun one, which may never fit because it lacks the newer deletions.
+   */
+  #nextMerge(isFull: boolean): Merge | undefined {
     const runs = this.#runs;
-    const begun = runs.findIndex(({ from }) => from !== undefined);
+    const first = runs.findIndex(({ from }) => from !== undefined);
+    const begun = isFull && first > 0 && this.#dueRuns() === runs.length ? -1 : first;
     const inputs = begun === -1 ? this.#dueRuns() : runs.filter(({ from }) => from !== undefined).length;
     if (inputs === 0) return undefined;
     const start = Math.max(begun, 0);
@@ -378,5 +389,6 @@ function segmentsBefore({ segments }: Run, key: Uint8Array): number {
 
 /** The run without its rows before `from`, and without the segments that have only such rows. */
 function restOf(run: Run, from: Uint8Array): Run {
+  if (run.from !== undefined && compareBytes(run.from, from) > 0) return run;
   return { segments: run.segments.slice(Math.max(0, segmentsBefore(run, successor(from)) - 1)), from };
 }

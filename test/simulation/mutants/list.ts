@@ -10,6 +10,7 @@ import { PURGES } from "./purges.ts";
 import { RAFT } from "./raft.ts";
 import { READ_REPLICAS } from "./read-replicas.ts";
 import { RECOVERY } from "./recovery.ts";
+import { STORAGE_LIMITS } from "./storage-limits.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 
 export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = {
@@ -22,6 +23,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   Idempotency: IDEMPOTENCY,
   "Read replicas": READ_REPLICAS,
   Recovery: RECOVERY,
+  "Storage limits": STORAGE_LIMITS,
 };
 
 export const MUTANTS: readonly Mutant[] = Object.values(MUTANTS_BY_PROTOCOL).flat();

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { Check } from "../../../tools/cli/doctor/check.ts";
 import { type ClusterFindings, checkCluster } from "../../../tools/cli/doctor/cluster.ts";
 import { checkConfiguration } from "../../../tools/cli/doctor/configuration.ts";
-import { checkPlan } from "../../../tools/cli/doctor/free-plan.ts";
 import { checkHome, type PlacementSettings } from "../../../tools/cli/doctor/placement.ts";
+import { checkPlan } from "../../../tools/cli/doctor/plan.ts";
 import { findConfiguration } from "../../../tools/cli/project/configuration.ts";
 import type { ClusterView, CostView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
@@ -188,20 +188,32 @@ describe("where the voters live", () => {
   });
 });
 
-describe("the free plan", () => {
-  const cost = (requests: number, sinceMs: number | null = 1) =>
-    ({
-      sinceMs,
-      lines: [{ what: "object_requests", units: requests, unit: "requests", usd: 1 }],
-    }) as unknown as CostView;
+describe("the plan", () => {
+  const cost = (what: string, units: number, more: Partial<CostView> = {}) =>
+    ({ sinceMs: 1, plan: "free", largestDatabaseBytes: 0, lines: [{ what, units }], ...more }) as CostView;
 
-  test("is compared with a day at the present rate", () => {
-    expect(checkPlan(cost(100_000)).verdict).toBe("pass");
-    expect(checkPlan(cost(2_300_000))).toMatchObject({
-      verdict: "warn",
-      text: expect.stringContaining("2,300,000 requests (object requests), 100,000 allowed"),
-    });
-    expect(checkPlan(cost(0, null)).verdict).toBe("skip");
+  test.each([
+    ["worker_requests", 80_000, "80% of 100,000 Worker requests a day"],
+    ["object_requests", 80_000, "80% of 100,000 object requests a day"],
+    ["object_duration", 10_400, "80% of 13,000 GB-seconds a day"],
+    ["rows_read", 4_000_000, "80% of 5,000,000 rows read a day"],
+    ["rows_written", 80_000, "80% of 100,000 rows written a day"],
+    ["storage", 4, "80% of 5,000,000,000 bytes in all objects"],
+  ])("warns at 80 %% of the free plan's %s", (what, units, text) => {
+    expect(checkPlan(cost(what, 0.99 * units)).verdict).toBe("pass");
+    expect(checkPlan(cost(what, units))).toMatchObject({ verdict: "warn", text: expect.stringContaining(text) });
+    expect(checkPlan(cost(what, units), "paid").verdict).toBe("pass");
+  });
+
+  test("warns of the size of one object on both plans", () => {
+    const verdict = (plan: CostView["plan"], largestDatabaseBytes: number) =>
+      checkPlan(cost("storage", 0, { plan, largestDatabaseBytes })).verdict;
+    expect([verdict("free", 0.79e9), verdict("free", 0.8e9)]).toEqual(["pass", "warn"]);
+    expect([verdict("paid", 7.9e9), verdict("paid", 8e9)]).toEqual(["pass", "warn"]);
+  });
+
+  test("is not checked without usage", () => {
+    expect(checkPlan(cost("storage", 0, { sinceMs: null })).verdict).toBe("skip");
   });
 });
 

@@ -60,7 +60,7 @@ describe("an existing Worker", () => {
       exports: { HaloReplica: declared, HaloDirectory: declared },
       triggers: { crons: ["*/10 * * * *"] },
       observability: { enabled: false, logs: { invocation_logs: false } },
-      vars: { MINE: "1", HALO_SHARDS: "1", HALO_REPLICAS: "1" },
+      vars: { MINE: "1", HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_PLAN: "free" },
     });
     expect(await read("wrangler.jsonc")).toContain("  // My Worker.\n");
     expect(stdout).toContain('+  "vars": { "MINE": "1", "HALO_SHARDS": "1"');

@@ -1,7 +1,7 @@
 // What a sleeping group stores so that it starts fast and costs little, and what it does if its object is full.
 
 import { expect, test } from "vitest";
-import { DATABASE_BYTES_MAX } from "../../../common/keys/budget.ts";
+import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
 import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { range } from "./collected-shard.ts";
@@ -52,7 +52,7 @@ test("an expired value costs no row: its removal shares that of the next write",
 test("a full object refuses writes with its reason, and goes on reading and deleting", async () => {
   const { clock, leader } = await sleeping();
   await clock.until(leader.put("key", "value"));
-  Object.assign(leader.storage, { storedBytes: DATABASE_BYTES_MAX });
+  Object.assign(leader.storage, { storedBytes: databaseBytesMaxOf("paid") });
   leader.replica.storeAll();
   const refusal = { status: "full", reason: expect.stringContaining("Durable Object is full") };
   expect(await clock.until(leader.put("other", "value"))).toMatchObject(refusal);

@@ -74,6 +74,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_NEAR_CACHE_MS: ["1001", "-1", "0.5"],
   HALO_HOT_KEY_PER_SECOND: ["-1", "1.5", "many", "1000000"],
   HALO_REPLICA_REQUESTS_PER_SECOND: ["-1", "many", "1e3", "100001", "0.5"],
+  HALO_PLAN: ["pro", "1"],
   HALO_STORAGE_BYTES_MAX: [
     "1GB",
     "1",

@@ -1,6 +1,7 @@
 // `halo doctor`: checks everything, and says how to repair what is wrong. It changes nothing.
 
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
+import { PLANS } from "../../../common/plan-limits.ts";
 import type { DoctorOptions } from "../doctor/doctor.ts";
 import type { Start } from "../run.ts";
 
@@ -10,7 +11,7 @@ export function addDoctor(program: Command, start: Start): void {
     .description("check configuration, secrets and cluster health")
     .option("--config <file>", "configuration to check; default: the one in this folder")
     .option("--env <name>", "Wrangler environment to check")
-    .option("--plan <plan>", "pass paid to skip the free plan's limit checks")
+    .addOption(new Option("--plan <plan>", "plan whose limits to check; default: HALO_PLAN").choices(PLANS))
     .option("--offline", "check only local files")
     .option("--strict", "fail on warnings too")
     .action(

@@ -4,6 +4,8 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { z } from "zod/mini";
 import { HaloError, HaloUnauthorizedError } from "../../../client/errors.ts";
+import { storageBudgetOf } from "../../../common/keys/budget.ts";
+import type { Plan } from "../../../common/plan-limits.ts";
 import { VERSION } from "../../../common/version.ts";
 import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
 import type { Target } from "../connection.ts";
@@ -17,14 +19,14 @@ import { plural } from "../terminal/units.ts";
 import { type Check, fail, pass, skip, type Verdict } from "./check.ts";
 import { checkCluster, type LocalConfig } from "./cluster.ts";
 import { type Configured, checkConfiguration } from "./configuration.ts";
-import { checkPlan } from "./free-plan.ts";
+import { checkPlan } from "./plan.ts";
 import { checkProxy } from "./proxy.ts";
 import { checkReadReplicas } from "./regions.ts";
 
 export interface DoctorOptions {
   readonly config?: string;
   readonly env?: string;
-  readonly plan?: string;
+  readonly plan?: Plan;
   readonly offline?: boolean;
   readonly strict?: boolean;
 }
@@ -112,7 +114,7 @@ async function checkDeployment(session: Session, configured: Configured, options
       checkReadReplicas(regions),
       ...(await checkProxy(await session.halo())),
     );
-    return options.plan === "paid" ? checks : [...checks, checkPlan(cost)];
+    return [...checks, checkPlan(cost, options.plan)];
   } catch (error) {
     session.signal.throwIfAborted();
     return [...checks, checkFailure(session, session.errorOf(error))];
@@ -165,6 +167,6 @@ function localOf({ config }: Configured): LocalConfig | undefined {
     cluster: config.cluster,
     placement: config.settings,
     hasHealthCheck: config.hasHealthCheck,
-    storageBytesMax: config.settings.HALO_STORAGE_BYTES_MAX,
+    storageBytesMax: storageBudgetOf(config.settings.HALO_PLAN, config.settings.HALO_STORAGE_BYTES_MAX),
   };
 }

@@ -1,6 +1,7 @@
 // The questions of `halo init`: the plan, the size of the cluster and the access over HTTP. Options answer them without
 // a terminal.
 
+import type { Plan } from "../../../common/plan-limits.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
 import { readSettings, type SettingName } from "../../../settings/read.ts";
 import { SETTINGS } from "../../../settings/table.ts";
@@ -31,7 +32,6 @@ export interface InitOptions extends SizeOptions {
 }
 
 type Vars = Readonly<Record<string, string>>;
-type Plan = "free" | "paid";
 /** Returns what is wrong with an answer; undefined if it is valid. */
 type ProblemWith = (answer: string) => string | undefined;
 
@@ -126,6 +126,7 @@ export async function chooseSize(
       set("HALO_SHARDS", "1");
       set("HALO_REPLICAS", plan === "free" ? "1" : "3");
     }
+    set("HALO_PLAN", plan);
     if (plan === "paid" && isAsked) {
       const text = "Shards (one per 500 writes and strong reads per second)";
       const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_SHARDS", answer));

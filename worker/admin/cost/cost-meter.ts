@@ -19,7 +19,7 @@ export const PERIOD_MS_MIN = 60_000;
 export const CPU_MS_PER_REQUEST = 0.5;
 
 /** The schema in admin-schemas.ts describes the fields. */
-type Cost = Omit<CostView, "today" | "unanswered">;
+type Cost = Omit<CostView, "largestDatabaseBytes" | "plan" | "today" | "unanswered">;
 type CostWhat = Exclude<keyof Cost["perDay"], "total">;
 type CostLine = Cost["lines"][number] & { readonly what: CostWhat };
 

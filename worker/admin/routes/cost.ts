@@ -26,7 +26,9 @@ export const costRoutes = [
       const answering = reports.flatMap((report) => ("error" in report ? [] : [report]));
       const unanswered = reports.flatMap((report) => ("error" in report ? [report.name] : []));
       const cost = costOf(answering);
-      return jsonReply({ today: costOfToday(cost, Date.now()), ...cost, unanswered }, {});
+      const largestDatabaseBytes = Math.max(0, ...answering.map(({ storedBytes = 0 }) => storedBytes));
+      const usage = { plan: deps.settings.HALO_PLAN, largestDatabaseBytes };
+      return jsonReply({ today: costOfToday(cost, Date.now()), ...cost, ...usage, unanswered }, {});
     },
   }),
 ];

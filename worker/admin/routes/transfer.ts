@@ -75,7 +75,14 @@ export const backupRoutes = [
     query: importQuerySchema,
     body: { schema: "lines" },
     responses: { 200: { description: "The whole file was imported.", body: importReplySchema } },
-    problems: ["malformed-import", "unsupported-import", "import-incomplete", "storage-full", "overloaded"],
+    problems: [
+      "malformed-import",
+      "unsupported-import",
+      "import-incomplete",
+      "storage-full",
+      "plan-quota-exceeded",
+      "overloaded",
+    ],
     async handler(c) {
       const { deps, waitUntil } = c.var;
       const { mode = "if-absent", resume } = c.req.valid("query");
@@ -145,7 +152,8 @@ function fileOf(reader: BodyReader) {
 /** The reply to an import that stopped early. It says what was stored and where to resume. */
 function incomplete({ slug, detail }: Problem, progress: ImportReply, resume: string | undefined): Response {
   const members = { ...progress, resume: resume ?? null };
-  if (OF_THE_FILE.has(slug) || slug === "storage-full") return problemReply(problem(slug, detail), {}, members);
+  if (OF_THE_FILE.has(slug) || slug === "storage-full" || slug === "plan-quota-exceeded")
+    return problemReply(problem(slug, detail), {}, members);
   const found = problem("import-incomplete", `${slug}: ${detail}`);
   return problemReply(found, { "Retry-After": "5" }, members);
 }

@@ -4,7 +4,7 @@
 import { PROBLEMS, type Problem, problem } from "../../../common/http/problem.ts";
 import { isFailure, isOperationSuccess, type Outcome } from "../../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
-import { problemOfInvalid, problemOfRefusal, UNKNOWN_DETAIL } from "../../router/replies.ts";
+import { problemOfFull, problemOfInvalid, problemOfRefusal, UNKNOWN_DETAIL } from "../../router/replies.ts";
 import type { FinalRefusal } from "../../shards/operations.ts";
 import { problemOfFailure } from "../kv/outcomes.ts";
 import { resultOfSuccess } from "./operations.ts";
@@ -23,7 +23,7 @@ export function resultOfItem(item: BatchItem | FinalRefusal): ApiResult {
     case "unknown":
       return resultOfProblem(problem("unknown-outcome", `${item.reason}; ${UNKNOWN_DETAIL}`));
     case "full":
-      return resultOfProblem(problem("storage-full", `${item.reason}; nothing was changed`));
+      return resultOfProblem(problemOfFull(item));
     case "not_done":
       return resultOfProblem(problem("unavailable", `${item.reason}; nothing was changed`));
     case "invalid":

@@ -1,7 +1,7 @@
 // Transactions over several shards where room is short: in a quota, and in a row of the database.
 
 import { expect, test } from "vitest";
-import { DATABASE_BYTES_MAX } from "../../../../common/keys/budget.ts";
+import { databaseBytesMaxOf } from "../../../../common/keys/budget.ts";
 import { NAMESPACE_CHARS_MAX } from "../../../../common/keys/keyspace.ts";
 import {
   INTENT_BYTES_MAX,
@@ -56,7 +56,7 @@ test.each([0, 1])("a full object remembers no more values that a transaction rea
   };
   expect(await statusOf("before", read)).toBe("ok");
   await shards.settled();
-  Object.assign(shards.at(a).storage, { storedBytes: DATABASE_BYTES_MAX });
+  Object.assign(shards.at(a).storage, { storedBytes: databaseBytesMaxOf("paid") });
   shards.at(a).replica.storeAll();
   expect(await statusOf("new", read)).toBe("full");
   expect(await statusOf("before", read)).toBe("ok");

@@ -11,12 +11,14 @@ import { Bar, Health, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Changes } from "../parts/changes.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Figure, Panel, Table } from "../parts/panel.tsx";
+import { PolledPlanWarning } from "../parts/plan-warning.tsx";
 
 export function Overview() {
   const cluster = view.value;
   if (cluster === undefined) return null;
   return (
     <>
+      <PolledPlanWarning />
       <Figures cluster={cluster} />
       <div class="columns">
         <Panel title="Traffic" note="operations per second" className="wide">

@@ -1,0 +1,34 @@
+// Pure. What a replica does while its storage refuses writes. The invariant: no other replica and no client learns of
+// anything that is not stored.
+//
+// A member of a larger group keeps its unstored entries and its vote in memory. It neither leads nor votes nor
+// acknowledges, so to the others it is unreachable. A sole member needs no stored vote, because it has no rival, and all
+// that it has stored is committed. So it drops its unstored entries, and goes on serving reads as leader.
+
+import { resolveReads } from "./leader.ts";
+import { openTerm } from "./quiescence.ts";
+import type { ReplicaState } from "./replica-state.ts";
+import { becomeFollower } from "./transitions.ts";
+
+/** `storedIndex`: the last entry in the storage, which may have taken a part of the refused entries. */
+export function suspendWrites(replica: ReplicaState, storedIndex: number): void {
+  const { leaderState, log } = replica;
+  replica.isReadOnly = true;
+  if (!replica.isSoleMember) {
+    // Race: the append that could not be stored has renewed the contact, and bounded reads would trust it.
+    replica.contact = { freshAsOfMs: Number.NEGATIVE_INFINITY };
+    if (replica.role !== "follower") becomeFollower(replica, replica.term, undefined);
+    return;
+  }
+  leaderState?.noteCommitted(log.lastIndex);
+  replica.dropEntriesAfter(storedIndex);
+  if (leaderState === undefined) return;
+  openTerm(replica);
+  resolveReads(replica, leaderState);
+}
+
+export function resumeWrites(replica: ReplicaState): void {
+  const { leaderState, log, quiescent } = replica;
+  replica.isReadOnly = false;
+  if (leaderState !== undefined && !quiescent && log.lastIndex < leaderState.tenure.startIndex) openTerm(replica);
+}

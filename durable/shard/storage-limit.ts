@@ -1,0 +1,42 @@
+// Pure. Recognizes the errors with which the platform refuses a write because a limit is reached. Reads still work then,
+// so these errors are states of a replica. Every other error of the storage ends the instance.
+
+import type { Refusal } from "../wire/protocol.ts";
+
+/** `full`: the database or its disk has no space. `quota`: the account has written as many rows today as its plan allows. */
+export type StorageLimit = "full" | "quota";
+
+const DAY_MS = 86_400_000;
+
+/** The platform's errors have no code, so this goes by their text (tools/platform/profiles.ts). */
+export function limitOf(error: unknown): StorageLimit | undefined {
+  const { message = "" } = (error ?? {}) as Partial<Error>;
+  if (/SQLITE_FULL|database or disk is full/.test(message)) return "full";
+  return /Exceeded allowed rows written/.test(message) ? "quota" : undefined;
+}
+
+/** Runs `write`, and returns the limit that has stopped it. Undefined: it has succeeded. Other errors are thrown. */
+export function tryWrite(write: () => void): StorageLimit | undefined {
+  try {
+    write();
+    return undefined;
+  } catch (error) {
+    return limitOrThrow(error);
+  }
+}
+
+export function limitOrThrow(error: unknown): StorageLimit {
+  const limit = limitOf(error);
+  if (limit === undefined) throw error;
+  return limit;
+}
+
+export const LIMIT_REASONS: Readonly<Record<StorageLimit, string>> = {
+  full: "the shard's Durable Object is full: delete values, or add a shard",
+  quota: "the free plan's daily quota of rows written is used up, and resets at 00:00 UTC",
+};
+
+export function limitRefusal(limit: StorageLimit, nowMs: number): Extract<Refusal, { status: "full" }> {
+  const refusal = { status: "full", reason: LIMIT_REASONS[limit] } as const;
+  return limit === "quota" ? { ...refusal, resetsInMs: DAY_MS - (nowMs % DAY_MS) } : refusal;
+}

@@ -1,0 +1,234 @@
+// A full database and a used-up quota are states: writes are refused with their reason, reads go on, nothing restarts
+// (the fixture checks the log), and the cluster recovers by itself.
+
+import { describe, expect, test } from "vitest";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { HIBERNATE_AFTER_MS, type ObjectHost } from "../support/platform/object-host.ts";
+
+const MIB = 1024 * 1024;
+const DAY_MS = 86_400_000;
+const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_PLAN: "free" };
+const THREE = { ...ONE, HALO_REPLICAS: "3" };
+const KEEPS = { HALO_NAMESPACES: '{"kept": {"evict": false}}' };
+const NO_QUOTA = { name: "HaloFullError", slug: "plan-quota-exceeded", status: 507 };
+const FULL = { name: "HaloFullError", slug: "storage-full", status: 507 };
+
+/** Calls `check` before each statement of each object, also of those that do not exist yet. */
+function beforeStatements(
+  { deployment }: Cluster,
+  check: (object: ObjectHost, query: string, bindings: readonly unknown[]) => void,
+): void {
+  const install = () => {
+    for (const object of deployment.objects.values()) {
+      object.disk.onStatement = (query, bindings) => check(object, query, bindings);
+    }
+  };
+  install();
+  deployment.onCall = install;
+}
+
+/** Returns a function that resets the quota. */
+function useUpQuota(cluster: Cluster): () => void {
+  beforeStatements(cluster, (_, query) => {
+    if (/^\s*(INSERT|DELETE|DROP|CREATE TABLE (?!IF))/.test(query)) throw new Error(PLATFORM_ERRORS.rowsWritten);
+  });
+  return () => beforeStatements(cluster, () => {});
+}
+
+/** Limits each database to a size that Halo does not know. */
+function limitSize(cluster: Cluster, bytesMax: (object: ObjectHost) => number): void {
+  beforeStatements(cluster, (object, query, bindings) => {
+    if (!query.startsWith("INSERT")) return;
+    const bytes = bindings.reduce<number>((sum, one) => sum + ((one as Uint8Array | null)?.byteLength ?? 0), 0);
+    if (object.disk.observe().sql.databaseSize + bytes > bytesMax(object))
+      throw new Error(PLATFORM_ERRORS.databaseFull);
+  });
+}
+
+async function hibernate({ deployment, time }: Cluster): Promise<void> {
+  const running = () => [...deployment.objects.values()].filter(({ isInMemory }) => isInMemory).map(({ name }) => name);
+  // The standby's alarm comes first. The platform repeats it if it cannot delete it.
+  await time.pass(12 * HIBERNATE_AFTER_MS);
+  for (let round = 0; round < 60 && running().length > 0; round++) await time.pass(HIBERNATE_AFTER_MS);
+  expect(running()).toEqual([]);
+}
+
+function voters({ deployment }: Cluster): ObjectHost[] {
+  return [...deployment.objects.values()].filter((one) => one.className === "HaloReplica" && one.region === "weur");
+}
+
+const failureOf = (call: Promise<unknown>) =>
+  call.then(
+    () => undefined,
+    (error: unknown) => error,
+  );
+
+describe("when the day's rows are used up", () => {
+  const before: Readonly<Record<string, (cluster: Cluster) => unknown>> = {
+    "still runs": () => {},
+    "has hibernated": hibernate,
+    "was restarted": ({ deployment }) => deployment.deploy(),
+  };
+
+  test.each(Object.keys(before))("a single voter that %s serves reads, and refuses writes until the reset", (name) =>
+    withCluster(ONE, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      await halo.set("key", "value");
+      await halo.set("brief", "value", { ttlSeconds: 150 });
+      const reset = useUpQuota(cluster);
+      await before[name]?.(cluster);
+      for (let round = 0; round < 3; round++) {
+        // So many reads wake the group, which would write an entry and its hard state.
+        expect(new Set(await Promise.all(Array.from({ length: 60 }, () => halo.get("key"))))).toEqual(
+          new Set(["value"]),
+        );
+        for (let read = 0; read < 50; read++) expect(await halo.get("key")).toBe("value");
+        const error = await failureOf(halo.set("key", "refused"));
+        expect(error).toMatchObject({ ...NO_QUOTA, message: expect.stringMatching(/rows written.*00:00 UTC/) });
+        expect((error as { retryAfterMs: number }).retryAfterMs / 1e4).toBeCloseTo(
+          (DAY_MS - (Date.now() % DAY_MS)) / 1e4,
+          0,
+        );
+        expect(await failureOf(halo.delete("key"))).toMatchObject(NO_QUOTA);
+        expect(await failureOf(halo.purge({ all: true }))).toMatchObject(NO_QUOTA);
+        await hibernate(cluster);
+        if (round > 0) expect(await halo.get("brief")).toBeUndefined();
+        expect(await deployment.client({ consistency: "eventual" }).get("key")).toBe("value");
+      }
+      await failureOf(halo.set("key", "refused"));
+      reset();
+      await halo.set("other", "written");
+      await time.pass(5_000);
+      deployment.deploy();
+      expect([await halo.get("key"), await halo.get("other")]).toEqual(["value", "written"]);
+    }),
+  );
+
+  test.each(Object.keys(before))("a group of three that %s acknowledges nothing, and recovers", (name) =>
+    withCluster(THREE, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      await halo.set("key", "value");
+      const reset = useUpQuota(cluster);
+      await before[name]?.(cluster);
+      // A leader sends an entry before it stores it, so it cannot know what becomes of this one.
+      expect(await failureOf(halo.set("first", "open"))).toMatchObject({ message: expect.stringContaining("quota") });
+      await hibernate(cluster);
+      // A replica that could not store its quiescence first waits out a lease. The edge then asks a second one, and
+      // cannot rule out that the first applies the write.
+      const refusal = name === "was restarted" ? { message: expect.stringContaining("00:00 UTC") } : NO_QUOTA;
+      expect(await failureOf(halo.set("key", "refused"))).toMatchObject(refusal);
+      reset();
+      await time.pass(1_000);
+      await halo.set("other", "written");
+      deployment.deploy();
+      expect([await halo.get("key"), await halo.get("other")]).toEqual(["value", "written"]);
+    }),
+  );
+
+  test("a cluster that was never used names the quota, and starts after the reset", () =>
+    withCluster(ONE, async (cluster) => {
+      const reset = useUpQuota(cluster);
+      expect(await failureOf(cluster.halo.set("key", "refused"))).toMatchObject(NO_QUOTA);
+      reset();
+      await cluster.halo.set("key", "value");
+      expect(await cluster.halo.get("key")).toBe("value");
+    }));
+});
+
+describe("when a database is full", () => {
+  const BYTES_MAX = 20 * MIB;
+  const VALUE = "v".repeat(200_000);
+  const SMALL = { HALO_STORAGE_BYTES_MAX: `${64 * MIB}`, HALO_STANDBY: "off" };
+
+  /** Writes until a write is refused. Returns the number of values that were written. */
+  async function fill({ deployment }: Cluster, namespace?: string): Promise<number> {
+    const halo = deployment.client({ namespace });
+    for (let count = 0; count < 200; count++) {
+      const error = await failureOf(halo.set(`key ${count}`, VALUE));
+      if (error === undefined) continue;
+      expect(error).toMatchObject(FULL);
+      return count;
+    }
+    throw new Error("no write was refused");
+  }
+
+  /** Repeats a write, as an application would, until the shard has freed space for it. */
+  async function writeEventually({ deployment, time }: Cluster, namespace?: string): Promise<void> {
+    let error: unknown;
+    for (let attempt = 0; attempt < 60; attempt++) {
+      error = await failureOf(deployment.client({ namespace }).set("new", VALUE));
+      if (error === undefined) return;
+      expect(error).toMatchObject(FULL);
+      await time.pass(1_000);
+    }
+    const sizes = [...deployment.objects.values()].map(
+      ({ name, stored }) => `${name} ${stored.bytes} ${stored.tables}`,
+    );
+    throw new Error(`no space was freed: ${sizes.join("; ")}`, { cause: error });
+  }
+
+  test.each([
+    ["a single voter", ONE, undefined, "deletes"],
+    ["a single voter", ONE, undefined, "a purge"],
+    ["all three voters", THREE, undefined, "deletes"],
+    ["only the leader", THREE, 0, "deletes"],
+    ["only a follower", THREE, 2, "deletes"],
+  ])("%s: reads go on, also after a restart, and space returns (%#)", (_, size, only, means) =>
+    withCluster({ ...size, ...SMALL, ...KEEPS }, async (cluster) => {
+      const halo = cluster.deployment.client({ namespace: "kept" });
+      await halo.set("first", "value");
+      await cluster.time.pass(1_000);
+      const limited = voters(cluster).toSorted((one, other) => one.name.localeCompare(other.name))[only ?? 0];
+      limitSize(cluster, (object) => (only === undefined || object === limited ? BYTES_MAX : Number.POSITIVE_INFINITY));
+      const count = await fill(cluster, "kept");
+      expect(count * VALUE.length).toBeGreaterThan(BYTES_MAX / 4);
+      await hibernate(cluster);
+      cluster.deployment.deploy();
+      expect(await halo.head(`key ${count}`)).toBeUndefined();
+      for (let at = 0; at < count; at++) expect(await halo.head(`key ${at}`)).toBeDefined();
+      if (means === "a purge") await halo.purge({ prefixes: ["key "] });
+      else for (let at = 0; at < count; at++) await halo.delete(`key ${at}`);
+      await writeEventually(cluster, "kept");
+      await cluster.time.pass(5_000);
+      await writeEventually(cluster, "kept");
+      expect(await halo.get("first")).toBe("value");
+      for (const { stored } of voters(cluster)) expect(stored.bytes).toBeLessThan(BYTES_MAX * 0.8);
+    }),
+  );
+
+  test.each([ONE, THREE])("a cache of $HALO_REPLICAS evicts until writes fit again", (size) =>
+    withCluster({ ...size, ...SMALL }, async (cluster) => {
+      limitSize(cluster, () => BYTES_MAX);
+      for (let round = 0; round < 2; round++) {
+        await fill(cluster);
+        await writeEventually(cluster);
+      }
+      expect(await cluster.halo.head("new")).toBeDefined();
+    }),
+  );
+
+  test("writes go on once the limit has risen", () =>
+    withCluster({ ...ONE, ...SMALL, ...KEEPS }, async (cluster) => {
+      limitSize(cluster, () => BYTES_MAX);
+      await fill(cluster, "kept");
+      await hibernate(cluster);
+      limitSize(cluster, () => 2 * BYTES_MAX);
+      await writeEventually(cluster, "kept");
+    }));
+
+  test("a follower that can store nothing is left behind, and catches up later", () =>
+    withCluster({ ...THREE, ...SMALL }, async (cluster) => {
+      const { halo } = cluster;
+      await halo.set("key", 0);
+      await cluster.time.pass(1_000);
+      const [, second, third] = voters(cluster).toSorted((one, other) => one.name.localeCompare(other.name));
+      limitSize(cluster, (object) => (object === third ? 0 : Number.POSITIVE_INFINITY));
+      for (let count = 1; count <= 10; count++) await halo.set("key", count);
+      second?.stop();
+      expect(await failureOf(halo.set("open", 1))).toBeDefined();
+      limitSize(cluster, () => Number.POSITIVE_INFINITY);
+      await cluster.time.pass(2_000);
+      expect(await halo.get("key")).toBe(10);
+    }));
+});

@@ -1,0 +1,22 @@
+// Mutants of a replica whose storage refuses writes.
+
+import type { Mutant } from "./mutate.ts";
+
+export const STORAGE_LIMITS: readonly Mutant[] = [
+  {
+    name: "acknowledges-when-full",
+    mistake: "a replica acknowledges entries that its full database has refused",
+    file: "durable/shard/driver.ts",
+    find: "if (limit !== undefined) {\n      this.#suspendWrites(",
+    replace: 'if (limit === "quota") {\n      this.#suspendWrites(',
+    platform: "paid",
+  },
+  {
+    name: "restarts-without-quota",
+    mistake: "a replica restarts when the day's rows are used up",
+    file: "durable/shard/storage-limit.ts",
+    find: '? "quota" : undefined;',
+    replace: "? undefined : undefined;",
+    platform: "paid",
+  },
+];

@@ -1,0 +1,19 @@
+// Pure. Warns before the cluster reaches a limit of its Workers plan.
+
+import type { Plan } from "../../../common/plan-limits.ts";
+import type { CostView } from "../../../worker/admin/admin-schemas.ts";
+import { planWarnings, WARN_SHARE } from "../shared/plan-usage.ts";
+import { type Check, pass, skip, warn } from "./check.ts";
+
+const ADVICE: Readonly<Record<Plan, string>> = {
+  free: "`npx halo-cache replica count 1` saves most calls and rows; after an upgrade, set HALO_PLAN to paid",
+  paid: "run `npx halo-cache shard add`, or lower HALO_STORAGE_BYTES_MAX",
+};
+
+export function checkPlan(cost: CostView, plan: Plan = cost.plan): Check {
+  const name = `${plan} plan`;
+  if (cost.sinceMs === null) return skip(name, "no usage recorded yet");
+  const warnings = planWarnings(cost, plan);
+  if (warnings.length === 0) return pass(name, `at the current rate, below ${100 * WARN_SHARE}% of every limit`);
+  return warn(name, `at the current rate: ${warnings.join("; ")}`, ADVICE[plan]);
+}
