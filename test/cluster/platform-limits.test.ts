@@ -1,0 +1,68 @@
+// The plan's limits in real workerd, at small sizes. SQLite itself refuses to grow here, so this also covers what the
+// runtime does after SQLITE_FULL. test/deployment/limits.test.ts has the other cases.
+
+import { randomBytes } from "node:crypto";
+import { expect, onTestFinished, test } from "vitest";
+import { bytes, text } from "../../client/index.ts";
+import { injectFault } from "../../tools/local/platform.ts";
+import { until } from "../../tools/local/until.ts";
+import { type Profile, profileNamed } from "../../tools/platform/profiles.ts";
+import { type PlatformCluster, startUnder } from "../support/platform-cluster.ts";
+
+const WRITES_MAX = 200;
+
+async function startFree(limits: Partial<Profile>): Promise<PlatformCluster> {
+  const vars = { HALO_STANDBY: "off", HALO_NAMESPACES: '{"kept": {"evict": false}}' };
+  const cluster = await startUnder({ ...profileNamed("free"), ...limits }, { shards: 1, vars });
+  onTestFinished(cluster.stop);
+  return cluster;
+}
+
+/** Returns the first error, and the number of writes before it. */
+async function writeUntilRefused(write: (key: string) => Promise<unknown>): Promise<{ count: number; error: unknown }> {
+  for (let count = 0; count < WRITES_MAX; count++) {
+    try {
+      await write(`key ${count}`);
+    } catch (error) {
+      return { count, error };
+    }
+  }
+  throw new Error("no write was refused");
+}
+
+test("a full database answers 507, serves reads, also after a restart, and recovers through a purge", async () => {
+  const objectStorageBytes = 20 * 1024 * 1024;
+  const value = new Uint8Array(randomBytes(200_000));
+  const cluster = await startFree({ objectStorageBytes });
+  const halo = cluster.halo.namespace("kept");
+  await halo.set("first", "value", text);
+
+  const { count, error } = await writeUntilRefused((key) => halo.set(key, value, bytes));
+  expect(error).toMatchObject({ status: 507, slug: "storage-full" });
+  expect(count * value.length).toBeGreaterThan(objectStorageBytes / 4);
+  expect(await halo.get("first", text)).toBe("value");
+  await injectFault(cluster, { kind: "deploy" });
+  expect(await halo.count({ prefix: "key " })).toBe(count);
+
+  await halo.purge({ prefixes: ["key "] });
+  await until("a write fits again", () => halo.set("new", value, bytes), { timeoutMs: 60_000, everyMs: 500 });
+  expect(await halo.get("first", text)).toBe("value");
+});
+
+test("without quota for rows, a write names the quota, and one voter serves reads, also after a restart", async () => {
+  const cluster = await startFree({ rowsWrittenPerDay: 80 });
+  const { halo } = cluster;
+  const refusal = {
+    status: 507,
+    slug: "plan-quota-exceeded",
+    message: expect.stringMatching(/rows written.*00:00 UTC/),
+  };
+  const { count, error } = await writeUntilRefused((key) => halo.set(key, "value", text));
+  expect(error).toMatchObject(refusal);
+  expect(await halo.get(`key ${count - 1}`, text)).toBe("value");
+
+  await injectFault(cluster, { kind: "deploy" });
+  expect(await halo.get(`key ${count - 1}`, text)).toBe("value");
+  expect(await halo.get(`key ${count}`, text)).toBeUndefined();
+  await expect(halo.set("other", "value", text)).rejects.toMatchObject(refusal);
+});
