@@ -1,7 +1,6 @@
 // The client keeps its contract over RPC to Halo's entrypoint, from another Worker and from the one that exports it.
 
 import { exports } from "cloudflare:workers";
-import { setTimeout } from "node:timers/promises";
 import { describe } from "vitest";
 import { Halo } from "../../../client/index.ts";
 import type { HaloBinding } from "../../../client/transport.ts";
@@ -18,5 +17,5 @@ describe.each([
   ["from its own Worker", own, "own-"],
 ])("%s", (_, binding, prefix) => {
   const halo = new Halo({ binding });
-  contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }), { prefix });
+  contractSuite(() => ({ halo, pass: (ms) => scheduler.wait(ms) }), { prefix });
 });
