@@ -3,7 +3,8 @@
 // estimate memory, rather too high than too low, and do not affect the state.
 
 import { isPinnedKey } from "../../common/keys/keyspace.ts";
-import { isObject, utf8Length } from "./codec/fields.ts";
+import { utf8Length } from "../../common/keys/utf8-length.ts";
+import { isObject } from "./codec/fields.ts";
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "./entry.ts";
 import { type Outcome, outcomeBytes } from "./outcomes.ts";
 

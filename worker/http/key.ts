@@ -4,6 +4,7 @@
 // parsers resolve such segments, and would reach another key.
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { utf8Length } from "../../common/keys/utf8-length.ts";
 
 /**
  * The longest key: enough for a URL, and too little for a value. Every version and every log record of an entry
@@ -39,7 +40,7 @@ export function checkKey(key: string): Parsed<string> {
   }
   if (key === "") return refused("malformed-key", `the key is empty; expected 1 to ${KEY_BYTES_MAX} bytes of UTF-8`);
   if (!key.isWellFormed()) return refused("malformed-key", "the key is not well-formed Unicode text");
-  const bytes = byteLength(key);
+  const bytes = utf8Length(key);
   if (bytes > KEY_BYTES_MAX) {
     return refused("key-too-long", `the key has ${bytes} bytes; expected at most ${KEY_BYTES_MAX} bytes of UTF-8`);
   }
@@ -56,9 +57,4 @@ export function percentDecoded(raw: string): string | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Returns the length of the text in UTF-8. */
-export function byteLength(text: string): number {
-  return new TextEncoder().encode(text).byteLength;
 }

@@ -7,11 +7,12 @@ import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
 import { tagsOf } from "../../common/http/tags.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { PURGE_SCOPES_MAX } from "../../common/keys/limits.ts";
+import { utf8Length } from "../../common/keys/utf8-length.ts";
 import type { PurgeScope } from "../../durable/wire/commands.ts";
 import { BATCH_OPERATIONS_MAX, type BatchMutation } from "../../durable/wire/protocol.ts";
 import { FORBIDDEN } from "../audit/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
-import { byteLength, KEY_BYTES_MAX } from "../http/key.ts";
+import { KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import {
@@ -108,7 +109,7 @@ export async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSche
   const { headers } = c.req.raw;
   const namespace = orThrow(parseNamespace(headers.get("Halo-Namespace")));
   const { keys = [], tags = [], prefixes = [], all, locksAndLimits, soft } = body;
-  const long = prefixes.find((prefix) => byteLength(prefix) > KEY_BYTES_MAX);
+  const long = prefixes.find((prefix) => utf8Length(prefix) > KEY_BYTES_MAX);
   if (long !== undefined) {
     return problemReply(problem("malformed-body", `prefixes: expected at most ${KEY_BYTES_MAX} bytes in each`));
   }

@@ -19,6 +19,7 @@ import {
   TTL_MS_MAX,
   UPLOAD_CHARS_MAX,
 } from "../../../common/keys/limits.ts";
+import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import type { MutationHeader, Parts, ShardPosition, SlotState } from "../mutation.ts";
 import {
   bytes,
@@ -33,7 +34,6 @@ import {
   Row,
   type Schema,
   text,
-  utf8Length,
 } from "./fields.ts";
 import { isCount } from "./framing.ts";
 

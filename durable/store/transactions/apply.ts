@@ -4,10 +4,11 @@
 // it, and its slot stays here. An attempt is committed exactly if `decide` has written its record.
 
 import { INTENT_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { ENTRY } from "../codec/entry-codec.ts";
-import { listOf, Row, string, utf8Length } from "../codec/fields.ts";
+import { listOf, Row, string } from "../codec/fields.ts";
 import { decodeFrame, encodeFrame } from "../codec/framing.ts";
 import {
   commitBranch,

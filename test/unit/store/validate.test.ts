@@ -24,8 +24,8 @@ import {
   UPLOAD_CHARS_MAX,
   VALUE_BYTES_MAX,
 } from "../../../common/keys/limits.ts";
+import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
-import { utf8Length } from "../../../durable/store/codec/fields.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { mutationProblem } from "../../../durable/store/mutations.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";

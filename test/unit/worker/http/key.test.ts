@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { byteLength, KEY_BYTES_MAX, keyOf } from "../../../../worker/http/key.ts";
+import { utf8Length } from "../../../../common/keys/utf8-length.ts";
+import { KEY_BYTES_MAX, keyOf } from "../../../../worker/http/key.ts";
 
 const urlOf = (path: string) => `https://cache.example/v1/kv/${path}`;
 
@@ -106,7 +107,7 @@ describe("the key of a request", () => {
   it("counts bytes as UTF-8 does", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
-        expect(byteLength(text)).toBe(new TextEncoder().encode(text).length);
+        expect(utf8Length(text)).toBe(new TextEncoder().encode(text).length);
       }),
     );
   });
