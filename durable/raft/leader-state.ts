@@ -16,6 +16,7 @@ export interface LeadingReplica {
   readonly membership: Membership;
   readonly commitIndex: number;
   readonly quiescent: boolean;
+  readonly isReadOnly: boolean;
   readonly nowMs: number;
   readonly lastActivityMs: number;
 }
@@ -167,6 +168,8 @@ export class LeaderState {
 
   leaseRemainingMs(replica: LeadingReplica, nowMs = replica.nowMs): number {
     if (this.leaseForfeited || replica.quiescent) return 0;
+    // Race: the stored state may say that all leases are over, and then a newer instance waits for none.
+    if (replica.isReadOnly) return 0;
     const untilMs = quorumValue(replica.membership.voters, (id) =>
       id === replica.id
         ? this.grantedUntilMs(this.selfGrantMs, replica.config.leaseMs)

@@ -75,6 +75,8 @@ export class Leadership {
   async require(deadlineMs: number): Promise<Refusal | undefined> {
     const { core } = this.#deps;
     if (this.#deps.isReadReplica) return this.notLeader();
+    // Race: the limit may have ended. Only a turn finds that out, and a quiescent follower has no other.
+    if (this.#deps.driver.limit !== undefined) this.#deps.driver.turn();
     if (core.status.likelyLeader === undefined || core.status.suspectsLeader) {
       const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
       const known = this.await(waitMs);

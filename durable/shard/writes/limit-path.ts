@@ -4,7 +4,7 @@
 // Invariants:
 // - The leader takes nothing from an allowance once it has sent the entry that settles it. So no take is lost.
 // - Every entry of a limit settles its allowance, and no entry follows one that may open an allowance before that is
-//   applied. So an allowance counts as fully used only if its leader has died.
+//   applied. So an allowance counts as fully used only if its leader has died or cannot write.
 // - The leader settles an allowance before its memory becomes unreachable: before it can hibernate, before it transfers
 //   leadership, and before the slot moves.
 
@@ -131,6 +131,11 @@ export class LimitPath {
   closeAll(nowMs: number): boolean {
     this.#closedUntilMs = nowMs + ALLOWANCE_MS;
     return this.#allowances.size + this.#logging.size === 0;
+  }
+
+  /** Called when the storage refuses writes. Trying to settle the allowances would keep the object awake. */
+  abandonAllowances(): void {
+    this.#allowances.clear();
   }
 
   /** Whether the rows of the slot have everything that was taken. Becomes true soon after a move of the slot begins. */

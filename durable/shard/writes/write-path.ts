@@ -287,6 +287,7 @@ export class WritePath {
     // Race: other entries of this term will take these indexes.
     for (const index of this.#proposed.keys()) if (index > stableIndex) this.#proposed.delete(index);
     this.#deps.expiry.dropped(stableIndex);
+    this.limits.abandonAllowances();
   }
 
   leadershipLost(): void {
