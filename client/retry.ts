@@ -42,8 +42,8 @@ export function failureClassifier(isRead: boolean, isRepeatable: boolean): (foun
     const { slug, status } = found;
     // After these errors, the server has done nothing, and a later attempt may succeed.
     const isSafe = found instanceof HaloUnavailableError || slug === "unreachable";
-    // A replica without quota may still hold an earlier attempt, and store it when the quota resets.
-    const isNothingDone = isSafe || slug === "misconfigured" || slug === "plan-quota-exceeded";
+    // A replica without space or quota may still hold an earlier attempt, and store it later.
+    const isNothingDone = isSafe || ["misconfigured", "plan-quota-exceeded", "storage-full"].includes(slug);
     const isUnclear = !isNothingDone && UNCLEAR.some((family) => found instanceof family);
     isOpen ||= isUnclear && !isRead;
     // Whether the reply settles the outcome of all attempts under this idempotency key.

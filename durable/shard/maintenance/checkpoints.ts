@@ -144,7 +144,9 @@ export class Checkpoints {
     if (!this.#isPaused) this.#maybeSchedule(isFull);
     if (!isFull) this.#hasMergedWhileFull = false;
     else if (!this.#hasMergedWhileFull && !this.#isMerging) this.#mergeLater();
-    else if (!this.isUnderWay && !this.#isPaused) this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
+    // Race: a snapshot holds checkpoints back, so evicting more would free nothing until it has been sent.
+    else if (!this.isUnderWay && !this.#isPaused && this.#streams === 0)
+      this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
   }
 
   get #isPaused(): boolean {
