@@ -237,6 +237,11 @@ export class ReplicaState {
     return meta;
   }
 
+  #nextDeadlineMs(): number {
+    if (this.quiescent) return this.leaderState?.quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY;
+    return this.leaderState?.nextDeadlineMs(this) ?? this.electionDeadlineMs;
+  }
+
   /** The state to persist. Undefined: it does not differ from `last`. */
   hardStateUnless(last: HardState): HardState | undefined {
     const { lost } = this.log;
@@ -277,6 +282,7 @@ export class ReplicaState {
       drained: contact.drained,
       firstIndex: log.firstIndex,
       logCacheBytes: log.cacheBytes,
+      nextDeadlineMs: this.#nextDeadlineMs(),
       lastIndex: log.lastIndex,
       lastTerm: log.lastTerm,
       stableIndex: log.stableIndex,

@@ -39,7 +39,7 @@ interface Position {
 }
 
 /** The part of the core that changes nothing. */
-export type ReadonlyReplica = Pick<Replica, "status" | "leaderStatus" | "nextDeadlineMs" | "metaAt" | "entries">;
+export type ReadonlyReplica = Pick<Replica, "status" | "leaderStatus" | "metaAt" | "entries">;
 
 /** Whether a received snapshot covers more than this log has or can still receive. */
 export function wantsSnapshot(core: Pick<Replica, "status" | "metaAt">, meta: SnapshotMeta): boolean {
@@ -69,13 +69,6 @@ export class Replica {
   /** The lease and the members' progress at `nowMs`. Undefined if this replica does not lead. */
   leaderStatus(nowMs: number): LeaderStatus | undefined {
     return this.#state.leaderState?.status(this.#state, Math.max(nowMs, this.#state.nowMs));
-  }
-
-  /** When tick() must be called next. Infinite: no timer runs. */
-  get nextDeadlineMs(): number {
-    const { electionDeadlineMs, leaderState, quiescent } = this.#state;
-    if (quiescent) return leaderState?.quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY;
-    return leaderState?.nextDeadlineMs(this.#state) ?? electionDeadlineMs;
   }
 
   /** Term and membership at `index`. Undefined if the log begins later or ends earlier. */
@@ -134,15 +127,15 @@ export class Replica {
     resolveReads(replica, replica.leaderState);
   }
 
-  /** Called in place of `advance` if the storage has refused the writes of a ready(). See read-only.ts. */
-  suspendWrites(): void {
-    this.#persisted = this.#reader.hardState;
-    suspendWrites(this.#change(), this.#reader.lastIndex);
-  }
-
-  /** The next ready() has all that is not stored yet. */
-  resumeWrites(): void {
-    resumeWrites(this.#change());
+  /**
+   * True: called in place of `advance`, because the storage has refused the writes of a ready() (read-only.ts). False:
+   * the next ready() has all that is not stored yet.
+   */
+  setReadOnly(isReadOnly: boolean): void {
+    if (isReadOnly) {
+      this.#persisted = this.#reader.hardState;
+      suspendWrites(this.#change(), this.#reader.lastIndex);
+    } else resumeWrites(this.#change());
   }
 
   /**
@@ -232,12 +225,13 @@ export class Replica {
    */
   noteActivity(kind: "work" | "follower_read", nowMs: number): void {
     if (kind === "work") this.#change().lastActivityMs = nowMs;
-    else this.#state.readers.readMs = nowMs;
+    else this.#change().readers.readMs = nowMs;
   }
 
   /** As leader, changes when heartbeats are sent and when the group may quiesce, for the rest of the term. */
   adjustTiming(timing: Partial<LeaderTiming>): void {
-    if (this.#state.leaderState !== undefined) Object.assign(this.#state.leaderState.timing, timing);
+    const { leaderState } = this.#change();
+    if (leaderState !== undefined) Object.assign(leaderState.timing, timing);
   }
 
   /**

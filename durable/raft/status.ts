@@ -60,6 +60,8 @@ export interface RaftStatus extends LeaderContact {
   readonly firstIndex: number;
   /** Size of the log entries in memory. */
   readonly logCacheBytes: number;
+  /** When tick() must be called next. Infinite: no timer runs. */
+  readonly nextDeadlineMs: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
   /** Index of the last entry that was given to storage. */

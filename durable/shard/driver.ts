@@ -255,14 +255,14 @@ export class Driver {
     this.#storage.assertNotFenced();
     this.#limit = limit;
     this.#retryWritesMs = this.#timers.now() + RETRY_WRITES_MS;
-    this.core.suspendWrites();
+    this.core.setReadOnly(true);
     this.#confirmReads(ready);
     this.#hooks.limitReached?.(limit);
   }
 
   #resumeWrites(nowMs: number): void {
     this.#limit = undefined;
-    this.core.resumeWrites();
+    this.core.setReadOnly(false);
     this.#pump(nowMs);
   }
 
@@ -310,7 +310,7 @@ export class Driver {
    */
   #arm(): void {
     const nowMs = this.#timers.now();
-    const deadlineMs = Math.min(this.core.nextDeadlineMs, this.#hooks.dueMs?.() ?? Number.POSITIVE_INFINITY);
+    const deadlineMs = Math.min(this.core.status.nextDeadlineMs, this.#hooks.dueMs?.() ?? Number.POSITIVE_INFINITY);
     if (!Number.isFinite(deadlineMs) && !this.#hooks.isBusy()) {
       this.#timer?.cancel();
       this.#timer = undefined;

@@ -203,7 +203,7 @@ export class Instance implements Caller {
       ...this.replica.pendingWork,
       timers: this.#platformClock.pending,
       "calls without an answer": this.openCalls.size,
-      "cores with a timer": Number.isFinite(this.core.nextDeadlineMs) ? 1 : 0,
+      "cores with a timer": Number.isFinite(this.core.status.nextDeadlineMs) ? 1 : 0,
     };
     return { name: this.label, waiting };
   }

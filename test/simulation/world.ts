@@ -450,7 +450,7 @@ export class World {
         // A sleeping leader may still be ending a transaction. The platform keeps such an object: only a fault ends it.
         const mayBeEnding = !this.isStormy && this.config.transactionStrikeProbability !== undefined;
         if (mayBeEnding && current?.isInUse === true) continue;
-        if (current?.core.nextDeadlineMs === Number.POSITIVE_INFINITY) current.host.crash("hibernates", current);
+        if (current?.core.status.nextDeadlineMs === Number.POSITIVE_INFINITY) current.host.crash("hibernates", current);
       }
     });
   }

@@ -403,7 +403,7 @@ export const costSchema = named(
       z.describe("The cost of one million client requests with the current workload, in US dollars."),
     ),
     requestsPerDay: z.number(),
-    plan: z.enum(PLANS).check(z.meta({ description: "The value of HALO_PLAN" })),
+    plan: z.enum(PLANS).check(z.meta({ description: "The value of HALO_PLAN." })),
     largestDatabaseBytes: z.number(),
     lines: z.array(z.object({ what: z.string(), units: z.number(), unit: z.string(), usd: dollars })),
     prices: z.object({ asOf: z.string(), plan: z.string(), sources: z.array(z.string()) }),

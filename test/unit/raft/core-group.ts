@@ -60,7 +60,7 @@ export class Node {
 
   /** The core's status, with its lease and its timer. */
   get view() {
-    return { ...this.core.status, leaseHeld: this.leaseHeld, nextDeadlineMs: this.core.nextDeadlineMs };
+    return { ...this.core.status, leaseHeld: this.leaseHeld };
   }
 
   get leaseHeld(): boolean {
@@ -278,7 +278,7 @@ export class CoreGroup {
     for (;;) {
       const due = [...this.nodes.values()].map((node) => ({
         node,
-        atMs: node.core.nextDeadlineMs - node.clockOffsetMs,
+        atMs: node.core.status.nextDeadlineMs - node.clockOffsetMs,
       }));
       const next = due.sort((left, right) => left.atMs - right.atMs)[0];
       if (next === undefined || next.atMs > untilMs) break;
@@ -297,7 +297,7 @@ export class CoreGroup {
       core.suspect(core.status.leader ?? "", nowMs);
     });
     // A vote is refused until then, even if its pre-vote was granted earlier.
-    const freeMs = Math.max(node.core.nextDeadlineMs, node.core.status.leaseGrantedUntilMs);
+    const freeMs = Math.max(node.core.status.nextDeadlineMs, node.core.status.leaseGrantedUntilMs);
     this.nowMs = Math.max(this.nowMs, freeMs - node.clockOffsetMs);
     node.tick();
     this.deliver();

@@ -79,7 +79,7 @@ describe("winning", () => {
     restarted.restart();
     group.nowMs += T.leaseMs;
     restarted.act((core, nowMs) => core.wake(nowMs));
-    group.nowMs = restarted.core.nextDeadlineMs;
+    group.nowMs = restarted.core.status.nextDeadlineMs;
     restarted.tick();
     group.deliver(({ from }) => from === "a");
     expect(restarted.view).toMatchObject({ role: "pre_candidate", term: 1 });
@@ -224,7 +224,7 @@ describe("PreVote", () => {
     group.pass(T.leaseMs * 2);
     const candidate = group.node("c");
     candidate.suspectLeader();
-    group.nowMs = candidate.core.nextDeadlineMs;
+    group.nowMs = candidate.core.status.nextDeadlineMs;
     candidate.tick();
     // The refusal overtakes the leader's append.
     group.deliver(({ kind }) => kind === "append");
@@ -419,7 +419,7 @@ describe("suspicion", () => {
     group.elect("a");
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect("a", nowMs));
-    const [first, second] = [group.node("b").core.nextDeadlineMs, group.node("c").core.nextDeadlineMs];
+    const [first, second] = [group.node("b").core.status.nextDeadlineMs, group.node("c").core.status.nextDeadlineMs];
     expect(second - first).toBe(CAMPAIGN_STAGGER_MS);
     group.pass(T.leaseMs - 1);
     expect(group.node("b").view).toMatchObject({ role: "pre_candidate", term: 1 });
@@ -497,7 +497,7 @@ describe("suspicion", () => {
     follower.act((core, nowMs) => core.suspect("a", nowMs));
     group.pass(T.leaseMs * (1 - PRE_VOTE_LEAD) + CAMPAIGN_JITTER_MS);
     expect(follower.view).toMatchObject({ role: "pre_candidate", vote: "a" });
-    expect(follower.core.nextDeadlineMs).toBe(
+    expect(follower.core.status.nextDeadlineMs).toBe(
       group.nowMs + group.node("b").core.status.leaseGrantedUntilMs - follower.nowMs,
     );
     expect(group.outbox.filter(({ kind }) => kind === "vote")).toEqual([]);
@@ -532,12 +532,12 @@ describe("suspicion", () => {
     };
     voter.act((core, nowMs) => core.suspect("a", nowMs));
     expect(ask()).toBe(true);
-    const deadlineMs = voter.core.nextDeadlineMs;
+    const deadlineMs = voter.core.status.nextDeadlineMs;
     expect(deadlineMs).toBeGreaterThanOrEqual(group.nowMs + T.campaignMs);
     // The other candidate makes no further progress.
     group.nowMs += 10;
     expect(ask()).toBe(true);
-    expect(voter.core.nextDeadlineMs).toBe(deadlineMs);
+    expect(voter.core.status.nextDeadlineMs).toBe(deadlineMs);
   });
 });
 
@@ -567,9 +567,9 @@ describe("a voter whose distant candidate may have won", () => {
 
   test("does not campaign sooner because an edge misses the leader", () => {
     const { voter } = voted();
-    const deadlineMs = voter.core.nextDeadlineMs;
+    const deadlineMs = voter.core.status.nextDeadlineMs;
     voter.act((core, nowMs) => core.suspect("c", nowMs));
-    expect(voter.core.nextDeadlineMs).toBe(deadlineMs);
+    expect(voter.core.status.nextDeadlineMs).toBe(deadlineMs);
   });
 });
 

@@ -257,8 +257,8 @@ describe("the lease of a near group", () => {
     const follower = group.node("b");
     const heardMs = follower.core.status.heardMs;
     follower.act((core, nowMs) => core.suspect("a", nowMs));
-    expect(follower.core.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + FAR_ROUND_TRIP_MS);
-    expect(follower.core.nextDeadlineMs).toBeLessThan(follower.core.status.leaseGrantedUntilMs);
+    expect(follower.core.status.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + FAR_ROUND_TRIP_MS);
+    expect(follower.core.status.nextDeadlineMs).toBeLessThan(follower.core.status.leaseGrantedUntilMs);
     group.pass(follower.core.status.leaseGrantedUntilMs - follower.nowMs);
     expect(follower.view).toMatchObject({ role: "leader", term: 2 });
     expect(group.nowMs - heardMs).toBe(T.nearLeaseMs);

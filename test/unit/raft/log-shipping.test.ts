@@ -75,7 +75,7 @@ describe("a read replica", () => {
     group.cut("a", "b", "c");
     group.pass(60_000);
     expect(group.node("o").core.status.role).toBe("follower");
-    expect(group.node("o").core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
+    expect(group.node("o").core.status.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
   });
 
   test("is not fresh by the word of a leader without a lease", () => {

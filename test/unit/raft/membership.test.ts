@@ -101,7 +101,7 @@ describe("learners", () => {
     expect(learner.view).toMatchObject({ role: "follower", term: 1 });
     expect(learner.journal.filter((line) => line.includes("vote"))).toEqual([]);
     group.pass(T.quiesceAfterMs);
-    expect(learner.core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
+    expect(learner.core.status.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
   });
 });
 
@@ -149,7 +149,7 @@ describe("a leader changes the members", () => {
     group.nowMs += 2 * T.leaseMs;
     const second = group.node("b");
     second.act((core, nowMs) => core.suspect("a", nowMs));
-    group.nowMs = Math.max(group.nowMs, second.core.nextDeadlineMs);
+    group.nowMs = Math.max(group.nowMs, second.core.status.nextDeadlineMs);
     second.tick();
     group.deliver((message) => message.kind === "append_reply" || (message.kind === "append" && message.to === "d"));
     expect(second.core.status.role).toBe("leader");

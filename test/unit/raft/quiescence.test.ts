@@ -16,7 +16,7 @@ describe("falling quiescent", () => {
     const group = quiescentGroup();
     for (const { core } of group.nodes.values()) {
       expect(core.status.quiescent).toBe(true);
-      expect(core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
+      expect(core.status.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
     }
     expect(group.node("a").core.status.role).toBe("leader");
     expect(group.outbox).toEqual([]);
@@ -74,7 +74,7 @@ describe("falling quiescent", () => {
     leader.propose("x");
     group.deliver();
     group.pass(T.quiesceAfterMs * 4);
-    for (const { core } of group.nodes.values()) expect(core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
+    for (const { core } of group.nodes.values()) expect(core.status.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
   });
 
   test("replicas with neither leader nor client stop campaigning and quiesce", () => {
@@ -87,7 +87,7 @@ describe("falling quiescent", () => {
     group.pass(T.quiesceAfterMs);
     for (const id of ["b", "c"]) {
       expect(group.node(id).view).toMatchObject({ quiescent: true, role: "follower" });
-      expect(group.node(id).core.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
+      expect(group.node(id).core.status.nextDeadlineMs).toBe(Number.POSITIVE_INFINITY);
     }
   });
 

@@ -91,7 +91,7 @@ describe("a leader that kept its memory", () => {
     group.cut("b");
     read(leader);
     leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
-    expect(leader.core.nextDeadlineMs).toBe(group.nowMs);
+    expect(leader.core.status.nextDeadlineMs).toBe(group.nowMs);
     leader.tick();
     group.deliver();
     expect(leader.reads).toHaveLength(1);

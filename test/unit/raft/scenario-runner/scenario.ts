@@ -167,7 +167,7 @@ export class Scenario {
     const { core, clockOffsetMs } = this.node(id);
     if (core.status.role === "leader") throw new Error(`server ${id} leads already`);
     // A vote is refused until then, even if its pre-vote was granted earlier.
-    const freeMs = Math.max(core.nextDeadlineMs, core.status.leaseGrantedUntilMs);
+    const freeMs = Math.max(core.status.nextDeadlineMs, core.status.leaseGrantedUntilMs);
     this.#group.nowMs = Math.max(startMs, freeMs - clockOffsetMs);
     this.#since(startMs, () => this.act(id, (node) => node.core.tick(node.nowMs)));
   }
@@ -254,7 +254,7 @@ export class Scenario {
     for (;;) {
       const due = [...this.#group.nodes.values()]
         .filter(({ id }) => !this.#down.has(id))
-        .map((node) => ({ node, atMs: node.core.nextDeadlineMs - node.clockOffsetMs }))
+        .map((node) => ({ node, atMs: node.core.status.nextDeadlineMs - node.clockOffsetMs }))
         .sort((left, right) => left.atMs - right.atMs)[0];
       if (due === undefined || due.atMs > untilMs) break;
       this.#group.nowMs = Math.max(this.#group.nowMs, due.atMs);
