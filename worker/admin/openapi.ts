@@ -249,10 +249,10 @@ function problemResponses(problems: readonly ProblemSlug[]): object {
 
 function problemsObject(list: readonly ProblemSlug[]): object {
   const type = { enum: list.map((slug) => `${PROBLEM_TYPE_PREFIX}${slug}`) };
-  const items = list.map((slug) => `- \`${slug}\`: ${PROBLEMS[slug].title}`);
+  const items = list.map((slug) => `\`${slug}\` (${PROBLEMS[slug].title})`);
   const schema = { allOf: [{ $ref: `${REFERENCE}Problem` }, { properties: { type } }] };
   return {
-    description: `The request failed with ${list.length === 1 ? "this problem" : "one of these problems"}:\n\n${items.join("\n")}`,
+    description: `The request failed with ${list.length === 1 ? "this problem" : "one of these problems"}: ${items.join(", ")}.`,
     headers: headersObject(list.flatMap((slug) => PROBLEM_HEADERS[slug] ?? [])),
     content: { [PROBLEM_CONTENT_TYPE]: { schema } },
   };

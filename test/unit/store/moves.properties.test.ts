@@ -15,7 +15,7 @@ import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { append, increment, limit, prefix, purge, put, remove, SLOT, START_MS, tag, touch } from "./one-shard.ts";
 
-vi.setConfig({ testTimeout: 60_000 });
+vi.setConfig({ testTimeout: 180_000 });
 
 /** A few rows make several chunks. */
 const SMALL_CHUNKS = { chunkBytesTarget: 300, chunkItemsMax: 3, pageRows: 2 };

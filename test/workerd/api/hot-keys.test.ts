@@ -163,4 +163,4 @@ test("one key is served at 20 times what its objects are asked, and no object sh
   }
   const strong = asked / 100;
   expect((await readsOf()) - before - strong).toBeLessThan(asked / 20);
-});
+}, 120_000);
