@@ -1,10 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
-import type { ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
+import type { BatchItem, ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
 import { clusterTag, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { SHED_RETRIES_MAX } from "../../../worker/shards/retrying-write.ts";
 import { LARGE_BYTES_MIN } from "../../../worker/v1/kv/kv-write.ts";
+import { resultOfSuccess } from "../../../worker/v1/schemas/operations.ts";
 import { STATUS_DEADLINE_MS } from "../../../worker/v1/status.ts";
 import { type Body, endlessBody, problemOf, setUp, TAG, TOKEN } from "./fake-edge.ts";
 import { from, readOk, settle, stored } from "./fake-world.ts";
@@ -642,5 +643,60 @@ describe("GET /v1/status", () => {
     await settle();
     await frozen.clock.advance(STATUS_DEADLINE_MS);
     expect(await (await pending).json()).toMatchObject({ health: null });
+  });
+});
+
+describe("the previous value", () => {
+  it.each(["", "next", "Previous"])("is not requested by Halo-Return: %j, which is refused", async (value) => {
+    const { call, port } = setUp();
+    port.onWrite = () => stored(from(0));
+    const response = await call("PUT", "/v1/kv/a", { "Halo-Return": value }, "x");
+    expect(response.status).toBe(400);
+    expect((await problemOf(response)).detail).toBe('Halo-Return: expected "previous"');
+    expect(port.calls).toEqual([]);
+  });
+
+  it("is requested from the shard only with Halo-Return", async () => {
+    const { call, port } = setUp();
+    const requested: boolean[] = [];
+    port.onWrite = (_, { mutation }) => {
+      requested.push("returnPrevious" in mutation && mutation.returnPrevious === true);
+      return stored(from(0));
+    };
+    await call("PUT", "/v1/kv/a", {}, "x");
+    await call("PUT", "/v1/kv/a", { "Halo-Return": "previous" }, "x");
+    expect(requested).toEqual([false, true]);
+  });
+
+  it("is part of an operation's result if the shard has returned it", () => {
+    const previous = { version: 4, value: text.encode("old"), contentType: "text/plain" };
+    const returned = { status: 200, previous: { ...previous, value: { text: "old" } } };
+    const [deleted, replaced] = [
+      { kind: "deleted", existed: true },
+      { kind: "stored", version: 5, created: false },
+    ] as const;
+    expect(resultOfSuccess({ ...deleted, previous })).toEqual({ ...returned, existed: true });
+    expect(resultOfSuccess({ ...replaced, previous })).toEqual({ ...returned, version: 5, created: false });
+    expect(resultOfSuccess(deleted)).toEqual({ status: 204, existed: true });
+    expect(resultOfSuccess(replaced)).toEqual({ status: 204, version: 5, created: false });
+  });
+});
+
+describe("the reply to a batch", () => {
+  it.each([
+    ["get", {}, false],
+    ["get", { "Halo-Consistency": "eventual" }, false],
+    ["get", { "Halo-Consistency": "session" }, true],
+    ["get", { "Halo-Bookmark": encodeBookmark(TAG, new Map([[0, { term: 1, index: 1 }]])) }, true],
+    ["delete", {}, true],
+  ])("with a %s and the headers %j has a bookmark: %s", async (op, headers, hasBookmark) => {
+    const { call, port } = setUp();
+    const item: BatchItem =
+      op === "get"
+        ? { kind: "entry", entry: entry() }
+        : { kind: "outcome", outcome: { kind: "deleted", existed: true } };
+    port.onBatch = () => ({ status: "ok", items: [item], level: "strong", clockMs: 0, from: from(0, "leader", 1, 42) });
+    const response = await call("POST", "/v1/batch", headers, JSON.stringify({ operations: [{ op, key: "a" }] }));
+    expect([response.status, response.headers.has("Halo-Bookmark")]).toEqual([200, hasBookmark]);
   });
 });

@@ -1,4 +1,4 @@
-// Reads through a service binding.
+// Requests through a service binding.
 
 import { expect, test } from "vitest";
 import { answerBinding } from "../../../worker/entrypoint.ts";
@@ -14,4 +14,17 @@ test("a caller that changes its bytes does not change the stored value", async (
   const { body } = await answerBinding(app.fetch, { method: "GET", path: "/v1/kv/k", headers: {} });
   (body as Uint8Array).fill(0);
   expect(value).toEqual(new Uint8Array([1, 2, 3]));
+});
+
+test.each([
+  ["a stream", () => new Blob(["abc"]).stream(), null],
+  ["bytes", () => new TextEncoder().encode("abc"), "3"],
+])("a body of %s reaches the handler, with its length if that is known", async (_, body, length) => {
+  const seen: unknown[] = [];
+  const handle = async (request: Request) => {
+    seen.push(await request.text(), request.headers.get("Content-Length"));
+    return new Response(null, { status: 204 });
+  };
+  await answerBinding(handle, { method: "PUT", path: "/v1/kv/k", headers: {}, body: body() });
+  expect(seen).toEqual(["abc", length]);
 });

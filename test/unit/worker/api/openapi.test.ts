@@ -57,6 +57,10 @@ describe("/openapi.json", () => {
     expect(new Set(ids).size).toBe(ids.length);
   });
 
+  test("has no empty operation id, summary or description", () => {
+    expect(JSON.stringify(document).match(/.{0,80}"(operationId|summary|description)":""/g)).toBeNull();
+  });
+
   test("has the body of bytes as bytes, which generated clients send as they are: of any type they would make JSON", () => {
     for (const [path, method, types] of [
       ["/v1/kv/{key}", "put", ["application/octet-stream", "text/plain"]],

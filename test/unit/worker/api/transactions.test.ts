@@ -32,3 +32,11 @@ test.each([
   const response = await call("POST", "/v1/transactions", { "Idempotency-Key": "once" }, body);
   expect([response.status, sent.map(({ mutation }) => mutation.idempotency?.id)]).toEqual([200, [id, id]]);
 });
+
+test("a branch may read a key any number of times around its one change, and change other keys", async () => {
+  const { call, port } = setUp();
+  port.onWrite = () => DONE;
+  const [get, remove] = ['{"op":"get","key":"a"}', '{"op":"delete","key":"a"}'];
+  const body = `{"then":[${get},${get},${remove},${get},{"op":"delete","key":"b"}],"else":[${remove}]}`;
+  expect((await call("POST", "/v1/transactions", {}, body)).status).toBe(200);
+});

@@ -9,7 +9,8 @@ import {
   SHARE_BYTES_MAX,
   WAITING_OF_CALLER_MAX,
 } from "../../../../common/memory-budget.ts";
-import { HEARTBEAT_MS, LEASE_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
+import { CHUNK_BYTES, HEARTBEAT_MS, LEASE_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
+import { receiveBody } from "../../../../worker/memory/streams.ts";
 import { FakeClock } from "../fake-world.ts";
 
 const MIB = 1024 * 1024;
@@ -93,4 +94,31 @@ test("race: a lease that has expired during a pause of the isolate counts again 
   expect(budget.tryResize(leaseOf("a"), 10 * MIB)).toBe(true);
   await timers.advance(0);
   expect(budget.bytes).toBe(30 * MIB);
+});
+
+test.each([
+  [[1, 1], CHUNK_BYTES],
+  [[CHUNK_BYTES - 1, 1], CHUNK_BYTES],
+  [[CHUNK_BYTES - 1, 2], MIB],
+  [[CHUNK_BYTES, 1], MIB],
+])("a body of unknown length with chunks of %j bytes reserves %i bytes", async (lengths, reserved) => {
+  const memory = new RequestMemory(world(), "a");
+  const body = new ReadableStream<Uint8Array>({
+    start(controller) {
+      for (const length of lengths) controller.enqueue(new Uint8Array(length));
+      controller.close();
+    },
+  });
+  const held: number[] = [];
+  const failure = await receiveBody(
+    memory,
+    new Request("http://halo/", { method: "PUT", body, duplex: "half" } as RequestInit),
+    {
+      bytesMax: MIB,
+      tooLarge: vi.fn(),
+      memoryOf: (length) => length,
+      take: () => void held.push(memory.held("body")),
+    },
+  );
+  expect([failure, held]).toEqual([undefined, [CHUNK_BYTES, reserved]]);
 });

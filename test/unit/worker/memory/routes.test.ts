@@ -1,6 +1,7 @@
 // Every route keeps its bodies and replies within the isolate's memory budget, whatever its peers do.
 
 import { describe, expect, test } from "vitest";
+import { METADATA_BYTES_MAX, TAG_CHARS_MAX, TAGS_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import { MEMORY_BYTES_MAX, SHARE_BYTES_MAX } from "../../../../common/memory-budget.ts";
 import type { BatchItem } from "../../../../durable/wire/protocol.ts";
 import {
@@ -242,4 +243,10 @@ test.for([0x00, 0x0a, 0x22, 0x5c])("a value of bytes %i grows by a third at most
   const bytes = new Uint8Array(30_000).fill(byte);
   expect(JSON.stringify(valueOfBytes(bytes)).length).toBeLessThan(40_100);
   expect(valueOfBytes(bytes.subarray(0, 100))).toEqual({ text: String.fromCharCode(byte).repeat(100) });
+});
+
+test("the reply limit of a get fits the largest value with the largest metadata and tags", async () => {
+  const { call, limits } = edge();
+  await call("POST", "/v1/batch", {}, gets(1));
+  expect(limits.at(-1)).toBeGreaterThanOrEqual(VALUE_BYTES_MAX + METADATA_BYTES_MAX + TAGS_MAX * TAG_CHARS_MAX);
 });

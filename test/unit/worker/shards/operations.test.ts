@@ -208,6 +208,23 @@ describe("a batch", () => {
     expect((await client.batch(operations, STRONG)).items).toEqual([{ kind: "full", reason: "no room" }]);
   });
 
+  test("after wrong_owner asks the same shard again only if the topology is unchanged", async () => {
+    const operations = gets(50).filter(({ slot }) => FOUR.slots[slot] === 0);
+    for (const [topology, shards] of [
+      [FOUR, [0, 0]],
+      [moved(0, 1), [0, 1]],
+    ] as const) {
+      const { client, port, clock } = setUp();
+      const asked: number[] = [];
+      port.onBatch = ({ shard }, request) =>
+        asked.push(shard) === 1 ? { status: "wrong_owner", topology } : answered(shard, request);
+      const pending = client.batch(operations, STRONG);
+      await clock.advance(2_000);
+      expect((await pending).items).toMatchObject(operations.map(() => ({ kind: "entry" })));
+      expect(asked).toEqual(shards);
+    }
+  });
+
   test("without operations makes no calls", async () => {
     const { client } = setUp();
     expect(await client.batch([], STRONG)).toEqual({ items: [], from: [], level: undefined, clockMs: 0 });

@@ -3,8 +3,12 @@
 
 import { describe, expect, test } from "vitest";
 import type { HealthCheckRecord } from "../../../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { type HealthCheckPorts, healthCheck } from "../../../../worker/health-check/health-check.ts";
+import { METRICS } from "../../../../worker/telemetry/catalogue.ts";
+import { FamilySet } from "../../../../worker/telemetry/families.ts";
+import { addReplicas } from "../../../../worker/telemetry/replica-metrics.ts";
 import { pushReplicas, SHARDS_PER_PUSH, StatusRecorder } from "../../../../worker/telemetry/replica-push.ts";
 import { statusOf } from "../api/statuses.ts";
 
@@ -145,5 +149,45 @@ describe("a push of the replicas' metrics", () => {
     const { deps } = collector();
     const broken = { ...deps, fetch: () => Promise.reject(new Error("no way there")) };
     expect(await pushReplicas(broken, heard.reports, NOW_MS)).toBe(false);
+  });
+});
+
+describe("the metrics of a shard's replicas", () => {
+  function valuesOf(...statuses: Partial<ReplicaStatus>[]) {
+    const set = new FamilySet();
+    const address = { name: "r", shard: 0, generation: 1, region: "weur" } as const;
+    const replicas = statuses.map((status, replica) => statusOf({ ...address, replica }, status));
+    addReplicas(set, [{ shard: 0, replicas }]);
+    return Object.fromEntries(set.families.map(({ name, points }) => [name, points.map(({ value }) => value)]));
+  }
+
+  test("measure lag from the highest commit index, and convert milliseconds to seconds", () => {
+    const leader = { commitIndex: 12, appliedIndex: 12, leaseRemainingMs: 1_500, counters: { active_ms: 250 } };
+    const follower = { commitIndex: 9, appliedIndex: 7, quiesced: true, startedMs: 1_000, nowMs: 4_000 };
+    expect(valuesOf(leader, follower)).toMatchObject({
+      halo_replica_lag_entries: [0, 5],
+      halo_replica_lease_remaining_seconds: [1.5, 0],
+      halo_replica_active_seconds_total: [0.25],
+      halo_replica_uptime_seconds: [0, 3],
+      halo_replica_quiesced: [0, 1],
+    });
+  });
+
+  test("report each counter under its own metric", () => {
+    const renamed: Record<string, string> = {
+      shed: "requests_shed",
+      slow_requests: "slow",
+      slots_migrated_out: "slots_given",
+      slots_migrated_in: "slots_taken",
+    };
+    const metrics = Object.keys(METRICS).filter((name) => /^halo_replica_(?!reads_|active_)\w+_total$/.test(name));
+    const counterOf = (metric: string) => metric.slice("halo_replica_".length, -"_total".length);
+    const counters = Object.fromEntries(metrics.map(counterOf).map((name, at) => [renamed[name] ?? name, at]));
+    expect(metrics.length).toBeGreaterThan(20);
+    expect(valuesOf({ counters })).toMatchObject(Object.fromEntries(metrics.map((name, at) => [name, [at]])));
+  });
+
+  test("have a help text, like all other metrics", () => {
+    expect(Object.entries(METRICS).filter(([, { help }]) => help.length === 0)).toEqual([]);
   });
 });
