@@ -44,7 +44,7 @@ describe("the layout for Deploy to Cloudflare", () => {
     expect(explained.filter(([, { description }]) => description.length < 20)).toEqual([]);
   });
 
-  test("ships no secret: whoever takes what is filled in gets a deployment that is closed, not one that is open", () => {
+  test("ships no secret: accepting the defaults gives a deployment that is closed, not one that is open", () => {
     expect(secrets).toEqual([["HALO_TOKEN", ""]]);
     const read = readSettings({ ...vars, ...Object.fromEntries(secrets) });
     expect(read).toMatchObject({ ok: true, settings: { HALO_TOKEN: "", HALO_TOKENS: undefined } });

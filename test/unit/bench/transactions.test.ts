@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { onHotKeys, optimistic, withoutConflicts } from "../../../bench/transactions/loads.ts";
 
-test("a lone transaction over two shards costs more than two PUTs, but at most 2.5 times as much", async () => {
+test("a single transaction over two shards costs more than two PUTs, but at most 2.5 times as much", async () => {
   const { put, transaction } = await withoutConflicts(10, 1_000);
   for (const cost of ["rows", "calls"] as const) {
     expect(transaction[cost] / (2 * put[cost])).toBeGreaterThan(1);

@@ -48,7 +48,7 @@ const init = (name: string, args: readonly string[] = [], answers?: readonly Ans
   halo(["init", "--config", path.join(directory, name), ...args], answers);
 
 describe("an existing Worker", () => {
-  test("gets exports, the sweep and the size of the free plan, and its owner the lines for the entry", async () => {
+  test("gets exports, the health check and the size of the free plan, and its owner the lines for the entry", async () => {
     await write("wrangler.jsonc", JSONC);
     const { status, stdout } = await init("wrangler.jsonc");
     expect(status, stdout).toBe(EXIT.ok);

@@ -24,7 +24,7 @@ describe("a screen", () => {
     expect(lines.filter((line) => /active .* weur {4}enam \(0\) {2}apac \(0\)$/.test(line))).toHaveLength(2);
   });
 
-  test("marks a doubtful replica, and says why the view is out of date", () => {
+  test("marks a suspected replica, and says why the view is out of date", () => {
     const dead = replicaView({ replica: 2, health: "dead", error: "no answer", role: null, lag: null });
     const view = clusterView({ shards: [shardView({ replicas: [replicaView(), replicaView({ replica: 1 }), dead] })] });
     const lines = screenLines(moment({ view, stale: "\u001b[2Jgone" }), PLAIN, 24);
@@ -44,7 +44,7 @@ describe("a screen", () => {
     expect(viewLine(moment({ view: headless }))).toContain("1 shard without a leader");
   });
 
-  test("shows each namespace's hit ratio, and the share that copies at the edge answered", () => {
+  test("shows each namespace's hit ratio, and the share that the near cache answered", () => {
     const hits = [
       { namespace: "", reads: 3_000, hits: 2_999, nearCacheHits: 1_500 },
       { namespace: "sessions", reads: 1_000, hits: 1, nearCacheHits: 0 },

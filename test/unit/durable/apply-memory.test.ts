@@ -72,7 +72,7 @@ test("appends to a value that grows in the same batch are all done", async () =>
   expect(await batch(leader, appends)).toEqual(appends.map(() => "outcome"));
 });
 
-test("a batch returns previous values only as far as its reply has room, and leaves the other keys alone", async () => {
+test("a batch returns previous values only as far as its reply has capacity, and leaves the other keys alone", async () => {
   const leader = await filled(1);
   const deletes = TARGETS.map((target) => ({ kind: "delete", ...target, returnPrevious: true }) as const);
   const fitting = Math.floor(BATCH_REPLY_BYTES_MAX / value.length);

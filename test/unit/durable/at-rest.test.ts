@@ -16,7 +16,7 @@ async function sleeping() {
   return { clock: group.clock, hosts: group.hosts, leader };
 }
 
-test("lone writes leave few entries to apply at the next start, and the log stays for read replicas", async () => {
+test("single writes leave few entries to apply at the next start, and the log stays for read replicas", async () => {
   const { clock, hosts, leader } = await sleeping();
   for (const at of range(25)) {
     await clock.until(leader.put("key", String(at)));
@@ -28,7 +28,7 @@ test("lone writes leave few entries to apply at the next start, and the log stay
   expect(clock.pending).toBe(1);
 });
 
-test("a group that falls asleep after many changes takes a checkpoint", async () => {
+test("a group that becomes quiescent after many changes takes a checkpoint", async () => {
   const group = new ShardGroup(3, LIMITS);
   const leader = await group.lead(0);
   await group.clock.until(Promise.all(range(30).map((at) => leader.put(`key ${at}`, "value"))));

@@ -53,7 +53,7 @@ describe("a batch", () => {
     expect(pace.lingerMs(1, 200)).toBe(0);
   });
 
-  test("does not wait for them after a lone write either", () => {
+  test("does not wait for them after a single write either", () => {
     const pace = new CommitPace();
     pace.noteCommit(near(8), 100);
     pace.noteCommit(near(1), 200);

@@ -66,7 +66,7 @@ test("after recoveries up to the last, fills are stored, and versions and bookma
   expect(textIn(await leader.group.clock.until(Promise.resolve(leader.read("first"))))).toBe("value");
 });
 
-test("a fill token of a lost home is refused in later eras, because a purge may be lost", async () => {
+test("a fill token of a lost home is refused in later incarnations, because a purge may be lost", async () => {
   let leader = await groupIn(1).lead(0);
   await put(leader, "first");
   const token = await fillTokenOf(leader, "page");
@@ -77,7 +77,7 @@ test("a fill token of a lost home is refused in later eras, because a purge may 
   }
 });
 
-test("in no era does a fill token of the first one look recent", () => {
+test("in no incarnation does a fill token of the first one look recent", () => {
   const token = fillToken({ revision: 5, term: 1 }, 0);
   for (let incarnation = 2, first = 5; incarnation <= INCARNATIONS_MAX; incarnation++) {
     first = continuedIn(incarnation, first);
@@ -85,7 +85,7 @@ test("in no era does a fill token of the first one look recent", () => {
   }
 });
 
-test("a shard without a copy continues above all versions and positions of the era before", async () => {
+test("a shard without a standby continues above all versions and positions of the incarnation before", async () => {
   const lost = await put(await recovered(2), "key");
   const next = await put(await recovered(3), "key");
   expect(next.version - lost.version).toBeGreaterThan(1e12);

@@ -95,7 +95,7 @@ describe("a loaded value", () => {
 });
 
 describe("capacity", () => {
-  test("is limited, and rights that are not in force make room", () => {
+  test("is limited, and leases that are not in force free capacity", () => {
     for (let index = 0; index < FILL_LEASES_MAX; index++) expect(grant(`k${index}`)).toBeDefined();
     expect(grant("one more")).toBeUndefined();
     shard.do(put("k0", "1"));

@@ -246,7 +246,7 @@ describe("purges", () => {
     expect(keeping.store.read(slotOf("old"), "old", keeping.nowMs)).toBeUndefined();
   });
 
-  test("a caller that has used its share of purges soon has room again, although a stale row keeps them all", () => {
+  test("a caller that has used its share of purges soon has capacity again, although a stale row keeps them all", () => {
     const keeping = new CollectedShard();
     keeping.apply(put("old", { tags: ["t"], ttlMs: 1e9, staleIfErrorMs: 1e9 }), purgeOf("t", true));
     keeping.settle();
@@ -402,7 +402,7 @@ describe("eviction", () => {
   const ROW_BYTES = 64 + 100 + 8;
   const named = (number: number) => `k${String(number).padStart(7, "0")}`;
 
-  test("starts above the upper mark, stops at the lower one, and spares rows that are read", () => {
+  test("starts above the high watermark, stops at the low one, and spares rows that are read", () => {
     const keeping = new CollectedShard({ storageBytesMax: 2_000 * ROW_BYTES, namespaces: NO_NAMESPACES });
     const popular = range(100).map((number) => named(number * 17));
     for (const number of range(1_960)) keeping.write(put(named(number)));
@@ -464,7 +464,7 @@ describe("eviction", () => {
     expect(keeping.store.usage.of("").keys).toBe(300);
   });
 
-  test("makes room for a value that is larger than the space between the marks, but not for one above the quota", () => {
+  test("frees capacity for a value that is larger than the space between the watermarks, but not for one above the quota", () => {
     const quotaBytes = 20_000;
     const namespaces: Namespaces = new Map([["pages", { quotaBytes }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
@@ -497,7 +497,7 @@ describe("eviction", () => {
     expect(keeping.write(put("elsewhere"))).toMatchObject({ kind: "stored" });
   });
 
-  test("a repeated write with its idempotency key gets the first outcome, although there is no room any more", () => {
+  test("a repeated write with its idempotency key gets the first outcome, although there is no capacity any more", () => {
     const settings = { quotaBytes: 1_000, evict: false };
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
@@ -564,7 +564,7 @@ describe("eviction", () => {
     expect(named(2, maxValueBytes)).toMatchObject({ kind: "stored" });
   });
 
-  test("a part needs room beside the old value, and none if it is already stored", () => {
+  test("a part needs capacity beside the old value, and none if it is already stored", () => {
     const namespaces = new Map([["", { quotaBytes: 50_000, evict: false }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const target = { slot: slotOf("k"), key: "k" };
@@ -576,7 +576,7 @@ describe("eviction", () => {
     expect(stage(0)).toEqual({ kind: "staged" });
   });
 
-  test("takes no living rows while parts of replaced values are about to free room, even after a new election", () => {
+  test("takes no living rows while parts of replaced values are about to free capacity, even after a new election", () => {
     const keeping = new CollectedShard({ storageBytesMax: 180_000, namespaces: NO_NAMESPACES });
     const slot = slotOf("big");
     keeping.apply(...range(690).map((number) => put(named(number))));

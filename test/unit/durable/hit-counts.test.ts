@@ -7,7 +7,7 @@ import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, ShardGroup } from "./shard-group.ts";
 
-test("counts reads that an edge answered from copies with the read that reports them, and forgets after two windows", () => {
+test("counts reads that an edge answered from the near cache with the read that reports them, and forgets after two windows", () => {
   const counter = new HitCounter();
   counter.note("a", true, 1_000, 8);
   counter.note("b", false, 1_000);

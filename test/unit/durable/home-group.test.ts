@@ -99,7 +99,7 @@ describe("a group that sleeps", () => {
     expect(slow).toBe(3);
   });
 
-  test.each([false, true])("can be verified after lone writes; after hibernation: %s", async (hibernates) => {
+  test.each([false, true])("can be verified after single writes; after hibernation: %s", async (hibernates) => {
     const { group, clock, put, sleep } = await home();
     await sleep();
     for (const number of range(4)) await put(`k${number}`);
@@ -113,7 +113,7 @@ describe("a group that sleeps", () => {
     await sleep();
   });
 
-  test("evicts for a write that finds no room, and sleeps again", async () => {
+  test("evicts for a write that finds no capacity, and becomes quiescent again", async () => {
     const namespaces = new Map([["", { quotaBytes: 10_000 }]]);
     const { put, sleep } = await home({ storageBytesMax: 1_000_000, namespaces });
     for (const number of range(8)) await put(`k${number}`, "x".repeat(1_000));

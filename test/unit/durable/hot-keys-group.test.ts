@@ -58,7 +58,7 @@ describe("a replica", () => {
     expect(await read(group, follower, "other", { nearCacheHits: 0 })).not.toHaveProperty("hot");
   });
 
-  test("counts reads that edges answered from copies, and lists its hot keys in its status", async () => {
+  test("counts reads that edges answered from the near cache, and lists its hot keys in its status", async () => {
     const group = await hotGroup();
     const leader = group.host(0);
     for (let at = 0; at < 20; at++) {
@@ -85,7 +85,7 @@ describe("a replica", () => {
 });
 
 describe("a key with too many writes", () => {
-  test("is shed while there is room for the writes of other keys, except for increments", async () => {
+  test("is shed while there is capacity for the writes of other keys, except for increments", async () => {
     const group = await hotGroup(200);
     const leader = group.host(0);
     const flood = async (key: string) => {

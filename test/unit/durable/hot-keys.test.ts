@@ -42,7 +42,7 @@ describe("a hot key", () => {
     );
   });
 
-  test("stops being hot when it has been quiet for the hold time", () => {
+  test("stops being hot when it has been idle for the hold time", () => {
     const hot = new HotKeys(LIMIT, 1);
     const quietMs = readFor(hot, START, 3 * SECOND, 10 * LIMIT, () => "k");
     expect(hot.isReadHot("k", quietMs)).toBe(true);
@@ -82,7 +82,7 @@ describe("a hot key", () => {
     expect(hot.isWriteHot("other", START + 4_000)).toBe(false);
   });
 
-  test("counts reads that edges answered from copies: few reads that stand for many", () => {
+  test("counts reads that edges answered from the near cache: few reads that stand for many", () => {
     const hot = new HotKeys(LIMIT, 3);
     for (let at = 0; at < 8; at++) hot.noteRead("k", START + at * 250, 249);
     const nowMs = START + 2_000;

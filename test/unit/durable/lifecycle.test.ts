@@ -34,7 +34,7 @@ describe("sleep", () => {
     expect(group.network.calls).toEqual([]);
   });
 
-  test("a group whose members were all killed while busy falls asleep too", async () => {
+  test("a group whose members were all killed while busy becomes quiescent too", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     await putMany(group, leader, 0, 3);

@@ -6,7 +6,7 @@ import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
 const URGENCIES = [0, 1, 2, 3, 4, 5, 6, 7];
 
 describe("a share of the limit", () => {
-  test("shrinks with urgency: the most urgent requests get all of it, and the default leaves room for more urgent ones", () => {
+  test("shrinks with urgency: the most urgent requests get all of it, and the default leaves capacity for more urgent ones", () => {
     for (const urgency of URGENCIES.slice(1)) expect(shareOf(urgency)).toBeLessThanOrEqual(shareOf(urgency - 1));
     expect([shareOf(0), shareOf(7)]).toEqual([1, 0.5]);
     expect(shareOf()).toBe(shareOf(DEFAULT_URGENCY));
@@ -33,7 +33,7 @@ describe("a rate", () => {
     Array.from({ length: requests }, () => gate.refusal(nowMs, urgency)).filter((refusal) => refusal === undefined)
       .length;
 
-  test("is limited for each urgency by its share, so urgent requests find room after the others", () => {
+  test("is limited for each urgency by its share, so urgent requests find capacity after the others", () => {
     const gate = new RateGate(100);
     expect(taken(gate, 200, 0, 7)).toBe(50);
     expect(taken(gate, 200, 0)).toBe(40);

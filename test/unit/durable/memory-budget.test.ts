@@ -23,7 +23,7 @@ test("a late checkpoint writes the rest at once, before new writes exceed the me
   expect(FAST_CHECKPOINT_FACTOR * DEFAULT_CHECKPOINT_LIMITS.dirtyBytes).toBeLessThanOrEqual(MEMORY_PARTS.dirty ?? 0);
 });
 
-test("every limit has room for the largest item that it counts", () => {
+test("every limit has capacity for the largest item that it counts", () => {
   expect(QUEUE_BYTES_MAX).toBeGreaterThanOrEqual(2 * VALUE_BYTES_MAX);
   expect(DEFAULT_LIMITS.uncommittedBytesMax).toBeGreaterThanOrEqual(BATCH_BYTES_MAX);
   expect(DEFAULT_LIMITS.logCacheBytesMax).toBeGreaterThanOrEqual(BATCH_BYTES_MAX);

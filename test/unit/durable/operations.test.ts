@@ -222,7 +222,7 @@ describe("a fill", () => {
     });
   });
 
-  test("at a new leader that knows no rights is granted again, and only one of the two values is stored", async () => {
+  test("at a new leader that knows no fill leases is granted again, and only one of the two values is stored", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     const former = tokenOf(await group.clock.until(fill(leader, "k", { leaseMs: 60_000 })));

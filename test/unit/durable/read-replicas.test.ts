@@ -151,7 +151,7 @@ test("no read waits or fails if the leader of a sleeping group has died", async 
   }
 });
 
-test("a write costs a read replica nothing once nobody reads there, and adds no row while somebody does", async () => {
+test("a write costs a read replica nothing once no client reads there, and adds no row while one does", async () => {
   const all = await scene();
   await read(all, "eventual");
   const rows = all.reader.storage.rowsWritten;

@@ -368,7 +368,7 @@ describe("a leader that is to give a slot away", () => {
     expect(elsewhere.topology.slots[slotOf(key)]).toBe(1);
   });
 
-  test("takes the move back if the target has no room, says so, falls asleep, and tries again later", async () => {
+  test("takes the move back if the target has no capacity, says so, becomes quiescent, and tries again later", async () => {
     const { elsewhere, leader, key, other, clock, slot } = await begun();
     elsewhere.fullBecause = ({ bytes }) => `${bytes} bytes are too many`;
     elsewhere.plan(key);
@@ -394,7 +394,7 @@ describe("a leader that is to give a slot away", () => {
     expect(slotsOf(leader)).toEqual({ pending: 0, longestPauseMs: expect.any(Number) });
   });
 
-  test("calls off a move that waits for room", async () => {
+  test("calls off a move that waits for capacity", async () => {
     const { elsewhere, leader, key, clock } = await begun();
     elsewhere.fullBecause = () => "full";
     elsewhere.plan(key);
@@ -597,7 +597,7 @@ describe("a leader that gets a slot from another shard", () => {
     expect(woken).toEqual([1, 1]);
   });
 
-  test("counts the room that it has promised to other slots, less what has arrived", async () => {
+  test("counts the capacity that it has promised to other slots, less what has arrived", async () => {
     const { send, bring, theirs } = await target(false);
     const [slot = -1] = theirs;
     expect(await bring(0, 6_000)).toMatchObject(TAKEN);

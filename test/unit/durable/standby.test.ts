@@ -109,7 +109,7 @@ test.each([
   expect(all.leader.replica.status().firstIndex).toBeGreaterThan(30);
 });
 
-test("a former leader ends its visits, although it has deleted the entries that it was reminded of", async () => {
+test("a former leader stops shipping its log, although it has deleted the entries that it was reminded of", async () => {
   const all = await scene({ ...OFTEN, logBytes: 20 });
   await load(all);
   all.leader.replica.transferLeadership(1);
@@ -161,7 +161,7 @@ test("it serves readers like any read replica", async () => {
   expect(textIn(await all.group.clock.until(Promise.resolve(all.standby.read("key", "eventual"))))).toBe("second");
 });
 
-test("a lone write reaches it in time, although no replica knows after hibernation that it is committed", async () => {
+test("a single write reaches it in time, although no replica knows after hibernation that it is committed", async () => {
   const all = await scene();
   await all.group.clock.pass(2 * MINUTE);
   await all.group.clock.until(all.leader.put("key", "single"));
@@ -170,7 +170,7 @@ test("a lone write reaches it in time, although no replica knows after hibernati
   expect(stored(all.standby)).toBe("single");
 });
 
-test("a visit costs it one row, also after it has lost its memory", async () => {
+test("a round of log shipping costs it one row, also after it has lost its memory", async () => {
   const all = await scene();
   for (const value of ["first", "second", "third"]) {
     restarted(all.standby);
@@ -243,7 +243,7 @@ test("a standby that is down causes no elections", async () => {
   expect(all.group.network.calls.filter(({ kind }) => kind === "vote")).toEqual([]);
 });
 
-test("a hibernated group sends a snapshot in one visit, so that it cannot hibernate before each retry", async () => {
+test("a hibernated group sends a snapshot in one round of log shipping, so that it cannot hibernate before each retry", async () => {
   const all = await scene(OFTEN);
   await load(all);
   await all.group.clock.pass(MINUTE);

@@ -82,7 +82,7 @@ describe("locks and rate limits", () => {
     expect(await write(host, put("k", 5_000, "other"))).toMatchObject({ kind: "stored" });
   });
 
-  test("that exist keep working at the quota, and a released lock makes room", async () => {
+  test("that exist keep working at the quota, and a released lock frees capacity", async () => {
     const host = await start({ quotaBytes: 2_000 });
     await write(host, limit("live"));
     await fill(host, (number) => lock(number));
@@ -94,14 +94,14 @@ describe("locks and rate limits", () => {
     expect(await write(host, lock(99))).toMatchObject({ kind: "stored" });
   });
 
-  test("without a quota, those of one namespace leave room for others", async () => {
+  test("without a quota, those of one namespace leave capacity for others", async () => {
     const host = await start({}, { storageBytesMax: 20_000 });
     await fill(host, (number) => lock(number));
     expect(host.replica.status().bytes).toBeLessThanOrEqual((20_000 * PINNED_SHARE) / 2);
     expect(await write(host, lock(0, HOUR_MS, "other"))).toMatchObject({ kind: "stored" });
   });
 
-  test("that have expired make room soon after a refusal", async () => {
+  test("that have expired free capacity soon after a refusal", async () => {
     const host = await start({ quotaBytes: 2_000 });
     await fill(host, (number) => lock(number, 5_000));
     await keepBusy(host, 6_000);
@@ -144,7 +144,7 @@ describe("a quota without eviction", () => {
     expect(await fill(host, () => ({ ...put("k", 1_000), kind: "append" }))).toBe(9);
   });
 
-  test("counts idempotency records, and still lets deletes make room", async () => {
+  test("counts idempotency records, and still lets deletes free capacity", async () => {
     const host = await start({ quotaBytes: 10_000, evict: false });
     expect(await fill(host, (number) => ({ ...put(`${number}`, 100), ...once(`put ${number}`) }))).toBeLessThan(55);
     expect(await write(host, { kind: "delete", ...at(put("0", 0).key), ...once("delete") })).toMatchObject({

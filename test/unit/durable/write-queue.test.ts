@@ -87,7 +87,7 @@ describe("fullness", () => {
     expect(byBytes.fillFor(0)).toBeLessThan(1);
   });
 
-  test("is reached for large writes while there is still room for small ones", () => {
+  test("is reached for large writes while there is still capacity for small ones", () => {
     const queue = new WriteQueue();
     while (queue.fillFor(VALUE_BYTES_MAX) < 1) queue.add(watched(VALUE_BYTES_MAX).write);
     expect(queue.fillFor(SMALL_WRITE_BYTES_MAX)).toBeLessThan(shareOf(DEFAULT_URGENCY));

@@ -321,7 +321,7 @@ describe("limits and refusals", () => {
     expect(await group.clock.until(leader.put("k", "v"))).toMatchObject({ status: "ok" });
   });
 
-  test("the less urgent writes are shed while there is still room for the rest", async () => {
+  test("the less urgent writes are shed while there is still capacity for the rest", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     group.network.fault("0.1", "silent");
@@ -368,7 +368,7 @@ describe("limits and refusals", () => {
     expect(new Set(replies.map(({ status }) => status))).toEqual(new Set(["overloaded", "unavailable"]));
   });
 
-  test("two uploads of large values leave room for the write that ends one of them", async () => {
+  test("two uploads of large values leave capacity for the write that ends one of them", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     group.network.fault("0.1", "silent");

@@ -96,7 +96,7 @@ describe("the window", () => {
     expect(group.node("b").log.endsWith("1:9")).toBe(true);
   });
 
-  test("has room for entries while heartbeats are unanswered", () => {
+  test("has capacity for entries while heartbeats are unanswered", () => {
     const group = new CoreGroup(["a", "b", "c"], [], { appendsInFlightMax: 1 });
     const leader = group.elect("a");
     // A round trip takes longer than the heartbeat interval, so a heartbeat is always unanswered.

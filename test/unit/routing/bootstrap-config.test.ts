@@ -58,7 +58,10 @@ describe("variables", () => {
     expect(bootstrappedConfig(config, undefined)).toBe(config);
   });
 
-  test.each([null, {}, { replicas: 3, regions: [], weights: [1] }, "4"])("%j are no foundation", (junk) => {
-    expect(parseBootstrapConfig(junk)).toBeUndefined();
-  });
+  test.each([null, {}, { replicas: 3, regions: [], weights: [1] }, "4"])(
+    "%j are no bootstrap configuration",
+    (junk) => {
+      expect(parseBootstrapConfig(junk)).toBeUndefined();
+    },
+  );
 });

@@ -17,11 +17,11 @@ const second = buildTopology({ ...config, regions: ["enam"], incarnation: 2 });
 const namesIn = (topology: typeof first) =>
   new TopologyView(topology).shards.flatMap(({ replicas }) => replicas.map(({ name }) => name));
 
-test("no object of an era has the name of one of the last", () => {
+test("no object of an incarnation has the name of one of the last", () => {
   expect(namesIn(second).filter((name) => namesIn(first).includes(name))).toEqual([]);
 });
 
-test("an object of a lost home starts with the topology of the new era, and one of the new home with its own", () => {
+test("an object of a lost home starts with the topology of the new incarnation, and one of the new home with its own", () => {
   const later = { ...second, epoch: second.epoch + 1 };
   expect(startingTopology({ ...first, epoch: 900 }, second)).toBe(second);
   expect(startingTopology(later, second)).toBe(later);
@@ -40,13 +40,13 @@ test("shards that were added to the lost home keep their slots in the new one", 
   );
 });
 
-test("the last era still has valid epochs, and positions that fit into a bookmark", () => {
+test("the last incarnation still has valid epochs, and positions that fit into a bookmark", () => {
   expect(parseTopology(buildTopology({ ...config, incarnation: INCARNATIONS_MAX }))).toMatchObject({ ok: true });
   expect(firstEpochOf(INCARNATIONS_MAX)).toBeLessThan(999_999_999);
   expect(INCARNATIONS_MAX * INCARNATION_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
 });
 
-test("topology changes never reach the epochs of the next era, and a recovery makes all epochs available again", () => {
+test("topology changes never reach the epochs of the next incarnation, and a recovery makes all epochs available again", () => {
   const late = { ...first, epoch: firstEpochOf(2) - 2 };
   expect(successorProblem(late, { ...late, epoch: late.epoch + 1 })).toContain("no epochs left");
   expect(recoveredTopology(late, second, new Map()).epoch).toBe(second.epoch + 2);

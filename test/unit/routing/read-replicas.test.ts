@@ -21,7 +21,7 @@ test("a region's read replica has a name and a number of its own", () => {
   expect(isReadReplica(4)).toBe(false);
 });
 
-test("a read replica belongs to all epochs of its era, and to no later era or other cluster", () => {
+test("a read replica belongs to all epochs of its incarnation, and to no later incarnation or other cluster", () => {
   const object = { cluster: "c", shard: 2, replica: 108, generation: 1 };
   expect([0, 7, firstEpochOf(2)].map((epoch) => isOfIncarnation(object, { cluster: "c", epoch }))).toEqual([
     true,

@@ -82,7 +82,7 @@ const GOLDEN_MARKS: readonly (readonly [MetadataRecord, readonly unknown[]])[] =
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3, owner: "o" }, [0, "t", 1, 2, 3, "o"]],
 ];
 
-describe.each(GOLDEN_MARKS)("the mark %j", (metadataRecord, wire) => {
+describe.each(GOLDEN_MARKS)("the metadata record %j", (metadataRecord, wire) => {
   it("has a fixed encoding, and is decoded as it was encoded", () => {
     expect(encodeMetadataRecord(metadataRecord)).toEqual(frameOf(wire));
     expect(decodeMetadataRecord(frameOf(wire))).toEqual(metadataRecord);

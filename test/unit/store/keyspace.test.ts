@@ -64,7 +64,7 @@ describe("stored keys", () => {
     );
   });
 
-  it("of the default namespace are the keys themselves, unless they start with a mark", () => {
+  it("of the default namespace are the keys themselves, unless they start with a namespace marker", () => {
     expect(storedKey("", "greeting")).toBe("greeting");
     expect(storedKey("", "\u0002lock")).toBe("\u0001\u0001\u0002lock");
   });

@@ -112,7 +112,7 @@ describe("bytes of a newer release", () => {
   });
 });
 
-describe("marks of slots", () => {
+describe("metadata records of slots", () => {
   const record: MetadataRecord = {
     kind: "slot",
     name: "5",

@@ -33,7 +33,7 @@ describe("hard purges", () => {
     }
   });
 
-  it("of the default namespace and its prefixes include keys that start with a mark", () => {
+  it("of the default namespace and its prefixes include keys that start with a namespace marker", () => {
     const key = storedKey("", "\u0002x");
     for (const text of ["", "\u0002", "\u0002x"]) {
       const shardMetadata = new ShardMetadata([]);

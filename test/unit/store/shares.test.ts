@@ -41,8 +41,8 @@ describe("shares of a table", () => {
   });
 });
 
-describe("a caller with limited rights", () => {
-  it("uses up only its own share of purges, and gets it back after a sweep", () => {
+describe("a caller with limited permissions", () => {
+  it("uses up only its own share of purges, and gets it back after garbage collection", () => {
     const shard = new OneShard();
     shard.do(put("alice/x", "1"));
     const mine = (index: number) => shard.do({ ...purge(prefix(`alice/${index}`)), owner: "token:a" });
@@ -71,7 +71,7 @@ describe("a caller with limited rights", () => {
     expect(shard.store.shardMetadata.all()[0]).not.toMatchObject({ owner: "token:a" });
   });
 
-  it("leaves room for namespaces of others, and a namespace counts for its creator until its last row is deleted", () => {
+  it("leaves capacity for namespaces of others, and a namespace counts for its creator until its last row is deleted", () => {
     const shard = new OneShard();
     const write = (namespace: string, owner?: string) =>
       shard.do({ ...put(storedKey(namespace, "k"), "1"), owner }).kind;
@@ -86,7 +86,7 @@ describe("a caller with limited rights", () => {
     expect(write("more", "token:a")).toBe("stored");
   });
 
-  it("can repeat a refused write with the same idempotency key once there is room", () => {
+  it("can repeat a refused write with the same idempotency key once there is capacity", () => {
     const shard = new OneShard();
     for (let index = 0; index < NAMESPACES_MAX; index++) shard.do(put(storedKey(`ns${index}`, "k"), "1"));
     const once = increment(storedKey("new", "n"), "1", { idempotency: { id: "i", fingerprint: "f" } });

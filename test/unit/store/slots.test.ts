@@ -322,7 +322,7 @@ describe("purges at the target", () => {
     expect(shard.read("k")).toBeUndefined();
   });
 
-  it("are not forgotten while a slot is arriving, because no sweep sees its rows", () => {
+  it("are not forgotten while a slot is arriving, because no garbage collection sees its rows", () => {
     const shard = target();
     const id = { slot: SLOT, move: MOVE, attempt: 1 };
     take(shard, { step: "import", ...id, from: S });

@@ -140,7 +140,7 @@ describe("snapshot chunks", () => {
     expect(bytes.byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
   });
 
-  it("stay below the limit with the largest outcome at the end, or with marks of the longest names", () => {
+  it("stay below the limit with the largest outcome at the end, or with metadata records of the longest names", () => {
     const idempotency = [...almostFull(WIDE_RECORD, idempotencyRecordBytes), { ...WIDE_RECORD, outcome: WIDE_OUTCOME }];
     expect(bytesReturned(WIDE_OUTCOME)).toBe(VALUE_BYTES_MAX);
     const records = encodeSnapshotChunk({ state: WIDE_STATE, entries: [], idempotency, shardMetadata: [] });

@@ -168,7 +168,7 @@ test("merges do not copy large values", () => {
   expect(disk.ids()).toEqual(expect.arrayContaining(blobs));
 });
 
-test("removed values give their room back, although their removals are small and no other writes follow", () => {
+test("removed values give their space back, although their removals are small and no other writes follow", () => {
   const disk = new Disk();
   const tree = new Tree(disk, [], LIMITS);
   addRun(tree, 1, LARGE);

@@ -540,7 +540,7 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     });
   });
 
-  it("a large value in one piece waits for room in its shard, and a small one gets Retry-After", async () => {
+  it("a large value in one piece waits for capacity in its shard, and a small one gets Retry-After", async () => {
     const { call, port, clock } = setUp();
     let isFull = true;
     port.onWrite = () => (isFull ? { status: "overloaded", retryAfterMs: 1_000 } : stored(from(0)));

@@ -128,7 +128,7 @@ class Cluster implements HealthCheckPorts {
   };
 }
 
-describe("a sweep", () => {
+describe("a health check", () => {
   test("wakes the shards that have slots to give away, and none if no slot moves", async () => {
     const cluster = new Cluster();
     await cluster.healthCheck();
@@ -179,7 +179,7 @@ describe("a sweep", () => {
     expect(cluster.asked.toSorted()).toEqual([...cluster.names(0), ...cluster.names(1)].toSorted());
   });
 
-  test("names the replicas that do not answer, and since which sweep they have not", async () => {
+  test("names the replicas that do not answer, and since which health check they have not", async () => {
     const cluster = new Cluster();
     const [, name = ""] = cluster.names(1);
     cluster.down.add(name);
@@ -302,7 +302,7 @@ describe("replacement", () => {
     expect(cluster.replaced.map(({ replica }) => replica)).toEqual([0, 1]);
   });
 
-  test("does not happen to a replica that its own group reaches: then the sweep is cut off, not the replica", async () => {
+  test("does not happen to a replica that its own group reaches: then the health check is cut off, not the replica", async () => {
     const cluster = new Cluster();
     const [name = ""] = cluster.names(0);
     cluster.hidden.add(name);
@@ -399,7 +399,7 @@ describe("voters that share an isolate", () => {
   });
 });
 
-test("asking a restarted, sleeping replica for its status leaves it asleep and without a timer", async () => {
+test("asking a restarted, quiescent replica for its status leaves it quiescent and without a timer", async () => {
   const group = new ShardGroup();
   await group.lead(0);
   await group.clock.pass(2 * T.quiesceAfterMs);
@@ -447,7 +447,7 @@ describe("objects of a shard that was removed", () => {
     expect(cluster.wipeCalls).toHaveLength(3);
   });
 
-  test("stay on the list until a later sweep reaches them", async () => {
+  test("stay on the list until a later health check reaches them", async () => {
     const cluster = without(3, 2);
     const [, lost = ""] = named(2);
     cluster.down.add(lost);

@@ -303,7 +303,7 @@ describe("a purge", () => {
     expect([await read("blue"), await read("blue", tenant)]).toEqual([404, "theirs"]);
   });
 
-  test("that is soft leaves the stale value to whoever takes it", async () => {
+  test("that is soft leaves the stale value to callers that accept it", async () => {
     const stale = { "Cache-Control": "max-stale" };
     await fill({ soft: "v" }, { tags: ["t"] });
     await fill({ window: "v" }, { tags: ["t"], ttlMs: 60_000, staleWhileRevalidateMs: 60_000 });

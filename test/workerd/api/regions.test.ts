@@ -19,7 +19,7 @@ async function regions(): Promise<RegionsView> {
   return regionsSchema.parse(await jsonOf(await call("GET", "/admin/v1/regions")));
 }
 
-test("a read replica is listed, awake and asleep, and looking for it creates none", async () => {
+test("a read replica is listed, active and hibernated, and looking for it creates none", async () => {
   await ignore(await call("PUT", `/v1/kv/${KEY}`, { body: "v" }));
   const { shard } = shardOf(KEY);
   const { name } = readReplicaIn("apac", { cluster: topologyView().topology.cluster, shard });

@@ -125,7 +125,7 @@ describe("an appended value", () => {
 });
 
 describe("time", () => {
-  test("a stale value is served in its window, afterwards only to whoever takes it, and then not at all", async () => {
+  test("a stale value is served in its window, afterwards only to callers that accept it, and then not at all", async () => {
     const windows = "max-age=1, stale-while-revalidate=1, stale-if-error=600";
     await ignore(await call("PUT", "/v1/kv/page", { body: "v1", headers: { "Cache-Control": windows } }));
     const fresh = await call("GET", "/v1/kv/page");

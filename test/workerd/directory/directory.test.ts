@@ -252,7 +252,7 @@ describe("the guard", () => {
 });
 
 describe("health", () => {
-  test("keeps what a sweep has found, also when the object loses its memory", async () => {
+  test("keeps what a health check has found, also when the object loses its memory", async () => {
     const record = {
       atMs: 1,
       epoch: 0,
@@ -267,7 +267,7 @@ describe("health", () => {
     expect(await client.read()).toEqual(seedTopology());
   });
 
-  test("keeps the newest of sweeps that overlap, and the newest replacement of any", async () => {
+  test("keeps the newest of health checks that overlap, and the newest replacement of any", async () => {
     const record = { epoch: 0, nextShard: 0, unreachable: [], underReplicated: [], diverged: [] };
     const replaced = { atMs: 6, name: "b", epoch: 1 };
     await client.noteHealthCheck({ ...record, atMs: 5, replaced: { atMs: 2, name: "a", epoch: 0 } });

@@ -23,7 +23,7 @@ async function runScheduled(): Promise<void> {
   await worker.scheduled(controller, env);
 }
 
-test("a sweep by the cron trigger leaves groups asleep that have lost their memory, and those that nobody ever used", async () => {
+test("a health check by the cron trigger wakes neither hibernated groups nor unused ones", async () => {
   await put("sleepy", "there");
   const used = shardOf("sleepy");
   await until(
@@ -57,7 +57,7 @@ test("a sweep by the cron trigger leaves groups asleep that have lost their memo
   expect(await status.json()).toMatchObject({ health: { healthCheck: { underReplicated: [] } } });
 });
 
-test("a replica that neither the sweep nor its group reaches is replaced, and its shard is whole again", async () => {
+test("a replica that neither the health check nor its group reaches is replaced, and its shard is whole again", async () => {
   await put("{lost}/kept", "here");
   const shard = shardOf("{lost}");
   const [, lost] = shard.replicas;

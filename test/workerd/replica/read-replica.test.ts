@@ -24,7 +24,7 @@ function read(options: Partial<ReadRequest> = {}) {
 
 const entryOf = (value: string) => ({ value: new TextEncoder().encode(value) });
 
-test("a read replica serves its first read, and then each write to whoever has made it", async () => {
+test("a read replica serves its first read, and then each write to its writer", async () => {
   await put(KEY, "first");
   expect(await read()).toMatchObject({ status: "ok", entry: entryOf("first"), from: { replica: 108 } });
   const after = servedFrom(await put(KEY, "second"));
@@ -53,7 +53,7 @@ test("a read replica answers strong reads of a namespace that is read everywhere
   }
 });
 
-test("a read replica that nobody has read for a day deletes its data, and begins anew with the next read", async () => {
+test("a read replica that no client has read for a day deletes its data, and begins anew with the next read", async () => {
   await put(KEY, "value");
   await read();
   const dueInMs = await until(

@@ -95,7 +95,7 @@ class Load {
 }
 
 describe("a slot that moves under load", () => {
-  test("takes its rows, tags, lifetimes, locks and idempotency records along, and nobody is refused", async () => {
+  test("takes its rows, tags, lifetimes, locks and idempotency records along, and no request is refused", async () => {
     await put(encodeURIComponent("{moving}/tagged"), "tagged", { "Cache-Tag": "moved-tag" });
     await put(encodeURIComponent("{moving}/short"), "short", { "Cache-Control": "max-age=600" });
     const locked = await api("POST", `locks/${encodeURIComponent("{moving}/lock")}`, { ttlMs: 60_000 });

@@ -121,7 +121,7 @@ describe("an object of a removed shard", () => {
     expect(await stored(name)).toEqual({ keys: KEPT, tables: [] });
   });
 
-  test("keeps nothing but the mark that says so, is nobody's peer, and sends routers on", async () => {
+  test("keeps nothing but the record that says so, is no replica's peer, and sends routers on", async () => {
     const { epoch } = await directory.read();
     await until(healthCheckOnce, ({ unwiped }) => unwiped === undefined);
     expect((await directory.read()).retired).toBeUndefined();

@@ -208,7 +208,7 @@ describe("rows written", () => {
 });
 
 describe("a snapshot", () => {
-  test("transfers entries with extras, outcomes, and more marks than fit into one part, in parts that receivers accept", async () => {
+  test("transfers entries with extras, outcomes, and more metadata records than fit into one part, in parts that receivers accept", async () => {
     const longKey = (index: number) => String(index).padStart(KEY_BYTES_MAX, "k");
     const shardMetadata = Math.floor(PURGE_NAMES_CHARS_MAX / KEY_BYTES_MAX) - 1;
     const { parts, content, state } = await onStorage((storage) => {

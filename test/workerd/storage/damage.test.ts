@@ -112,16 +112,19 @@ describe("a damaged block of the checkpoint", () => {
     "DROP TABLE segment_1",
   ];
 
-  test.each(changes)("that has marks makes the next instance start again without data: %s", async (change) => {
-    await onStorage((storage) => {
-      filled(storage);
-      storage.sql.exec(change);
-      const next = new SqlReplicaStorage(storage, members);
-      expect(next.recovered).toEqual({ kind: "begin_anew", lost: { index: 4, term: 2 } });
-      expect(next.entry(3, "k")).toBeUndefined();
-      expect(new SqlReplicaStorage(storage, members).recovered).toBeUndefined();
-    });
-  });
+  test.each(changes)(
+    "that has metadata records makes the next instance start again without data: %s",
+    async (change) => {
+      await onStorage((storage) => {
+        filled(storage);
+        storage.sql.exec(change);
+        const next = new SqlReplicaStorage(storage, members);
+        expect(next.recovered).toEqual({ kind: "begin_anew", lost: { index: 4, term: 2 } });
+        expect(next.entry(3, "k")).toBeUndefined();
+        expect(new SqlReplicaStorage(storage, members).recovered).toBeUndefined();
+      });
+    },
+  );
 
   test.each(changes)("is never returned, and ends the instance that reads it: %s", async (change) => {
     await onStorage((storage) => {

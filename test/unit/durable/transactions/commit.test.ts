@@ -183,19 +183,22 @@ describe("after a failure", () => {
     expect(await shards.values(a, b)).toEqual([undefined, undefined]);
   });
 
-  test.each(["a sweep", "a start"])("a late prepare costs nothing, and %s ends it without effect", async (cause) => {
-    const { shards, clock, a, b } = await scene();
-    await shards.run({ onSuccess: [add(a), add(b)] });
-    await clock.pass(120_000);
-    await clock.until(shards.deliver(shards.sent[0] as StepRequest));
-    await clock.pass(20_000);
-    // The one timer stands for the alarm of the standby.
-    expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 1]);
-    if (cause === "a sweep") shards.at(b).replica.topologyChanged();
-    else await clock.until(restarted(shards.at(b)).read(shards.keyIn(1, "other")));
-    await shards.settled();
-    expect(await shards.values(b)).toEqual(["1"]);
-  });
+  test.each(["a health check", "a start"])(
+    "a late prepare costs nothing, and %s ends it without effect",
+    async (cause) => {
+      const { shards, clock, a, b } = await scene();
+      await shards.run({ onSuccess: [add(a), add(b)] });
+      await clock.pass(120_000);
+      await clock.until(shards.deliver(shards.sent[0] as StepRequest));
+      await clock.pass(20_000);
+      // The one timer stands for the alarm of the standby.
+      expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 1]);
+      if (cause === "a health check") shards.at(b).replica.topologyChanged();
+      else await clock.until(restarted(shards.at(b)).read(shards.keyIn(1, "other")));
+      await shards.settled();
+      expect(await shards.values(b)).toEqual(["1"]);
+    },
+  );
 });
 
 describe("an intent", () => {

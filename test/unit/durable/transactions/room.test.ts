@@ -28,14 +28,17 @@ async function scene() {
   return { shards, clock: shards.clock, a, b, old };
 }
 
-test.each(["coordinator", "participant"])("a sleeping %s makes room for the part that it has refused", async (role) => {
-  const { shards, clock, a, b } = await scene();
-  await clock.pass(120_000);
-  const onSuccess = role === "coordinator" ? [put(b, 3_000), add(a)] : [add(a), put(b, 3_000)];
-  expect((await shards.run({ onSuccess })).status).toBe("overloaded");
-  await clock.pass(2_000);
-  expect((await shards.run({ onSuccess })).status).toBe("ok");
-});
+test.each(["coordinator", "participant"])(
+  "a quiescent %s frees capacity for the part that it has refused",
+  async (role) => {
+    const { shards, clock, a, b } = await scene();
+    await clock.pass(120_000);
+    const onSuccess = role === "coordinator" ? [put(b, 3_000), add(a)] : [add(a), put(b, 3_000)];
+    expect((await shards.run({ onSuccess })).status).toBe("overloaded");
+    await clock.pass(2_000);
+    expect((await shards.run({ onSuccess })).status).toBe("ok");
+  },
+);
 
 test("eviction takes other values while its first choice stays locked", async () => {
   const { shards, clock, a, b, old } = await scene();
@@ -97,7 +100,7 @@ test("intents and outcomes of the largest size survive a checkpoint, a snapshot 
   }
 });
 
-test("a snapshot has room for the largest intent after an almost full chunk, with the most namespaces", () => {
+test("a snapshot has capacity for the largest intent after an almost full chunk, with the most namespaces", () => {
   const storage = new SqlReplicaStorage(new SqliteDisk().open(), MEMBERS);
   const store = new Store(storage, storage.checkpointState);
   for (const [name, bytes] of Object.entries({ a: SNAPSHOT_CHUNK_BYTES_TARGET - 1_000, b: INTENT_BYTES_MAX })) {

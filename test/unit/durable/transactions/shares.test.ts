@@ -19,7 +19,7 @@ async function scene(...sizes: readonly number[]) {
   return { shards, a, gets: puts.map(({ key }) => getOf(key)) };
 }
 
-test("votes that no decision has room for do not reach the coordinator", async () => {
+test("votes that no decision has capacity for do not reach the coordinator", async () => {
   const { shards, a, gets } = await scene(VALUE_BYTES_MAX, VALUE_BYTES_MAX);
   const delivered = vi.spyOn(shards, "deliver");
   expect(await shards.run({ onSuccess: [add(a), ...gets], onFailure: gets })).toMatchObject({
@@ -54,7 +54,7 @@ test("large votes use the share of their token until their attempt ends", async 
   }
 });
 
-test("readers that wait for a lock leave room for writers", async () => {
+test("readers that wait for a lock leave capacity for writers", async () => {
   const { shards, a } = await scene(1);
   const b = shards.keyIn(1, "counter");
   const { resume } = await shards.undecided(a, b);
@@ -67,7 +67,7 @@ test("readers that wait for a lock leave room for writers", async () => {
   await shards.clock.until(Promise.all(reads));
 });
 
-test("a prepare beyond its token's share of intents is not logged, and has room after recovery", async () => {
+test("a prepare beyond its token's share of intents is not logged, and has capacity after recovery", async () => {
   const { shards, a } = await scene(1);
   const prepare = async (id: string, owner: string) => {
     const transaction = { ...transactionOf({ onSuccess: [put(shards.keyIn(1, id), VALUE_BYTES_MAX)] }), owner };

@@ -41,7 +41,7 @@ function prepared(shard: OneShard, more: Partial<TransactionMutation> = {}) {
   return { kind: "finish", id: attempt.id, slot: SLOT, commit: { stamp, succeeded: true } } as const;
 }
 
-test("steps and marks survive their encoding", () => {
+test("steps and metadata records survive their encoding", () => {
   const shard = new OneShard();
   shard.apply(START_MS, decide, { kind: "abort", attempt: { ...attempt, id: "other" } });
   const own = {
@@ -100,7 +100,7 @@ test("an intent that ends while a checkpoint writes it is deleted by the next on
   expect(shard.store.shardMetadata.all()).toEqual([]);
 });
 
-test("late copies of prepare and finish apply nothing twice", () => {
+test("late duplicates of prepare and finish apply nothing twice", () => {
   const shard = new OneShard();
   const commit = prepared(shard);
   shard.apply(START_MS, prepare(), commit, commit, prepare(), commit);
@@ -159,14 +159,14 @@ test("a slot arrives with its records, and attempts from before that cannot comm
   expect(shard.do({ ...decide, attempt: { ...attempt, id: "other", since: 5 } })).toEqual(CONFLICT);
 });
 
-test("an intent has room for one value of the largest size, but not for two", () => {
+test("an intent has capacity for one value of the largest size, but not for two", () => {
   const shard = new OneShard();
   for (const key of ["a", "b"]) shard.do(put(key, "", { value: new Uint8Array(VALUE_BYTES_MAX) }));
   const vote = shard.do(prepare({ onSuccess: [touch("a"), touch("b")], onFailure: [touch("a")] }));
   expect(vote).toMatchObject({ onSuccess: [{}, { kind: "too_large" }], onFailure: [{ kind: "touched" }] });
 });
 
-test("one caller cannot use up the room for intents", () => {
+test("one caller cannot use up the capacity for intents", () => {
   const shard = new OneShard();
   const by = (owner: string, key: string) => shard.do(prepare({ key, onSuccess: [], owner }, key)).kind;
   expect(Array.from({ length: INTENTS_MAX / 2 }, (_, at) => by("greedy", `${at}`)).at(-1)).toBe("conflict");

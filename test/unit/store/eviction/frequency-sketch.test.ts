@@ -24,7 +24,7 @@ describe("estimates", () => {
     );
   });
 
-  test("are exact for almost all keys if there are as many as the sketch has room for", () => {
+  test("are exact for almost all keys if there are as many as the sketch has capacity for", () => {
     const keys = 10_000;
     const sketch = new FrequencySketch(1);
     sketch.fit(keys);

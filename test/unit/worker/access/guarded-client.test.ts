@@ -138,7 +138,7 @@ describe("a token with a prefix", () => {
     }
   });
 
-  test("purges keys and prefixes within it, but tags and namespaces only with rights to the whole namespace", () => {
+  test("purges keys and prefixes within it, but tags and namespaces only with permissions for the whole namespace", () => {
     const prefix = (text: string) => [{ kind: "prefix", namespace: "", prefix: text }] as const;
     const tag = [{ kind: "tag", namespace: "", tag: "t" }] as const;
     expect(purgeRefusal(principal, prefix("a/1"))).toBeUndefined();
@@ -250,7 +250,7 @@ describe("scopes", () => {
   });
 });
 
-test("only the cluster itself reaches the audit log and the quotas, even if the token has all rights", () => {
+test("only the cluster itself reaches the audit log and the quotas, even if the token has all permissions", () => {
   for (const kind of ["audit", "quota"] as const) {
     expect(keyRefusal(ROOT, "read", systemKey(kind, "", "x"))).toMatchObject({ status: "forbidden" });
   }
@@ -270,7 +270,7 @@ test("a signed URL's principal has one key, and no prefix", () => {
   expect(principal.allowsPrefix("ns", "k")).toBe(false);
 });
 
-test("no request for several keys reaches a key outside of the token's rights", async () => {
+test("no request for several keys reaches a key outside of the token's permissions", async () => {
   const text = fc.string({ unit: fc.constantFrom("a", "b", "/", "\u0001", "\u0002"), minLength: 1, maxLength: 5 });
   const namespace = fc.constantFrom("", "a", "b");
   const rights = fc.record({

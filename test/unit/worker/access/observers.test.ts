@@ -73,7 +73,7 @@ describe("an observer", () => {
 });
 
 describe("GET /v1/whoami", () => {
-  test("tells every token its name and its rights", async () => {
+  test("tells every token its name and its permissions", async () => {
     const tokens = SCOPES.map((scope) => [scope, scoped(scope, { scopes: [scope] })] as const);
     const { call } = setUp(tokensVariable(...tokens.map(([, token]) => token)));
     for (const [scope, { token }] of tokens) {

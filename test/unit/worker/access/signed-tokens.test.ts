@@ -26,7 +26,7 @@ function edge(variables: Record<string, string> = {}) {
 const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
 describe("a signed token", () => {
-  test("has the rights in its claims: scopes, namespaces and prefixes", async () => {
+  test("has the permissions in its claims: scopes, namespaces and prefixes", async () => {
     const { call, read } = edge();
     const token = await signed({ scope: "read", ns: ["users"], prefix: ["7/"] }, SOON);
     expect((await read(token, "7/name", { "Halo-Namespace": "users" })).status).toBe(404);

@@ -114,7 +114,7 @@ describe("a signed URL", () => {
     expect(port.calls).toEqual([]);
   });
 
-  test("is ignored if the request has a token, whose rights then apply", async () => {
+  test("is ignored if the request has a token, whose permissions then apply", async () => {
     const { open } = edge(tokensVariable(scoped("other", { scopes: ["read"], prefixes: ["x/"] })));
     const url = await sign();
     expect((await open(url, { headers: bearer("wrong") })).status).toBe(401);

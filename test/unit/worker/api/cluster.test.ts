@@ -150,7 +150,7 @@ describe("GET /admin/v1/cluster", () => {
     expect(topology.view.epoch).toBe(2);
   });
 
-  test("says for which moves a target has no room, as the sources' leaders do", async () => {
+  test("says for which moves a target has no capacity, as the sources' leaders do", async () => {
     const { call, view, port } = edge();
     await call("POST", "/admin/v1/topology", {}, JSON.stringify(ADD));
     const waiting = [{ slot: 7, to: 1, reason: "9 bytes do not fit" }];

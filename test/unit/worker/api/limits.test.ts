@@ -184,7 +184,7 @@ describe("beyond a limit", () => {
   });
 });
 
-describe("what a shard has no room for", () => {
+describe("what a shard has no capacity for", () => {
   const full: WriteReply = { status: "full", reason: "the quota is used up" };
   const tableFull: WriteReply = { status: "ok", outcome: { kind: "table_full" }, from: from(0), clockMs: 1 };
   const large = new Uint8Array(1_500_000);

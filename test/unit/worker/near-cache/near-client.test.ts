@@ -78,7 +78,7 @@ describe("reads", () => {
     expect(world.reads.slice(asked)).toMatchObject([{ nearCacheHits: 100 }]);
   });
 
-  test("at `strong` never use a copy, nor report reads from copies", async () => {
+  test("at `strong` never use the near cache, nor report near cache hits", async () => {
     const world = new Cluster();
     await world.warm();
     const asked = world.reads.length;
@@ -248,8 +248,8 @@ describe("a write", () => {
   });
 });
 
-describe("the copies of the data centre", () => {
-  test("save an isolate the call to the shard, except for copies from before its own write", async () => {
+describe("near cache entries of the data centre", () => {
+  test("save an isolate the call to the shard, except for entries from before its own write", async () => {
     const world = new Cluster();
     const other = world.isolate();
     await world.warm();

@@ -67,7 +67,7 @@ describe("a leader that is far away", () => {
     }
   });
 
-  it("gets the time for an election if its group is spread over regions and may be asleep", async () => {
+  it("gets the time for an election if its group is spread over regions and may be hibernated", async () => {
     const { client, port, clock } = setUp("weur", ["weur", "enam", "apac"]);
     const electionMs = 3 * 2 * delayBetweenMs("weur", "enam") + 50;
     port.onRead = () => new Promise((resolve) => clock.after(electionMs, () => resolve(readOk(from(0)))));

@@ -192,7 +192,7 @@ describe("a batch", () => {
     expect(sent).toBeGreaterThan(1);
   });
 
-  test("that was repeated reports a write without room as unknown: the first attempt may have found room", async () => {
+  test("that was repeated reports a write without capacity as unknown: the first attempt may have found capacity", async () => {
     const { client, port, clock } = setUp(buildTopology(CLUSTER));
     let sent = 0;
     port.onBatch = (address, request) => {

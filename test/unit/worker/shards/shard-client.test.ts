@@ -894,7 +894,7 @@ describe("refusals that end a request", () => {
     expect(port.asked("write")).toEqual([0]);
   });
 
-  it("a repeated write that finds no room ends as unknown: the first attempt may have found it", async () => {
+  it("a repeated write that finds no capacity ends as unknown: the first attempt may have found it", async () => {
     const { client, port } = setUp();
     const full = { status: "full", reason: "no room" } as const;
     port.onWrite = () => full;

@@ -54,7 +54,7 @@ describe("a leader that did not answer", () => {
     expect([next.leader, next.suspectedLeader?.address]).toEqual([undefined, group.suspectedLeader?.address]);
   });
 
-  it("is no reason to doubt the replica that has replaced it", () => {
+  it("is no reason to suspect the replica that has replaced it", () => {
     const next = new ShardGroup(viewOf("other"), 1, NEAR, afterSilence());
     expect([next.leader?.address.replica, next.suspectedLeader]).toEqual([0, undefined]);
   });

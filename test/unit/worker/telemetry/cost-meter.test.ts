@@ -62,7 +62,7 @@ describe("the cost meter", () => {
     expect(cost.requestsPerDay).toBeCloseTo(2 * 60 * 1_440, 6);
   });
 
-  test("counts reads from copies as requests to a Worker, but not to an object", () => {
+  test("counts reads from the near cache as requests to a Worker, but not to an object", () => {
     const cost = costOf([replica({ client_requests: 10, requests: 10, near_cache_hits: 90 }, 24)]);
     expect(cost.lines.map(({ what, units }) => [what, Math.round(units)])).toEqual(
       expect.arrayContaining([

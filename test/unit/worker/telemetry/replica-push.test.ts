@@ -92,7 +92,7 @@ function labelsOf({ attributes }: DataPoint): string {
 }
 
 describe("a push of the replicas' metrics", () => {
-  test("contains the status that each replica gave to the sweep, and when its counters began", async () => {
+  test("contains the status that each replica gave to the health check, and when its counters began", async () => {
     const { heard, asked, done } = swept(2);
     await done;
     const { deps, pushes, metrics } = collector();
