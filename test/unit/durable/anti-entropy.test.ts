@@ -3,6 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { DamagedStorageError } from "../../../durable/shard/damage.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { StateChecks } from "../../../durable/shard/maintenance/state-checks.ts";
+import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import { RangeHashes } from "../../../durable/store/slots/range-hashes.ts";
 import { type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -130,6 +132,20 @@ describe("a replica whose state differs from its leader's", () => {
     expect(leader.replica.status().counters).toMatchObject({ repairs: 1 });
     expect(group.diverged.at(-1)).toMatchObject({ isRepaired: false });
   });
+});
+
+test.each([
+  { kind: "append_reply", carries: true },
+  { kind: "ship_subscribe", carries: true },
+  { kind: "ship_ack", carries: true },
+  { kind: "ship_ack", ack: "durable", carries: false },
+  { kind: "vote_reply", carries: false },
+])("a state hash is reported once a term, and only to the leader: %o", ({ carries, ...fields }) => {
+  const deps = { options: { checkEntries: 1 }, core: { status: {} }, store: { stateHash: () => 7, state: {} } };
+  const checks = new StateChecks(deps as unknown as ConstructorParameters<typeof StateChecks>[0]);
+  checks.applied(1);
+  const hashes = [1, 1, 2].map((term) => checks.outgoing({ ...fields, term } as PeerMessage).check?.hash);
+  expect(hashes).toEqual(carries ? [7, undefined, 7] : [undefined, undefined, undefined]);
 });
 
 describe("a replica that finds its storage damaged", () => {

@@ -2,9 +2,10 @@
 
 import { describe, expect, test, vi } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
-import { PART_DEADLINE_MS } from "../../../durable/shard/maintenance/snapshot-stream.ts";
+import { PART_DEADLINE_MS, streamSnapshot } from "../../../durable/shard/maintenance/snapshot-stream.ts";
 import { CALL_DEADLINE_MS, OPEN_CALLS_MAX } from "../../../durable/shard/peer-calls.ts";
 import { hashBytes } from "../../../routing/hash.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
 import { type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
 /** Takes a checkpoint after a few keys, and keeps little log before it. */
@@ -161,6 +162,24 @@ describe("snapshots", () => {
     await group.clock.pass(T.heartbeatMs);
     expect(textIn(await group.host(2).read("k134", "eventual"))).toBe("v134");
     for (const host of group.hosts) expect(host.failures).toEqual([]);
+  });
+
+  test.each([
+    { damaged: 2, isAborted: false, sent: 3, index: 7 },
+    { damaged: 3, isAborted: false, sent: 3, index: undefined },
+    { damaged: 1, isAborted: true, sent: 1, index: undefined },
+  ])("a part that is damaged $damaged times is sent $sent times (aborted: $isAborted)", async (expected) => {
+    const clock = new ManualClock();
+    let sent = 0;
+    const stream = {
+      meta: { index: 7 },
+      storage: { exportChunk: () => ({ bytes: Uint8Array.of(1), next: undefined }) },
+      transport: { sendSnapshotPart: async () => ({ status: ++sent <= expected.damaged ? "damaged" : "done" }) },
+      timers: clock,
+      mayContinue: () => sent === 0 || !expected.isAborted,
+    };
+    const index = await streamSnapshot(stream as unknown as Parameters<typeof streamSnapshot>[0]);
+    expect([sent, index, clock.pending]).toEqual([expected.sent, expected.index, 0]);
   });
 
   test("a stream whose checkpoint is replaced starts again, so that no snapshot mixes two states", async () => {

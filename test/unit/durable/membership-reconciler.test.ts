@@ -13,6 +13,7 @@ class KeptGroup {
   /** What the topology lists. */
   #listed: { readonly members: readonly string[]; readonly since: number };
   readonly ownership = { epoch: 0, listed: () => this.#listed };
+  areLimitsSettled = true;
   readonly #keeper: MembershipReconciler;
 
   constructor(group: CoreGroup, ...listed: readonly string[]) {
@@ -27,7 +28,7 @@ class KeptGroup {
       ports: { ownership },
     };
     this.#keeper = new MembershipReconciler(parts as unknown as ConstructorParameters<typeof MembershipReconciler>[0], {
-      closeAll: () => true,
+      closeAll: () => this.areLimitsSettled,
     });
     group.pass(T.heartbeatMs * 2);
   }
@@ -35,6 +36,10 @@ class KeptGroup {
   list(...members: readonly string[]): void {
     this.ownership.epoch++;
     this.#listed = { members, since: this.ownership.epoch };
+  }
+
+  transferTo(id: string): boolean {
+    return this.leader.act((_, nowMs) => this.#keeper.transferLeadership(id, nowMs));
   }
 
   /** Lets `ms` pass, and returns every membership that the leader had in that time. */
@@ -98,5 +103,34 @@ describe("the members become those that are listed", () => {
     kept.list("b", "c");
     kept.pass(T.quiesceAfterMs * 2);
     expect(core.status).toMatchObject({ role: "leader", quiescent: false });
+  });
+});
+
+describe("a transfer of leadership that waits for the rate limits", () => {
+  function waiting(): KeptGroup {
+    const kept = new KeptGroup(new CoreGroup(["a", "b", "c"]), ..."abc");
+    kept.areLimitsSettled = false;
+    expect(kept.transferTo("c")).toBe(true);
+    kept.pass(TURN_MS * 2);
+    expect(kept.leader.view).toMatchObject({ role: "leader", term: 1, canPropose: true });
+    return kept;
+  }
+
+  test("begins when they are settled", () => {
+    const kept = waiting();
+    kept.areLimitsSettled = true;
+    kept.pass(TURN_MS);
+    expect(kept.group.node("c").view).toMatchObject({ role: "leader", term: 2 });
+  });
+
+  test("is dropped if the leader was deposed and elected again meanwhile", () => {
+    const kept = waiting();
+    kept.leader.act((core, nowMs) => core.transferLeadership("b", nowMs));
+    kept.group.deliver();
+    kept.group.node("b").act((core, nowMs) => core.transferLeadership("a", nowMs));
+    kept.group.deliver();
+    kept.areLimitsSettled = true;
+    kept.pass(TURN_MS * 2);
+    expect(kept.leader.view).toMatchObject({ role: "leader", term: 3, canPropose: true });
   });
 });

@@ -65,6 +65,26 @@ describe("strong", () => {
     expect(await group.clock.until(group.host(1).read("k"))).toEqual({ status: "not_leader", leader: 0, term: 1 });
   });
 
+  test("a quiescent follower names its leader at once, without waking the group", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await group.clock.pass(2 * T.quiesceAfterMs);
+    const startMs = group.clock.nowMs;
+    expect(await group.clock.until(group.host(1).read("k"))).toEqual({ status: "not_leader", leader: 0, term: 1 });
+    for (const { replica } of group.hosts) expect(replica.status().quiesced).toBe(true);
+    expect(group.clock.nowMs).toBe(startMs);
+  });
+
+  test("a follower that suspects its leader waits for the election instead of naming that leader", async () => {
+    const group = new ShardGroup();
+    (await group.lead(0)).crash();
+    const { name, replica } = group.host(1);
+    await group.clock.until(replica.suspect({ v: 1, to: name, leader: 0, evidence: "refused" }));
+    expect(replica.status().leader).toBe(0);
+    const reply = await group.clock.until(group.host(1).read("k"));
+    expect(reply).toMatchObject({ status: "ok", from: { role: "leader", replica: 1 } });
+  });
+
   test("a leader that is cut off stops answering before another one can write", async () => {
     const group = new ShardGroup();
     const old = await group.lead(0);

@@ -178,6 +178,39 @@ describe("a leader that is to give a slot away", () => {
     expect(leader.replica.status().keys).toBe(1);
   });
 
+  test("is woken by a topology that moves one of its slots, and by no other", async () => {
+    const { elsewhere, leader, key, clock } = await begun();
+    await clock.when(() => leader.replica.status().quiesced);
+    elsewhere.plan();
+    expect(leader.replica.status().quiesced).toBe(true);
+    elsewhere.plan(key);
+    expect(leader.replica.status().quiesced).toBe(false);
+    await clock.when(() => elsewhere.reports.length > 0);
+  });
+
+  test("is the only replica that works on the move", async () => {
+    const { elsewhere, key, clock } = await begun();
+    elsewhere.isSilentTo = () => true;
+    elsewhere.plan(key);
+    await clock.pass(TIMEOUT_MS / 4);
+    const work = elsewhere.group.hosts.map(({ replica }) => [
+      replica.pendingWork["moves under way"],
+      replica.status().counters.migrations_aborted,
+    ]);
+    expect(work).toEqual([1, 0, 0].map((moves) => [moves, 0]));
+  });
+
+  test("starts no move without a port for moves", async () => {
+    const group = new ShardGroup(3, undefined, undefined, 2);
+    const [key] = keysOf(group.topology);
+    const leader = await group.lead(0, key);
+    leader.ownership.install(withLists(group.topology, [{ slot: slotOf(key), from: 0, to: 1, epoch: 1 }], []));
+    leader.replica.topologyChanged();
+    await group.clock.pass(500);
+    expect([leader.failures, leader.replica.pendingWork["moves under way"]]).toEqual([[], 0]);
+    expect(leader.replica.status()).toMatchObject({ moves: { pending: 1 }, counters: { migrations_aborted: 0 } });
+  });
+
   test("race: reports a move whose last step ends after the group has become quiescent", async () => {
     const { elsewhere, leader, key, clock } = await begun();
     let ownMs: number | undefined;

@@ -128,6 +128,13 @@ describe("the topology watch", () => {
     expect(told).toBe(2);
   });
 
+  test("neither tells nor asks if a peer has the same topology", async () => {
+    const { clock, watch, events } = watchOf([FIVE]);
+    watch.heardFromPeer(watch.epoch, () => events.push("told"));
+    await clock.pass(0);
+    expect(events).toEqual([]);
+  });
+
   test("learns of a newer epoch from a peer", async () => {
     const { clock, watch } = watchOf([FIVE]);
     watch.heardFromPeer(1, () => undefined);

@@ -614,6 +614,15 @@ describe("leadership transfer", () => {
     expect(group.take("timeout_now")).toEqual([]);
   });
 
+  test("the successor cannot be removed during the transfer", () => {
+    const group = new CoreGroup();
+    const old = group.elect("a");
+    old.act((core, nowMs) => core.transferLeadership("c", nowMs));
+    const refusal = old.act((core, nowMs) => core.changeMembership({ kind: "remove", id: "c" }, nowMs));
+    expect(refusal).toEqual({ ok: false, reason: expect.stringContaining("transferring") });
+    expect(old.view.membership.voters).toEqual(["a", "b", "c"]);
+  });
+
   test("a successor that lacks entries gets them before it is told to campaign", () => {
     const group = new CoreGroup();
     const old = group.elect("a");

@@ -19,6 +19,7 @@ describe("a union", () => {
   it("tells newer bytes from corrupt ones", () => {
     for (const wire of [[4], [3, 1], [7, 2, 2]])
       expect(() => shapes.fromWire("shape", wire)).toThrow(UnknownCodecVersionError);
+    expect(() => shapes.fromWire("shape", [4])).toThrow("unknown kind 4");
     for (const wire of [[], ["3"], [7], [7, 2, "solid"], 3])
       expect(() => shapes.fromWire("shape", wire)).toThrow(MalformedBytesError);
   });

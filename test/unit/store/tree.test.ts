@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { filterHash, filterOf, mayContain } from "../../../durable/storage/lsm/filter.ts";
 import { type BlockAddress, compareBytes, type Row } from "../../../durable/storage/lsm/row.ts";
 import type { BlockStorage } from "../../../durable/storage/lsm/segment.ts";
 import { type Run, Tree, type TreeLimits } from "../../../durable/storage/lsm/tree.ts";
@@ -174,4 +175,13 @@ test("removed values give their space back, although their removals are small an
   addRun(tree, 1, LARGE);
   addRun(tree, 1, { value: undefined });
   expect(disk.ids()).toEqual([]);
+});
+
+test("a segment's filter passes all of its keys, and about 1% of the others", () => {
+  const hashes = (prefix: string) =>
+    Array.from({ length: 2_000 }, (_, at) => filterHash(new TextEncoder().encode(`${prefix}${at}`)));
+  const filter = filterOf(hashes("stored"));
+  const passed = (prefix: string) => hashes(prefix).filter((hash) => mayContain(filter, hash)).length;
+  expect(passed("stored")).toBe(2_000);
+  expect(passed("absent")).toBeLessThan(40);
 });

@@ -56,6 +56,21 @@ describe("a transaction", () => {
     expect([batches(shards.at(b)), await shards.values(a)]).toEqual([0, [undefined]]);
   });
 
+  test("without `else` releases the coordinator's keys before a failed comparison is committed", async () => {
+    const { shards, clock, a, b } = await scene();
+    const votes = Promise.withResolvers<void>();
+    shards.votesArrive = votes.promise;
+    const reply = shards.start({ compare: [target(a), { ...target(b), ifMatch: "any" }], onSuccess: [add(a)] });
+    const { replica } = shards.at(a);
+    await clock.pass(20);
+    const { commitIndex } = replica.status();
+    expect(replica.pendingWork["latched keys"]).toBeGreaterThan(0);
+    votes.resolve();
+    await clock.pass(0);
+    expect([replica.pendingWork["latched keys"], replica.status().commitIndex]).toEqual([0, commitIndex]);
+    expect(await clock.until(reply)).toMatchObject({ outcome: { succeeded: false } });
+  });
+
   test("names its first operation that fails, and changes no shard", async () => {
     const { shards, a, b, c } = await scene();
     const reply = await shards.run({ onSuccess: [add(a), add(b), add(c, { max: "0" }), add(a, { max: "0" })] });

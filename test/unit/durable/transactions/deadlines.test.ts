@@ -22,6 +22,18 @@ test("a write that waits for an intent is refused at its deadline, also between 
   }
 });
 
+test("writes that wait together are each refused at their own deadline", async () => {
+  const shards = new Shards(2);
+  const [a, b] = [shards.keyIn(0), shards.keyIn(1)];
+  await shards.undecided(a, b);
+  const [host, startMs, mutation] = [shards.at(b), shards.clock.nowMs, add(b)];
+  const waits = [170, 100, 130].map(async (deadlineMs) => {
+    const { status } = await host.replica.write({ ...headerFor(host), deadlineMs, slot: mutation.slot, mutation });
+    return `${status} after ${shards.clock.nowMs - startMs}`;
+  });
+  expect(await shards.clock.until(Promise.all(waits))).toEqual([170, 100, 130].map((ms) => `unavailable after ${ms}`));
+});
+
 test.each([
   [560, 560],
   [60_000, TRANSACTION_MS_MAX],
