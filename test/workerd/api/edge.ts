@@ -43,7 +43,9 @@ export async function fill(entries: Record<string, string>, rest: object = {}): 
   const operations = Object.entries(entries).map(([key, text]) => {
     return { op: "set", key, value: { text }, idempotencyKey: id, ...rest };
   });
-  const results = await batch(operations);
+  let results = await batch(operations);
+  // On a busy machine, the first start of the objects can take longer than the deadline.
+  if (results.some(({ problem }) => problem === "unknown-outcome")) results = await batch(operations);
   const failed = results.find(({ problem }) => problem !== undefined);
   if (failed !== undefined) throw new Error(`a set failed: ${JSON.stringify(failed)}`);
 }
