@@ -23,7 +23,7 @@ const SYNC_MS_MAX = 20_000;
 const RETRY_AT = 0.1;
 
 type StandbySyncDeps = Options<"settings" | "shard"> &
-  Ports<"ownership" | "scheduleStandbySync" | "timers"> &
+  Ports<"ownership" | "scheduleStandbySync" | "timers" | "topologySuspected"> &
   Services<"isReadReplica" | "core" | "driver">;
 
 export class StandbySync {
@@ -99,6 +99,8 @@ export class StandbySync {
     // A removed voter may never learn whether its last entries were committed, so it would retry until it is wiped. The
     // change of members has set an alarm at the leader.
     if (this.#isRemoved) return;
+    // Race: the group may have removed this voter without telling it. Its sync then waits in vain for a leader.
+    if (this.#deps.core.status.leader === undefined) this.#deps.ports.topologySuspected?.();
     this.#backlog = olderOf(backlog, this.#backlog);
     this.#schedule(this.#backlog, RETRY_AT);
   }
