@@ -1,4 +1,4 @@
-// A lock, made of commands as worker/v1/locks.ts makes it: whoever creates the entry holds it until it expires or is
+// A lock, made of commands as worker/v1/locks.ts makes it: the client that creates the entry holds it until it expires or is
 // deleted, and the entry's version is the fencing token.
 
 import { systemKey } from "../../../common/keys/keyspace.ts";
