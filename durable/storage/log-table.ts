@@ -197,7 +197,8 @@ export class LogTable {
     this.lastIndex = Math.max(this.#startIndex, table === undefined ? 0 : Number(lastOf(table)));
     this.#endOffset = this.#offsetOf(this.lastIndex, true);
     this.#startOffset = this.lastIndex === this.#startIndex ? this.#endOffset : this.#offsetOf(this.#startIndex + 1);
-    this.#tableOffset = this.#offsetOf(table ?? 0);
+    // The last table is empty if a limit has refused its first row.
+    this.#tableOffset = table === this.#tables.at(-1) ? this.#offsetOf(table ?? 0) : this.#endOffset;
   }
 
   /** Offset at which the data of an entry begins, or ends. 0: no row has the entry. */

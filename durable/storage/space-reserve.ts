@@ -9,8 +9,13 @@ import { blob } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
 
 const ROW_BYTES = 1024 * 1024;
-/** Size of the reserve, as a share of the other data. A small database has none. */
+/** Size of the reserve, as a share of the other data. A database of less than four rows has none. */
 const RESERVE_SHARE = 1 / 4;
+/**
+ * The reserve must hold the changes of one checkpoint, because deletions free no space until a checkpoint has them. So it
+ * has at least this many rows, unless all the data is smaller.
+ */
+const ROWS_MIN = 7;
 const ROWS_MAX = 32;
 /** Merges leave this much of the released reserve to the log. */
 const LOG_BYTES_MIN = 1024 * 1024;
@@ -104,5 +109,6 @@ export class SpaceReserve {
 }
 
 function rowsFor(dataBytes: number): number {
-  return Math.min(ROWS_MAX, Math.floor((dataBytes * RESERVE_SHARE) / ROW_BYTES));
+  const rows = dataBytes / ROW_BYTES;
+  return Math.floor(Math.min(ROWS_MAX, rows, Math.max(ROWS_MIN, rows * RESERVE_SHARE)));
 }

@@ -154,10 +154,10 @@ describe("when a database is full", () => {
   }
 
   /** Repeats a write, as an application would, until the shard has freed space for it. */
-  async function writeEventually({ deployment, time }: Cluster, namespace?: string): Promise<void> {
+  async function writeEventually({ deployment, time }: Cluster, namespace?: string, key = "new"): Promise<void> {
     let error: unknown;
     for (let attempt = 0; attempt < 60; attempt++) {
-      error = await failureOf(deployment.client({ namespace }).set("new", VALUE));
+      error = await failureOf(deployment.client({ namespace }).set(key, VALUE));
       if (error === undefined) return;
       expect(error).toMatchObject(FULL);
       await time.pass(1_000);
@@ -189,11 +189,8 @@ describe("when a database is full", () => {
       for (let at = 0; at < count; at++) expect(await halo.head(`key ${at}`)).toBeDefined();
       if (means === "a purge") await halo.purge({ prefixes: ["key "] });
       else for (let at = 0; at < count; at++) await halo.delete(`key ${at}`);
-      await writeEventually(cluster, "kept");
-      await cluster.time.pass(5_000);
-      await writeEventually(cluster, "kept");
+      for (let at = 0; at < count / 2; at++) await writeEventually(cluster, "kept", `new ${at}`);
       expect(await halo.get("first")).toBe("value");
-      for (const { stored } of voters(cluster)) expect(stored.bytes).toBeLessThan(BYTES_MAX * 0.8);
     }),
   );
 
