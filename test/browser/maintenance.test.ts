@@ -77,6 +77,17 @@ describe("an operator", () => {
     expect(await table.getByRole("row").filter({ hasText: "yes" }).count()).toBe(3);
   });
 
+  test("is warned when a database nears the limit of the plan", async () => {
+    const { page } = opened;
+    await page.route("**/admin/v1/cost", async (route) => {
+      const cost = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...cost, plan: "free", largestDatabaseBytes: 850_000_000 } });
+    });
+    await showView(page, "Shards");
+    await showView(page, "Overview");
+    expect(await page.getByRole("alert").textContent()).toMatch(/^Limits of the free plan.*85% of [\d,]+ bytes in one/);
+  });
+
   test("reads all of the audit log, a page at a time, and back to what is newest", async () => {
     const { page } = opened;
     for (let act = 0; act < 60; act++) {

@@ -1,13 +1,14 @@
 // The programs of the container, as its build writes them, without an image. For the image itself, see
 // `npm run test:container`.
 
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Halo, text } from "../../client/index.ts";
+import { LOW_DISK_FILE } from "../../tools/container/disk-space.ts";
 import { startOrigin } from "../../tools/local/origin.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Command } from "./support/command.ts";
@@ -78,6 +79,20 @@ test("a runtime that crashes is started again, with its data", async () => {
   process.kill(Number(pid), "SIGKILL");
   await container.untilOutput(/"event":"crashed".*"event":"started"/s);
   expect(await halo.get("before", text)).toBe("the crash");
+});
+
+test("on a nearly full volume, writes get 507, while reads and deletes go on", async () => {
+  const marker = path.join(directory, "first", "data/do", LOW_DISK_FILE);
+  const failureOfWrite = () => halo.set("grows", "value", text).then(undefined, (error: unknown) => error);
+  for (const key of ["read", "deleted"]) await halo.set(key, 1);
+  await writeFile(marker, "");
+  await expect.poll(failureOfWrite, { timeout: 60_000 }).toMatchObject({ status: 507, slug: "storage-full" });
+  expect(await halo.get("read")).toBe(1);
+  await halo.delete("deleted");
+  expect(await halo.get("deleted")).toBeUndefined();
+  await rm(marker);
+  await expect.poll(failureOfWrite, { timeout: 60_000 }).not.toBeInstanceOf(Error);
+  await Promise.all(["read", "grows"].map((key) => halo.delete(key)));
 });
 
 test("the export of one namespace does not tell the settings of the others", async () => {

@@ -48,7 +48,7 @@ const PLANS = `
 Which Workers plan is your account on?
   free  one replica. Data is durable, but the cache is unavailable while that object is down.
   paid  three replicas, which tolerate one failure. They exceed the free plan's limits.
-You can switch later, without downtime: \`npx halo-cache replica count 3\`.
+You can switch later, without downtime: set HALO_PLAN to paid, and run \`npx halo-cache replica count 3\`.
 `;
 
 const HOME = `
