@@ -76,7 +76,11 @@ export async function sendBatch(
 
 /** Returns the result of each operation. Rejects with `HaloBatchError` if some have failed. */
 export async function sendAll<R>(core: Core, operations: readonly Operation<R>[], options: CallOptions): Promise<R[]> {
-  const results = await sendBatch(core, operations, options);
+  return valuesOf<R>(await sendBatch(core, operations, options));
+}
+
+/** Returns the value of each result. Throws `HaloBatchError` if some are failures. */
+export function valuesOf<R>(results: readonly ItemResult<unknown>[]): R[] {
   const errors = errorsOf(results);
   const [cause] = errors;
   if (cause === undefined) return results.map((result) => (result as { readonly value: R }).value);
@@ -88,6 +92,12 @@ export async function sendAll<R>(core: Core, operations: readonly Operation<R>[]
     cause,
     results,
   });
+}
+
+/** The outcome of a request of its own, as the result of an operation. Rejects only if the caller aborts. */
+export async function itemOfCall<R>(call: Promise<R>): Promise<ItemResult<R>> {
+  const outcome = await settled(call);
+  return outcome instanceof HaloError ? { ok: false, error: outcome } : { ok: true, value: outcome };
 }
 
 function errorsOf(results: readonly ItemResult<unknown>[]): HaloError[] {

@@ -87,7 +87,7 @@ export function codecAndOptions<T, Options extends object>(
 ): readonly [Codec<T>, Options] {
   const [first, second = {} as Options] = rest;
   if (first === undefined) return [codec, second];
-  return "encode" in first ? [first, second] : [codec, first];
+  return "encode" in Object(first) ? [first as Codec<T>, second] : [codec, first as Options];
 }
 
 /**

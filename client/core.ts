@@ -182,7 +182,8 @@ export class Core {
     const sent = defined<Record<string, unknown>>({
       ...call.headers,
       "Halo-Namespace": namespace,
-      "Halo-Consistency": typeof consistency === "object" ? `bounded=${consistency.boundedMs}` : consistency,
+      "Halo-Consistency":
+        typeof consistency === "object" ? `bounded=${Math.floor(consistency.boundedMs)}` : consistency,
       "Halo-Bookmark": session?.bookmark,
       ...(call.kind === "keyed" && { "Idempotency-Key": options.idempotencyKey ?? this.newKey() }),
     }) as Record<string, string>;

@@ -23,6 +23,7 @@ import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } 
 import { withDefaults, writeHeaders } from "./headers.ts";
 import type { CallOptions } from "./options/call-options.ts";
 import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./options/fill-options.ts";
+import { known, STORE } from "./options/known.ts";
 import { withDeadline } from "./retry.ts";
 
 /** The method of the client that a fill calls. */
@@ -45,7 +46,9 @@ export async function fill<T>(
   codec: Codec<T>,
   options: GetOrSetOptions,
 ): Promise<Filled<T>> {
-  const { signal, deadlineMs, waitUntil, onRefreshError, leaseMs = 0, waitMs } = options;
+  const { signal, deadlineMs, waitUntil, onRefreshError } = options;
+  const leaseMs = Math.ceil(options.leaseMs ?? 0);
+  const waitMs = options.waitMs && Math.ceil(options.waitMs);
   let storeOptions: StoreOptions = options;
   let isSkipped = false;
   // Checks the options before the load. An error after the load would lose the value.
@@ -82,7 +85,7 @@ export async function fill<T>(
           key,
           signal,
           setOptions: (changed) => {
-            storeOptions = withDefaults(storeOptions, changed);
+            storeOptions = withDefaults(storeOptions, known(changed, STORE));
           },
           skip: () => {
             isSkipped = true;

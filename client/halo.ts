@@ -7,6 +7,7 @@ import { retryAfterMsOf } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import { HaloLock, type Held, type LockOptions } from "./lock.ts";
 import { ManyClient } from "./many.ts";
+import { known, WRITE } from "./options/known.ts";
 import { createCore, type HaloOptions } from "./options/options.ts";
 import type { FetchOptions, RequestLike, ResponseCache } from "./options/response-options.ts";
 import { cachedFetch, match, put, remove } from "./responses/client.ts";
@@ -118,9 +119,9 @@ export class Halo extends ManyClient {
    * const { allowed } = await halo.rateLimit(`ip:${ip}`, { limit: 100, windowMs: 60_000 });
    */
   async rateLimit(name: string, limit: RateLimit, options: WriteOptions = {}): Promise<RateLimitResult> {
-    const kind = options.idempotencyKey ? "keyed" : "repeatable";
+    const kind = known(options, WRITE).idempotencyKey ? "keyed" : "repeatable";
     const { headers, body } = await this.core.send(
-      callOf("POST", "/v1/limits/", name, { ...jsonBody(limit), kind }),
+      callOf("POST", "/v1/limits/", name, { ...jsonBody({ ...limit, windowMs: Math.ceil(limit.windowMs) }), kind }),
       options,
     );
     return { ...parseBody<RateLimitResult>(body), retryAfterMs: retryAfterMsOf(headers) };

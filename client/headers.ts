@@ -1,5 +1,6 @@
 // Converts the options of a write to headers, for a single request, and to JSON, for an operation in a batch.
 
+import { encodeKey } from "../common/keys/key-path.ts";
 import { bytes, encodeWith, type Json, text, toBase64, toWire } from "./codec.ts";
 import { invalid } from "./errors.ts";
 import type { WriteOptions } from "./options/call-options.ts";
@@ -7,8 +8,8 @@ import { defined, given } from "./options/given.ts";
 import type { Bytes } from "./transport.ts";
 
 /**
- * The lifetime of a value, in whole seconds, up to ten years. Default: the namespace's lifetime, or no expiry.
- * `slidingSeconds` cannot be combined with the other fields.
+ * The lifetime of a value, in seconds, up to ten years. Fractions are rounded up, so that nothing expires early.
+ * Default: the namespace's lifetime, or no expiry. `slidingSeconds` cannot be combined with the other fields.
  */
 export interface Lifetime {
   readonly ttlSeconds?: number | undefined;
@@ -60,18 +61,22 @@ function wireLifetime(lifetime: Lifetime) {
   }
   return {
     ttlMs: inMs("ttlSeconds", ttlSeconds, 1),
-    // HTTP dates have whole seconds. Rounding up keeps the value from expiring early.
-    expiresAtMs: inMs("expiresAt", expiresAt && Math.ceil(expiresAt.getTime() / 1_000), 0, TIME_SECONDS_MAX),
+    expiresAtMs: inMs("expiresAt", expiresAt && expiresAt.getTime?.() / 1_000, 0, TIME_SECONDS_MAX),
     staleWhileRevalidateMs: inMs("staleWhileRevalidateSeconds", staleWhileRevalidateSeconds, 0),
     staleIfErrorMs: inMs("staleIfErrorSeconds", staleIfErrorSeconds, 0),
     slidingMs: inMs("slidingSeconds", slidingSeconds, 1),
   };
 }
 
+/** HTTP has whole seconds. Batches get the same rounding, so that a lifetime means the same in every method. */
 function inMs(name: string, seconds: number | undefined, least: number, most = TTL_SECONDS_MAX): number | undefined {
   if (seconds === undefined) return undefined;
-  if (Number.isInteger(seconds) && seconds >= least && seconds <= most) return seconds * 1_000;
-  throw invalid("malformed-ttl", `${name} is ${seconds}: expected whole seconds from ${least} to ${most}`);
+  const whole = Math.ceil(seconds);
+  if (typeof seconds === "number" && seconds >= 0 && whole >= least && whole <= most) return whole * 1_000;
+  throw invalid(
+    "malformed-ttl",
+    `${name} is ${seconds}: expected seconds ${least ? "above" : "from"} 0, up to ${most}`,
+  );
 }
 
 /**
@@ -92,16 +97,18 @@ export function withDefaults<Options extends Lifetime>(defaults: Lifetime, optio
 /** Returns the options of a write as headers. Throws for values that the API would refuse. */
 export function writeHeaders(options: SetOptions): Headers {
   const { ifValue } = options;
-  const { expiresAtMs, ifVersion, ifExists, ifAbsent, ifNotVersion, tags, sourceVersion } = wireWrite(options);
+  const wire = wireWrite(options);
+  const { expiresAtMs, ifVersion, ifExists, ifAbsent, ifNotVersion, tags, sourceVersion } = wire;
+  const seconds = (ms: number | undefined) => ms && ms / 1_000;
   const directives = given({
-    "max-age": options.ttlSeconds,
-    "stale-while-revalidate": options.staleWhileRevalidateSeconds,
-    "stale-if-error": options.staleIfErrorSeconds,
+    "max-age": seconds(wire.ttlMs),
+    "stale-while-revalidate": seconds(wire.staleWhileRevalidateMs),
+    "stale-if-error": seconds(wire.staleIfErrorMs),
   }).map((pair) => pair.join("="));
   return {
     "Cache-Control": directives.join(", ") || undefined,
     Expires: expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toUTCString(),
-    "Halo-Sliding-TTL": options.slidingSeconds,
+    "Halo-Sliding-TTL": seconds(wire.slidingMs),
     "If-Match": ifExists && ifVersion === undefined ? "*" : tagsOf(ifVersion),
     "If-None-Match": ifAbsent ? "*" : tagsOf(ifNotVersion),
     "Halo-If-Value": ifValue === undefined ? undefined : `:${toBase64(bytesOf(ifValue))}:`,
@@ -171,14 +178,9 @@ export function bytesOf(value: string | Uint8Array): Bytes {
   return encodeWith<Json>(typeof value === "string" ? text : bytes, value);
 }
 
-/** Appends the percent-encoded name to `prefix`. Slashes stay, so that logs are readable. */
+/** Appends the percent-encoded name to `prefix`. */
 export function pathOf(prefix: string, name: string): string {
-  // A URL parser would resolve `.` and `..`, and the request would reach another key.
-  if (/^$|(^|\/)\.\.?(\/|$)/.test(name) || !name?.isWellFormed?.()) {
-    throw invalid(
-      "malformed-key",
-      `the key "${name}": expected well-formed text that is not empty and has no segment . or ..`,
-    );
-  }
-  return `${prefix}${encodeURIComponent(name).replaceAll("%2F", "/")}`;
+  if (name === "" || !name?.isWellFormed?.())
+    throw invalid("malformed-key", `the key "${name}": expected well-formed text that is not empty`);
+  return prefix + encodeKey(name);
 }

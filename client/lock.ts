@@ -4,6 +4,7 @@
 import { type CallOptions, type Core, callOf } from "./core.ts";
 import { HaloError, HaloLockHeldError, HaloLockLostError, settled } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
+import { CALL, known } from "./options/known.ts";
 import { nowMs, onAbort, sleep } from "./retry.ts";
 
 export interface LockOptions extends CallOptions {
@@ -55,7 +56,12 @@ export class HaloLock {
    * const lease = await halo.lock("migration").acquire({ waitMs: 5_000 });
    */
   async acquire(options: LockOptions = {}): Promise<LockLease> {
-    const { ttlMs = TTL_MS_DEFAULT, waitMs = 0 } = options;
+    const {
+      ttlMs: givenMs = TTL_MS_DEFAULT,
+      waitMs = 0,
+      ...limits
+    } = known(options, { ttlMs: true, waitMs: true, ...CALL });
+    const ttlMs = Math.ceil(givenMs);
     const endMs = nowMs() + waitMs;
     for (;;) {
       const asked = readClocks();
@@ -64,7 +70,7 @@ export class HaloLock {
       if (!(found instanceof HaloError)) {
         const lease = createLease(this.#core, this.name, found.token, ttlMs, asked);
         // The reply took longer than the lease, so the lock may be lost. In that case, the renewal throws.
-        if (lease.leftMs <= 0) await lease.renew(options);
+        if (lease.leftMs <= 0) await lease.renew(limits);
         return lease;
       }
       const leftMs = endMs - nowMs();
@@ -81,6 +87,7 @@ export class HaloLock {
    * const isFree = (await halo.lock("migration").inspect()) === undefined;
    */
   async inspect(options: CallOptions = {}): Promise<LockState | undefined> {
+    known(options, CALL);
     const reply = await this.#core.send(callOf("GET", PREFIX, this.name, { kind: "read", mayMiss: true }), options);
     return reply.status === 404 ? undefined : parseBody<LockState>(reply.body);
   }
@@ -175,6 +182,7 @@ function createLease(
     },
 
     async renew(options = {}) {
+      known(options, CALL);
       const renewed = readClocks();
       // Renewing twice has the same effect as renewing once.
       const call = callOf("PUT", PREFIX, name, { ...jsonBody({ token, ttlMs }), kind: "repeatable" });
@@ -187,6 +195,7 @@ function createLease(
     },
 
     async release(options = {}) {
+      known(options, CALL);
       last = undefined;
       const found = await settled(
         core.send(callOf("DELETE", PREFIX, name, { headers: { "Halo-Lock-Token": token } }), options),

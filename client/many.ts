@@ -1,16 +1,35 @@
 // The client's methods for many keys: batches, scans, purges and transactions.
 
-import { sendAll, sendBatch } from "./batch.ts";
-import { type Codec, type CodecAndOptions, fromWire, type Json, tryDecode, type WireValue } from "./codec.ts";
+import { itemOfCall, sendBatch, valuesOf } from "./batch.ts";
+import {
+  bytes,
+  type Codec,
+  type CodecAndOptions,
+  encodeWith,
+  fromWire,
+  type Json,
+  tryDecode,
+  type WireValue,
+} from "./codec.ts";
 import type { CallOptions, ReadOptions, WriteOptions } from "./core.ts";
-import { decoded, type FoundEntry } from "./entry.ts";
+import { decoded, entryOf, type FoundEntry } from "./entry.ts";
 import { HaloDecodeError } from "./errors.ts";
 import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaults } from "./headers.ts";
 import { jsonBody } from "./json.ts";
-import { type ItemResults, type Operation, op, type Results, type Stored, type WireResult } from "./operation.ts";
+import {
+  type ItemResult,
+  type ItemResults,
+  type Operation,
+  op,
+  type Results,
+  type Stored,
+  type WireResult,
+} from "./operation.ts";
 import { given } from "./options/given.ts";
+import { CALL, CONDITIONS, known, READ, STORE, WRITE } from "./options/known.ts";
+import { nowMs } from "./retry.ts";
 import { commit, type TransactionOptions, type TransactionWork, transact } from "./transaction.ts";
-import { ValueClient } from "./values.ts";
+import { readCall, ValueClient } from "./values.ts";
 
 export interface ScanOptions extends ReadOptions {
   readonly prefix?: string | undefined;
@@ -85,6 +104,13 @@ export type TransactionResult<Success extends Operations, Failure extends Operat
   | { readonly succeeded: true; readonly results: Results<Success> }
   | { readonly succeeded: false; readonly results: Results<Failure> };
 
+/** The largest value that a batch carries, in bytes. */
+const BATCH_VALUE_BYTES_MAX = 1_048_576;
+/** How many values that did not fit into a batch are read at the same time. Workers allow six open connections. */
+const LARGE_READS_MAX = 4;
+
+const SCAN = { prefix: true, pageSize: true, cursor: true, values: true, ...READ } as const;
+
 export class ManyClient extends ValueClient {
   /**
    * Applies each operation separately, and returns a result for each. Operations on the same shard keep their order.
@@ -93,8 +119,8 @@ export class ManyClient extends ValueClient {
    * const [visits, user] = await halo.batch([op.increment("visits"), op.get<User>("user:7")]);
    * if (visits.ok) console.log(visits.value);
    */
-  async batch<const O extends Operations>(operations: O, options: CallOptions = {}): Promise<ItemResults<O>> {
-    const results = await sendBatch(this.core, operations, options);
+  async batch<const O extends Operations>(operations: O, options: ReadOptions = {}): Promise<ItemResults<O>> {
+    const results = await sendBatch(this.core, operations, known(options, READ));
     return results.map((result) => {
       // `op.get` returns a decoding error in place of the value, and `op.getEntry` within the entry.
       const error = result.ok && ((result.value as FoundEntry<unknown> | undefined)?.error ?? result.value);
@@ -104,14 +130,15 @@ export class ManyClient extends ValueClient {
 
   /**
    * Returns the value of each key, in order, with `undefined` for a key that does not exist. Rejects with
-   * `HaloBatchError` if a read fails, and with `HaloDecodeError` if the codec cannot decode a value.
+   * `HaloBatchError` if a read fails, and with `HaloDecodeError` if the codec cannot decode a value. A value
+   * that does not fit into the reply, such as one above 1 MiB, costs a further request.
    *
    * @example
    * const [ada, bob] = await halo.getMany<User>(["user:7", "user:8"]);
    */
   async getMany<T = Json>(
     keys: readonly string[],
-    ...rest: CodecAndOptions<T, CallOptions>
+    ...rest: CodecAndOptions<T, ReadOptions>
   ): Promise<(T | undefined)[]> {
     return (await this.getEntries(keys, ...rest)).map((entry) => decoded(entry)?.value);
   }
@@ -126,18 +153,29 @@ export class ManyClient extends ValueClient {
    */
   async getEntries<T = Json>(
     keys: readonly string[],
-    ...rest: CodecAndOptions<T, CallOptions>
+    ...rest: CodecAndOptions<T, ReadOptions>
   ): Promise<(FoundEntry<T> | undefined)[]> {
-    const [codec, options] = this.chosen(rest);
-    return await sendAll(
-      this.core,
-      keys.map((key) => op.getEntry(key, codec)),
-      options,
+    const [codec, options] = this.chosen(rest, READ);
+    const endMs = this.core.endMsOf(options);
+    const reads = keys.map((key) => op.getEntry(key, codec));
+    const results = await sendBatch(this.core, reads, options);
+    const readAlone = async (key: string) =>
+      entryOf(key, codec, await this.core.send(readCall("GET", key, {}), { ...options, deadlineMs: endMs - nowMs() }));
+    const omitted = results.flatMap((result, at) =>
+      !result.ok && result.error.slug === "value-too-large" ? [at] : [],
     );
+    while (omitted.length > 0) {
+      const next = omitted.splice(0, LARGE_READS_MAX).map(async (at) => {
+        results[at] = await itemOfCall(readAlone(keys[at] as string));
+      });
+      await Promise.all(next);
+    }
+    return valuesOf(results);
   }
 
   /**
-   * Stores each value separately, not atomically. Rejects with `HaloBatchError` if some could not be stored.
+   * Stores each value separately, not atomically. Rejects with `HaloBatchError` if some could not be stored. A value
+   * above 1 MiB costs a further request.
    *
    * @example
    * await halo.setMany([["user:7", { name: "Ada" }], ["user:8", { name: "Bob" }]], { ttlSeconds: 60 });
@@ -146,13 +184,22 @@ export class ManyClient extends ValueClient {
     entries: Iterable<readonly [key: string, value: T]>,
     ...rest: CodecAndOptions<T, SetManyOptions>
   ): Promise<Stored[]> {
-    const [codec, options] = this.chosen(rest);
-    const complete = withDefaults(this.core.options, options);
-    return await sendAll(
-      this.core,
-      Array.from(entries, ([key, value]) => op.set(key, value, codec, complete)),
-      options,
-    );
+    const [codec, options] = this.chosen(rest, { ...STORE, ...CALL });
+    const endMs = this.core.endMsOf(options);
+    const { ttlSeconds, staleWhileRevalidateSeconds, staleIfErrorSeconds } = this.core.options;
+    const complete = withDefaults({ ttlSeconds, staleWhileRevalidateSeconds, staleIfErrorSeconds }, options);
+    const raw = { ...bytes, contentType: codec.contentType };
+    const writes = Array.from(entries, ([key, value]) => ({ key, value: encodeWith(codec, value) }));
+    // All writes of a key go the same way, so that they keep their order.
+    const large = new Set(writes.filter(({ value }) => value.length > BATCH_VALUE_BYTES_MAX).map(({ key }) => key));
+    const batched = writes.flatMap(({ key, value }) => (large.has(key) ? [] : [op.set(key, value, raw, complete)]));
+    const ofBatch = (await sendBatch(this.core, batched, options)).values();
+    const results: ItemResult<unknown>[] = [];
+    for (const { key, value } of writes) {
+      const alone = () => itemOfCall(this.set(key, value, raw, { ...options, deadlineMs: endMs - nowMs() }));
+      results.push(large.has(key) ? await alone() : (ofBatch.next().value as ItemResult<unknown>));
+    }
+    return valuesOf(results);
   }
 
   /**
@@ -163,7 +210,7 @@ export class ManyClient extends ValueClient {
    * for await (const { key, value } of halo.scan({ prefix: "user:", values: json<User>() })) console.log(key, value);
    */
   async *scan<T = undefined>(options: ScanOptions & { readonly values?: Codec<T> } = {}): AsyncGenerator<ScanItem<T>> {
-    let cursor = options.cursor;
+    let { cursor } = known(options, SCAN);
     do {
       const page = await this.scanPage({ ...options, cursor });
       yield* page.items;
@@ -178,7 +225,7 @@ export class ManyClient extends ValueClient {
    * const { items, cursor } = await halo.scanPage({ prefix: "user:", pageSize: 20 });
    */
   async scanPage<T = undefined>(options: ScanOptions & { readonly values?: Codec<T> } = {}): Promise<ScanPage<T>> {
-    const { prefix, pageSize, cursor, values } = options;
+    const { prefix, pageSize, cursor, values } = known(options, SCAN);
     const query = { prefix, limit: pageSize, cursor, values: values && "true" };
     const page = await this.core.json<WirePage>(
       { method: "GET", path: withQuery("/v1/scan", query), kind: "read" },
@@ -199,7 +246,7 @@ export class ManyClient extends ValueClient {
    * const users = await halo.count({ prefix: "user:" });
    */
   async count(options: ReadOptions & { readonly prefix?: string | undefined } = {}): Promise<number> {
-    const path = withQuery("/v1/count", { prefix: options.prefix });
+    const path = withQuery("/v1/count", { prefix: known(options, { prefix: true, ...READ }).prefix });
     return (await this.core.json<{ count: number }>({ method: "GET", path, kind: "read" }, options)).count;
   }
 
@@ -211,7 +258,10 @@ export class ManyClient extends ValueClient {
    * await halo.purge({ tags: ["users"] });
    */
   async purge(scope: PurgeScope, options: WriteOptions = {}): Promise<PurgeResult> {
-    return await this.core.json({ method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "keyed" }, options);
+    return await this.core.json(
+      { method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "keyed" },
+      known(options, WRITE),
+    );
   }
 
   /**
@@ -251,10 +301,14 @@ export class ManyClient extends ValueClient {
     options = {},
   ): Promise<unknown> {
     if (typeof given === "function") return await transact(this.core, given, options);
-    const { compare = [], onSuccess, onFailure = [] } = given;
-    const comparisons = compare.map(({ key, ...conditions }) => ({ key, ...wireWrite(conditions) }));
+    const {
+      compare = [],
+      onSuccess,
+      onFailure = [],
+    } = known(given, { compare: true, onSuccess: true, onFailure: true });
+    const comparisons = compare.map(({ key, ...conditions }) => ({ key, ...wireWrite(known(conditions, CONDITIONS)) }));
     const lists = [comparisons, onSuccess.map(({ wire }) => wire), onFailure.map(({ wire }) => wire)] as const;
-    const { succeeded, results } = await commit(this.core, lists, options);
+    const { succeeded, results } = await commit(this.core, lists, known<WriteOptions>(options, WRITE));
     const operations = succeeded ? onSuccess : onFailure;
     return { succeeded, results: operations.map((operation, at) => operation.read(results[at] as WireResult)) };
   }

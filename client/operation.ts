@@ -18,6 +18,7 @@ import {
 import type { FoundEntry, UndecodedEntry } from "./entry.ts";
 import { errorOf, type HaloDecodeError, type HaloError } from "./errors.ts";
 import { bytesOf, type Conditions, type Lifetime, type SetOptions, wireWrite } from "./headers.ts";
+import { CHANGE, CONDITIONS, INCREMENT, known, SET } from "./options/known.ts";
 
 export interface Operation<R> {
   readonly wire: { readonly op: string; readonly key: string } & Readonly<Record<string, unknown>>;
@@ -107,7 +108,10 @@ export const op = {
     const [codec, options] = codecAndOptions(rest);
     const { contentType } = codec;
     const wireValue = toWire(encodeWith(codec, value));
-    return { wire: { op: "set", key, value: wireValue, contentType, ...wireWrite(options) }, read: storedOf };
+    return {
+      wire: { op: "set", key, value: wireValue, contentType, ...wireWrite(known(options, SET)) },
+      read: storedOf,
+    };
   },
 
   /**
@@ -117,7 +121,10 @@ export const op = {
    * await halo.batch([op.delete("user:7"), op.delete("user:8")]);
    */
   delete(key: string, options: Conditions = {}): Operation<boolean> {
-    return { wire: { op: "delete", key, ...wireWrite(options) }, read: ({ existed }) => existed === true };
+    return {
+      wire: { op: "delete", key, ...wireWrite(known(options, CONDITIONS)) },
+      read: ({ existed }) => existed === true,
+    };
   },
 
   /**
@@ -128,7 +135,7 @@ export const op = {
    * await halo.batch([op.touch("user:7", { ttlSeconds: 60 })]);
    */
   touch(key: string, options: Lifetime & Conditions = {}): Operation<number | undefined> {
-    return { wire: { op: "touch", key, ...wireWrite(options) }, read: ({ version }) => version };
+    return { wire: { op: "touch", key, ...wireWrite(known(options, CHANGE)) }, read: ({ version }) => version };
   },
 
   /**
@@ -148,6 +155,7 @@ export const op = {
    * const [counted] = await halo.batch([op.incrementEntry("visits")]);
    */
   incrementEntry(key: string, by: bigint | number = 1, options: IncrementOptions = {}): Operation<Counted> {
+    known(options, INCREMENT);
     return { wire: { op: "increment", key, ...counterBody(by, options), ...wireWrite(options) }, read: countedOf };
   },
 
@@ -158,7 +166,10 @@ export const op = {
    * await halo.batch([op.append("journal", "one more line\n")]);
    */
   append(key: string, value: string | Uint8Array, options: Lifetime & Conditions = {}): Operation<Stored> {
-    return { wire: { op: "append", key, value: toWire(bytesOf(value)), ...wireWrite(options) }, read: storedOf };
+    return {
+      wire: { op: "append", key, value: toWire(bytesOf(value)), ...wireWrite(known(options, CHANGE)) },
+      read: storedOf,
+    };
   },
 };
 

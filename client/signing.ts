@@ -2,6 +2,8 @@
 // point, so that other users of the client do not load it. For signed tokens, use any JWT library
 // (docs/operate/security.md).
 
+import { encodeKey } from "../common/keys/key-path.ts";
+
 export interface UrlToSign {
   /** URL of the deployment, such as https://halo.example.com, or https://example.com/cache if it is below a path. */
   readonly origin: string;
@@ -25,7 +27,7 @@ export async function signUrl(toSign: UrlToSign): Promise<string> {
   const text = `halo-url-v1\n${method}\n${seconds}\n${namespace}\n${key}`;
   const signature = new Uint8Array(await crypto.subtle.sign("HMAC", secret, encoder.encode(text)));
   const base = new URL(origin).href.replace(/\/+$/, "");
-  const url = new URL(`${base}/v1/kv/${encodeURIComponent(key).replaceAll("%2F", "/")}`);
+  const url = new URL(`${base}/v1/kv/${encodeKey(key)}`);
   url.searchParams.set("halo-expires", seconds);
   if (namespace !== "") url.searchParams.set("halo-namespace", namespace);
   url.searchParams.set("halo-signature", base64Url(signature));

@@ -9,6 +9,7 @@ import { HaloConflictError, HaloTimeoutError, invalid } from "./errors.ts";
 import type { Lifetime, SetOptions } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { type Operation, op, type WireResult } from "./operation.ts";
+import { CALL, known } from "./options/known.ts";
 import { nowMs, sleep, withDeadline } from "./retry.ts";
 
 export interface TransactionOptions extends CallOptions {
@@ -75,7 +76,7 @@ export function conflictPauseMsMax(conflicts: number, runMs: number): number {
 }
 
 export async function transact<R>(client: Core, work: TransactionWork<R>, options: TransactionOptions): Promise<R> {
-  const { signal, runsMax = RUNS_MAX } = options;
+  const { signal, runsMax = RUNS_MAX } = known(options, { runsMax: true, ...CALL });
   const core = client.with({ consistency: "strong" });
   const endMs = core.endMsOf(options);
   const timeLeft = () => ({ signal, deadlineMs: endMs - nowMs() });

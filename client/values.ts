@@ -9,6 +9,19 @@ import { bytesOf, type Conditions, type Lifetime, type SetOptions, withDefaults,
 import { jsonBody } from "./json.ts";
 import { type Counted, countedOf, counterBody, type IncrementOptions, type Stored, storedOf } from "./operation.ts";
 import type { Filled, GetOrSetOptions, Loader } from "./options/fill-options.ts";
+import {
+  CHANGE,
+  CONDITIONS,
+  FILL,
+  GET,
+  INCREMENT,
+  known,
+  type Names,
+  READ,
+  SET,
+  STORE,
+  WRITE,
+} from "./options/known.ts";
 import { nowMs } from "./retry.ts";
 import type { ByteStream } from "./transport.ts";
 
@@ -70,7 +83,7 @@ export class ValueClient {
    * console.log(entry?.value.name, entry?.version);
    */
   async getEntry<T = Json>(key: string, ...rest: CodecAndOptions<T, GetOptions>): Promise<Entry<T> | undefined> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, GET);
     return decoded(entryOf(key, codec, await this.core.send(readCall("GET", key, options), options)));
   }
 
@@ -81,7 +94,7 @@ export class ValueClient {
    * const isCached = (await halo.head("user:7")) !== undefined;
    */
   async head(key: string, options: GetOptions = {}): Promise<EntryInfo | undefined> {
-    const reply = await this.core.send(readCall("HEAD", key, options), options);
+    const reply = await this.core.send(readCall("HEAD", key, known(options, GET)), options);
     const info = infoOf(reply);
     return reply.status === 404 ? undefined : info;
   }
@@ -105,7 +118,7 @@ export class ValueClient {
    * if (file) return new Response(file.value, { headers: { "Content-Type": file.contentType } });
    */
   async getStreamEntry(key: string, options: GetStreamOptions = {}): Promise<StreamEntry | undefined> {
-    const call = readCall("GET", key, options);
+    const call = readCall("GET", key, known(options, { range: true, ...GET }));
     const headers = { ...call.headers, Range: options.range && rangeHeader(options.range) };
     const reply = await this.core.send({ ...call, headers, isStreamed: true }, options);
     if (reply.status === 404) return undefined;
@@ -127,7 +140,7 @@ export class ValueClient {
    * await halo.set("page", "<h1>Hello</h1>", text);
    */
   async set<T>(key: string, value: T, ...rest: CodecAndOptions<T, SetOptions>): Promise<Stored> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, SET);
     return storedBy(
       await this.core.send(this.#put(key, encodeWith(codec, value), codec.contentType, options), options),
     );
@@ -145,6 +158,7 @@ export class ValueClient {
     source: ByteStream | Blob | (() => ByteStream),
     options: SetStreamOptions = {},
   ): Promise<Stored> {
+    known(options, { contentType: true, ...SET });
     const type = (source instanceof Blob && source.type) || bytes.contentType;
     return storedBy(await this.core.send(this.#put(key, source, options.contentType ?? type, options), options));
   }
@@ -176,7 +190,7 @@ export class ValueClient {
     loader: Loader<T>,
     ...rest: CodecAndOptions<T, GetOrSetOptions>
   ): Promise<Filled<T>> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, { ...STORE, ...FILL, ...READ });
     return await fill(this, this.core, key, loader, codec, withDefaults(this.core.options, options));
   }
 
@@ -187,6 +201,7 @@ export class ValueClient {
    * await halo.delete("user:7");
    */
   async delete(key: string, options: WriteOptions & Conditions = {}): Promise<boolean> {
+    known(options, { ...CONDITIONS, ...WRITE });
     const call = callOf("DELETE", "/v1/kv/", key, { headers: writeHeaders(options) });
     const existed = (await this.core.send(call, options)).headers["halo-existed"];
     if (!existed) throw notHalo();
@@ -201,6 +216,7 @@ export class ValueClient {
    * await halo.touch("user:7", { ttlSeconds: 60 });
    */
   async touch(key: string, options: WriteOptions & Lifetime & Conditions = {}): Promise<number | undefined> {
+    known(options, { ...CHANGE, ...WRITE });
     const call = callOf("POST", "/v1/touch/", key, { headers: writeHeaders(options), mayMiss: true });
     const reply = await this.core.send(call, options);
     return reply.status === 404 ? undefined : infoOf(reply).version;
@@ -267,7 +283,7 @@ export class ValueClient {
     value: string | Uint8Array,
     options: WriteOptions & Lifetime & Conditions = {},
   ): Promise<Stored> {
-    const headers = writeHeaders(withDefaults(this.core.options, options));
+    const headers = writeHeaders(withDefaults(this.core.options, known(options, { ...CHANGE, ...WRITE })));
     const call = callOf("POST", "/v1/append/", key, { headers, body: bytesOf(value), bytesMax: 1_048_576 });
     return storedBy(await this.core.send(call, options));
   }
@@ -280,7 +296,7 @@ export class ValueClient {
    * const before = await halo.getAndSet("state", "running");
    */
   async getAndSet<T>(key: string, value: T, ...rest: CodecAndOptions<T, SetOptions>): Promise<T | undefined> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, SET);
     return await this.#take(key, codec, this.#put(key, encodeWith(codec, value), codec.contentType, options), options);
   }
 
@@ -294,7 +310,7 @@ export class ValueClient {
     key: string,
     ...rest: CodecAndOptions<T, WriteOptions & Conditions>
   ): Promise<T | undefined> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, { ...CONDITIONS, ...WRITE });
     return await this.#take(key, codec, callOf("DELETE", "/v1/kv/", key, { headers: writeHeaders(options) }), options);
   }
 
@@ -312,7 +328,7 @@ export class ValueClient {
     value: T,
     ...rest: CodecAndOptions<T, Omit<SetOptions, keyof Conditions>>
   ): Promise<CompareAndSetResult> {
-    const [codec, options] = this.chosen(rest);
+    const [codec, options] = this.chosen(rest, { ...STORE, sourceVersion: true, ...WRITE });
     const found = await settled(
       this.set(key, value, codec, { ...options, ifVersion: expected, ifAbsent: expected === undefined }),
     );
@@ -322,8 +338,12 @@ export class ValueClient {
     throw found;
   }
 
-  protected chosen<T, Options extends object>(rest: CodecAndOptions<T, Options>): readonly [Codec<T>, Options] {
-    return codecAndOptions(rest, this.core.options.codec);
+  protected chosen<T, Options extends object>(
+    rest: CodecAndOptions<T, Options>,
+    names: NoInfer<Names<Options>>,
+  ): readonly [Codec<T>, Options] {
+    const [codec, options] = codecAndOptions(rest, this.core.options.codec);
+    return [codec, known(options, names)];
   }
 
   #put(key: string, body: Call["body"], contentType: string, options: SetOptions): Call {
@@ -338,7 +358,9 @@ export class ValueClient {
    */
   async #take<T>(key: string, codec: Codec<T>, call: Call, options: WriteOptions): Promise<T | undefined> {
     const endMs = this.core.endMsOf(options);
-    if (codec !== bytes) await this.get(key, codec, { ...options, consistency: "strong", maxStaleSeconds: "any" });
+    const { signal, deadlineMs } = options;
+    if (codec !== bytes)
+      await this.get(key, codec, { signal, deadlineMs, consistency: "strong", maxStaleSeconds: "any" });
     const reply = await this.core.send(
       { ...call, headers: { ...call.headers, "Halo-Return": "previous" } },
       { ...options, deadlineMs: endMs - nowMs() },
@@ -348,14 +370,16 @@ export class ValueClient {
   }
 
   async #count(key: string, request: object, options: WriteOptions & IncrementOptions): Promise<Counted<string>> {
+    known(options, { ...INCREMENT, ...WRITE });
     const { headers, body } = jsonBody(request);
     const all = { ...writeHeaders(withDefaults(this.core.options, options)), ...headers };
     return await this.core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options);
   }
 }
 
-function readCall(method: "GET" | "HEAD", key: string, { maxStaleSeconds }: GetOptions): Call {
-  const stale = maxStaleSeconds === "any" ? "max-stale" : `max-stale=${maxStaleSeconds}`;
+export function readCall(method: "GET" | "HEAD", key: string, { maxStaleSeconds }: GetOptions): Call {
+  // Rounds down, so that the value is never staler than the caller accepts.
+  const stale = maxStaleSeconds === "any" ? "max-stale" : `max-stale=${Math.floor(maxStaleSeconds ?? 0)}`;
   const headers = { "Cache-Control": maxStaleSeconds === undefined ? undefined : stale };
   return callOf(method, "/v1/kv/", key, { headers, kind: "read", mayMiss: true });
 }

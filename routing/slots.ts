@@ -1,6 +1,7 @@
-// Pure. The slot of a key. A key always stays in its slot, and slots move between shards. If a key has a hash tag, as
-// in `user:{42}:name`, only the part in braces determines the slot, so that related keys share one.
+// Pure. The slot of a key. A key always stays in its slot, and slots move between shards. If a key begins with a hash
+// tag, as in `{user:42}name`, only the tag determines the slot, so that related keys share one.
 
+import { nameOf } from "../common/keys/keyspace.ts";
 import { hash32 } from "./hash.ts";
 
 /**
@@ -9,17 +10,17 @@ import { hash32 } from "./hash.ts";
  */
 export const SLOT_COUNT = 1024;
 
-/** Returns the slot of any key. */
-export function slotOf(key: string): number {
-  return hash32(hashedPart(key)) % SLOT_COUNT;
-}
+/**
+ * Matches a name with a hash tag: one word in braces at the start, and no further `{`. Redis Cluster takes the first
+ * braces anywhere, which puts all keys made of similar JSON, GraphQL or URL templates into one slot. In doubt, a key has
+ * no tag: that costs a transaction a second shard, whereas a false tag overloads one shard.
+ */
+const TAGGED = /^\{([\p{L}\p{N}_][\p{L}\p{N}_.:@/+-]*)\}[^{]*$/u;
 
-/** The text between the first `{` and the next `}`. The whole key if there is no such text, as in Redis Cluster. */
-function hashedPart(key: string): string {
-  const open = key.indexOf("{");
-  if (open === -1) return key;
-  const close = key.indexOf("}", open + 1);
-  return close > open + 1 ? key.slice(open + 1, close) : key;
+/** Returns the slot of any stored key. */
+export function slotOf(key: string): number {
+  const tag = key.includes("{") ? TAGGED.exec(nameOf(key))?.[1] : undefined;
+  return hash32(tag ?? key) % SLOT_COUNT;
 }
 
 /** Writes a set of slots as a bitmap in hexadecimal: digit n has slots 4n to 4n + 3, the lowest bit first. */

@@ -1,5 +1,5 @@
-// Maps any string to a key that Halo accepts. Halo's keys are well-formed text of 1 to 1,024 bytes without the path
-// segments `.` and `..` (worker/http/key.ts). A string that fits is its own key. Any other becomes
+// Maps any string to a key that Halo accepts. Halo's keys are well-formed text of 1 to 1,024 bytes
+// (worker/http/key.ts). A string that fits is its own key. Any other becomes
 //
 //   head … SHA-256 of the whole string
 //
@@ -10,9 +10,9 @@ const KEY_BYTES_MAX = 1_024;
 const HEAD_CHARS_MAX = 300;
 
 const HASHED = /…[0-9a-f]{64}$/;
-const INVALID = /^$|(^|\/)\.\.?(\/|$)|\p{Surrogate}/u;
+const INVALID = /^$|\p{Surrogate}/u;
 /** The first character that a head must not have, and all after it. */
-const AFTER_HEAD = /(…|\p{Surrogate}|(?<=^|\/)\.).*/su;
+const AFTER_HEAD = /(…|\p{Surrogate}).*/su;
 
 export function isHashed(key: string): boolean {
   return HASHED.test(key);

@@ -6,6 +6,7 @@ import { RETRIES_MAX, RETRY_DEFAULTS, type RetryOptions } from "../retry.ts";
 import { bindingTransport, type Fetch, type HaloBinding, httpTransport, type Transport } from "../transport.ts";
 import type { Defaults } from "./defaults.ts";
 import { defined } from "./given.ts";
+import { DEFAULTS as DEFAULT_NAMES, known } from "./known.ts";
 
 export interface ClientOptions extends Defaults {
   /** The namespace: up to 64 lower-case letters, digits, `.`, `_` and `-`. Default: the default namespace. */
@@ -58,14 +59,24 @@ export interface ServiceBinding {
 
 const DEFAULTS = { deadlineMs: 15_000, attemptMs: 6_000, leaseMs: 10_000, waitMs: 5_000, idempotency: true };
 
+const CONNECTION = { url: true, token: true, fetch: true, binding: true, cf: true, transport: true } as const;
+const NAMES = {
+  ...CONNECTION,
+  namespace: true,
+  attemptMs: true,
+  retry: true,
+  idempotency: true,
+  ...DEFAULT_NAMES,
+} as const;
+
 export function createCore(given: HaloOptions): Core {
   // The core does not get the token, because `console.log(halo)` prints the core.
-  const { transport, binding, cf, url, token, fetch, retry, ...options }: AnyOptions = given;
+  const { transport, binding, cf, url, token, fetch, retry, ...options }: AnyOptions = known<AnyOptions>(given, NAMES);
   return new Core({
     ...DEFAULTS,
     ...defined(options),
     transport: binding ? bindingTransport(binding as HaloBinding, cf) : (transport ?? httpOf(url, token, fetch)),
-    retry: { ...RETRY_DEFAULTS, ...retry },
+    retry: { ...RETRY_DEFAULTS, ...known(retry ?? {}, { attemptsMax: true, backoffMs: true, backoffMsMax: true }) },
     budget: { retries: RETRIES_MAX },
   });
 }

@@ -35,10 +35,10 @@ export async function cachedFetch(
   input: RequestLike,
   init: RequestInit & FetchOptions = {},
 ): Promise<Response> {
-  checkTimes(init);
+  const times = wholeTimes(init);
   const request = new Request(input as Request, init);
   const { waitUntil = core.options.waitUntil, keyHeaders = KEY_HEADERS, fetch: ask = fetchUncached } = init;
-  const policy = { ...init, waitUntil, keyHeaders };
+  const policy = { ...init, ...times, waitUntil, keyHeaders };
   const selector = selectorOf(request, policy);
   const { method, redirect, signal } = request;
   const directives = new Map(directivesOf(selector.fields));
@@ -80,7 +80,7 @@ export async function put(core: Core, input: RequestLike, response: Response): P
   if (selector === undefined) throw new TypeError("cache.put: expected a GET request");
   if (head.status === 206 || namesIn(head.fields.get("vary")).includes("*") || response.bodyUsed)
     throw new TypeError("cache.put: expected an unread response without the status 206 and without Vary: *");
-  const policy = { ttlSeconds: core.options.ttlSeconds ?? PUT_TTL_SECONDS };
+  const policy = wholeTimes({ ttlSeconds: core.options.ttlSeconds ?? PUT_TTL_SECONDS });
   const [nowMs, hasCredentials] = [Date.now(), selector.fields.has("authorization")];
   const verdict = judge(head, { policy, tags: [], hasCredentials, requestMs: nowMs, responseMs: nowMs });
   const refusal = (reason: string) => new TypeError(`cache.put: not stored (${reason}); see docs/use/responses.md`);
@@ -134,10 +134,14 @@ function selectorOf(request: Request, policy: ResponsePolicy): Selector {
   return { url: cacheUrl(ownUrl, policy), ownUrl, fields, policy };
 }
 
-function checkTimes(policy: ResponsePolicy): void {
-  for (const name of ["ttlSeconds", "staleWhileRevalidateSeconds", "staleIfErrorSeconds"] as const) {
-    const seconds = policy[name] ?? 0;
-    if (!Number.isSafeInteger(seconds) || seconds < 0)
-      throw invalid("malformed-ttl", `${name} is ${seconds}: expected whole seconds, 0 or more`);
-  }
+/** Checks the policy's lifetimes, and rounds them up to the whole seconds of HTTP. */
+function wholeTimes(policy: ResponsePolicy): ResponsePolicy {
+  const names = ["ttlSeconds", "staleWhileRevalidateSeconds", "staleIfErrorSeconds"] as const;
+  const times = names.map((name) => {
+    const seconds = policy[name] ?? undefined;
+    if (seconds !== undefined && !(Number.isFinite(seconds) && seconds >= 0 && seconds <= Number.MAX_SAFE_INTEGER))
+      throw invalid("malformed-ttl", `${name} is ${seconds}: expected seconds, 0 or more`);
+    return [name, seconds && Math.ceil(seconds)];
+  });
+  return Object.fromEntries(times);
 }

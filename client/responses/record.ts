@@ -66,7 +66,7 @@ const digests = new Map<string, string>();
 /** Returns the key of a serialized URL. A digest replaces what is too long, and what has a meaning in keys. */
 export function keyOf(url: string): string | Promise<string> {
   const [target = ""] = url.split("#", 1);
-  const odd = target.search(/[^!-z|~]|\/\.\.?(?:\/|$)/);
+  const odd = target.search(/[^!-~]/);
   const plain = target.slice(0, odd < 0 ? URL_CHARS_MAX : Math.min(odd, URL_CHARS_MAX));
   if (plain === target) return `${RESPONSE_PREFIX}${target}`;
   return sha256(target).then((digest) => `${RESPONSE_PREFIX}${plain}#${digest}`);

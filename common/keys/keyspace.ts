@@ -39,6 +39,11 @@ export function userKey(stored: string): { readonly namespace: string; readonly 
   return { namespace: stored.slice(1, end), key: stored.slice(end + 1) };
 }
 
+/** The name that the user gave to a value, a lock or a rate limit: the stored key without kind and namespace. */
+export function nameOf(stored: string): string {
+  return userKey(isSystemKey(stored) ? stored.slice(stored.indexOf(NAMESPACE_SEPARATOR)) : stored).key;
+}
+
 const NAMED_KINDS: ReadonlySet<string> = new Set<KeyName["kind"]>(["lock", "limit", "audit", "quota"]);
 
 export interface KeyName {

@@ -81,6 +81,8 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
         if (limit !== loggedLimit) console.error(JSON.stringify({ event: "replica_read_only", replica: name, limit }));
         loggedLimit = limit;
       },
+      evictionStarted: (namespace) =>
+        console.warn(JSON.stringify({ event: "eviction_started", replica: name, namespace })),
       isDiskFull: host.isDiskFull,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {

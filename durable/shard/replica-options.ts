@@ -67,6 +67,11 @@ export interface ShardReplicaPorts {
   readonly restart: (error: unknown) => void;
   /** Called each time that the storage refuses an entry or a vote. */
   readonly limitReached?: ((limit: StorageLimit) => void) | undefined;
+  /**
+   * Called when this instance first evicts values for a limit: a namespace's quota, or with ALL_NAMESPACES the shard's
+   * storage.
+   */
+  readonly evictionStarted?: ((namespace: string) => void) | undefined;
   /** Whether the disk under the database is nearly full. Absent: the host does not know. */
   readonly isDiskFull?: (() => boolean) | undefined;
   /**

@@ -164,7 +164,7 @@ describe("halo", () => {
         ["set", "k", "v", "--ttl", "soon"],
         ["get", "k", "-c", "sure"],
         ["purge"],
-        ["set", "a/../b", "x"],
+        ["set", "", "x"],
       ]) {
         const { status, stderr } = await halo(args);
         expect([status, stderr], args.join(" ")).toEqual([EXIT.usage, expect.stringMatching(/^halo: [^\n]+\n$/)]);

@@ -30,11 +30,24 @@ export function describeContract(suite: Suite): void {
 
 /** Declares the tests that are not in transaction-contract.ts. */
 export function describeOperations(suite: Suite): void {
+  describeKeys(suite);
   describeValues(suite);
   describeLifetimes(suite);
   describeChanges(suite);
   describeMany(suite);
   describeCoordination(suite);
+}
+
+function describeKeys({ test, expect, connect }: Suite): void {
+  test("keys with dots, slashes and control characters are all different keys", async () => {
+    const { halo } = connect();
+    const keys = [".", "..", ",..", "a/../b", "b", "/b/", "a\\..", "\u0000\u0001\n", "\ufeff "];
+    expect(await halo.get("..")).toBeUndefined();
+    await Promise.all(keys.map((key) => halo.set(key, key)));
+    expect(await halo.getMany(keys)).toEqual(keys);
+    expect(await Promise.all(keys.map((key) => halo.get(key)))).toEqual(keys);
+    expect(await keysOf(halo)).toEqual([...keys].sort());
+  });
 }
 
 function describeValues({ test, expect, connect }: Suite): void {

@@ -1,6 +1,7 @@
 // Fault injection for the test Halo.
 
 import type { HaloRequest } from "../../client/transport.ts";
+import { decodeKey } from "../../common/keys/key-path.ts";
 
 /** Selects the requests that a fault affects. By default it affects all requests until `faults.clear()`. */
 export interface FaultOptions {
@@ -106,7 +107,7 @@ function isRead({ method, path, body }: HaloRequest): boolean {
 function keysOf({ path, body }: HaloRequest): readonly string[] {
   // A path with a key has the form /v1/kv/<key>.
   const name = /^\/v1\/\w+\/([^?]+)/.exec(path)?.[1];
-  if (name !== undefined) return [decodeURIComponent(name)];
+  if (name !== undefined) return [decodeKey(name) ?? name];
   const { keys = [], operations = [], compare = [], then = [], else: otherwise = [] } = parsed(body);
   return [...keys, ...[operations, compare, then, otherwise].flat().map(({ key }) => key)];
 }

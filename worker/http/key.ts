@@ -1,9 +1,9 @@
 // Pure. The key of a request: the rest of the raw path after `/v1/kv/` or a similar prefix, with its slashes,
 // percent-decoded. It is read from the raw URL, because a URL parser would repair mistakes that must be refused: a
-// stray "%", or bytes that are not UTF-8. Keys with dot segments ("/../") are refused everywhere. Most clients' URL
-// parsers resolve such segments, and would reach another key.
+// stray "%", or bytes that are not UTF-8.
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
+import { decodeKey } from "../../common/keys/key-path.ts";
 import { utf8Length } from "../../common/keys/utf8-length.ts";
 
 /**
@@ -25,19 +25,14 @@ export function keyOf(url: string): Parsed<string> {
   if (raw.includes("?")) return refused("unexpected-query", `unexpected query; write "?" in a key as %3F`);
   if (!URL_TEXT.test(raw))
     return refused("malformed-key", "the path has characters that must be percent-encoded as UTF-8");
-  const key = percentDecoded(raw);
+  const key = decodeKey(raw);
   if (key === undefined)
     return refused("malformed-key", "the percent-encoding is not valid UTF-8; expected %XX of UTF-8 bytes");
   return checkKey(key);
 }
 
-const DOT_SEGMENT = /(?:^|\/)\.\.?(?:\/|$)/;
-
 /** Checks the rules for every key in a request, whether the key is in the path or in the body. */
 export function checkKey(key: string): Parsed<string> {
-  if (DOT_SEGMENT.test(key)) {
-    return refused("malformed-key", 'the key has a segment "." or "..", which URL parsers resolve');
-  }
   if (key === "") return refused("malformed-key", `the key is empty; expected 1 to ${KEY_BYTES_MAX} bytes of UTF-8`);
   if (!key.isWellFormed()) return refused("malformed-key", "the key is not well-formed Unicode text");
   const bytes = utf8Length(key);
@@ -45,16 +40,4 @@ export function checkKey(key: string): Parsed<string> {
     return refused("key-too-long", `the key has ${bytes} bytes; expected at most ${KEY_BYTES_MAX} bytes of UTF-8`);
   }
   return parsed(key);
-}
-
-/**
- * Decodes the percent-encoding. JavaScript's own function refuses incomplete escapes, overlong forms and surrogate
- * halves.
- */
-export function percentDecoded(raw: string): string | undefined {
-  try {
-    return decodeURIComponent(raw);
-  } catch {
-    return undefined;
-  }
 }

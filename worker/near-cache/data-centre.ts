@@ -1,6 +1,7 @@
 // Keeps entries in the Cache API of the data centre, which its isolates share. Each entry has a URL that no client can
 // request, made of the cluster's name and the stored key, including its namespace.
 
+import { encodeKey } from "../../common/keys/key-path.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import type { SharedNearCache } from "./near-client.ts";
 import { decodeSharedEntry, encodeSharedEntry } from "./shared-form.ts";
@@ -12,7 +13,7 @@ const ORIGIN = "https://near-cache.halo.invalid/";
 const CACHE_CONTROL = `max-age=${Math.ceil(NEAR_CACHE_AGE_MS_MAX / 1_000)}`;
 
 export function dataCentreCache(cluster: string): SharedNearCache {
-  const urlOf = (key: string) => `${ORIGIN}${encodeURIComponent(cluster)}/${encodeURIComponent(key)}`;
+  const urlOf = (key: string) => `${ORIGIN}${encodeURIComponent(cluster)}/${encodeKey(key)}`;
   return {
     async get(key) {
       const found = await (await caches.open(CACHE_NAME)).match(urlOf(key));

@@ -3,6 +3,7 @@
 
 import { TTL_SECONDS_MAX } from "../../common/http/cache-control.ts";
 import { type Parsed, parsed, problem } from "../../common/http/problem.ts";
+import { encodeKey } from "../../common/keys/key-path.ts";
 import { userKey } from "../../common/keys/keyspace.ts";
 import type { RowPosition } from "../../durable/wire/commands.ts";
 import { keyOf } from "../http/key.ts";
@@ -130,7 +131,7 @@ function baseRefused({ method }: Request): Response {
 
 /** The same request for the value under /v1/kv/. */
 function valueRequest(request: Request, key: string): Request {
-  return new Request(`https://halo.internal/v1/kv/${encodeURIComponent(key)}`, request);
+  return new Request(`https://halo.internal/v1/kv/${encodeKey(key)}`, request);
 }
 
 async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise<Response> {

@@ -92,7 +92,7 @@ interface PassResult {
   readonly hasOrphans: boolean;
 }
 
-type GarbageCollectorDeps = Ports<"storage"> &
+type GarbageCollectorDeps = Ports<"storage" | "evictionStarted"> &
   Services<"core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
 
 export class GarbageCollector {
@@ -113,6 +113,8 @@ export class GarbageCollector {
   #hasSampled = false;
   /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
   #overLimit: readonly string[] = [];
+  /** The limits for which this instance has reported eviction. A full cache evicts all the time, so once is enough. */
+  readonly #reportedLimits = new Set<string>();
   #lastSliceMs = Number.NEGATIVE_INFINITY;
   /**
    * Value of `slots.changes` when the last whole pass began. That pass has removed the rows of all slots that had moved
@@ -314,6 +316,7 @@ export class GarbageCollector {
     pass.victims += victims.length;
     telemetry.count("rows_reclaimed", dead.length);
     telemetry.count("rows_evicted", victims.length);
+    if (victims.length > 0) this.#reportEviction();
     const mutations: Mutation[] = [];
     const mayWait = !this.#isEvicting && !admission.hasRefusedForSpace && dead.every((row) => !exists(row, clockMs));
     const isHeld = mayWait && this.#removals.maybeHold(dead);
@@ -321,6 +324,13 @@ export class GarbageCollector {
     if (victims.length > 0) mutations.push({ kind: "reclaim", rows: victims.map(nameOf), evicts: true });
     if (softened.length > 0) mutations.push({ kind: "reclaim", rows: softened.map(nameOf), softens: true });
     if (mutations.length > 0) this.#removals.propose(mutations, nowMs);
+  }
+
+  #reportEviction(): void {
+    for (const limit of this.#overLimit) {
+      if (!this.#reportedLimits.has(limit)) this.#deps.ports.evictionStarted?.(limit);
+      this.#reportedLimits.add(limit);
+    }
   }
 
   /**

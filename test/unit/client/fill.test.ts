@@ -214,14 +214,14 @@ describe("a miss", () => {
 
   test.each<[string, GetOrSetOptions]>([
     ["a lifetime of 0", { ttlSeconds: 0 }],
-    ["a lifetime of 59.4 s", { ttlSeconds: 59.4 }],
+    ["a lifetime of -59.4 s", { ttlSeconds: -59.4 }],
     ["a lifetime that is no number", { ttlSeconds: Number.NaN }],
     ["a lifetime over ten years", { ttlSeconds: 400_000_000 }],
     ["an end that is no date", { expiresAt: new Date(Number.NaN) }],
     ["a sliding lifetime of 0", { slidingSeconds: 0 }],
     ["a sliding lifetime beside another", { slidingSeconds: 5, ttlSeconds: 5 }],
     ["a stale time without a lifetime", { staleWhileRevalidateSeconds: 5 }],
-    ["a stale time of half a second", { ttlSeconds: 5, staleIfErrorSeconds: 0.5 }],
+    ["a stale time of minus half a second", { ttlSeconds: 5, staleIfErrorSeconds: -0.5 }],
     ["a tag with a comma", { tags: ["a,b"] }],
     ["a tag of 129 characters", { tags: ["t".repeat(129)] }],
     ["65 tags", { tags: Array.from({ length: 65 }, (_, at) => `tag-${at}`) }],

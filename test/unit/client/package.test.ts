@@ -10,7 +10,7 @@ import { projectRoot } from "../../../tools/local/project.ts";
 import { connect } from "./connect.ts";
 
 /** The limit for the client, minified and compressed, including `fetch` and `cache`. */
-const GZIP_BYTES_MAX = 26_000;
+const GZIP_BYTES_MAX = 27_000;
 
 let inputs: readonly string[];
 let code: string;

@@ -80,7 +80,7 @@ describe("values", () => {
     }
   });
 
-  test.each(["", ".", "a/../b", "a/.", "\ud800"])("cannot have the key %j, and nothing is sent", async (key) => {
+  test.each(["", "\ud800"])("cannot have the key %j, and nothing is sent", async (key) => {
     const { halo, edge } = connect();
     await expect(halo.set(key, "x", text)).rejects.toThrow(HaloInvalidRequestError);
     await expect(halo.getEntries([key], text)).rejects.toThrow(HaloInvalidRequestError);
@@ -109,7 +109,7 @@ describe("values", () => {
   });
 
   test.each([
-    { ttlSeconds: 1.5 },
+    { ttlSeconds: -1.5 },
     { ttlSeconds: -1 },
     { ttlSeconds: Number.NaN },
     { tags: ["a,b"] },
@@ -203,13 +203,15 @@ describe("a codec", () => {
 describe("a lifetime", () => {
   const BAD: Lifetime[] = [
     { ttlSeconds: 0 },
-    { ttlSeconds: 0.1 },
+    { ttlSeconds: -0.1 },
     { ttlSeconds: -1 },
     { ttlSeconds: 315_360_001 },
-    { slidingSeconds: 1.5 },
+    { slidingSeconds: Number.NaN },
     { staleWhileRevalidateSeconds: 5 },
     { slidingSeconds: 5, ttlSeconds: 5 },
     { expiresAt: new Date("never") },
+    { expiresAt: 60 as never },
+    { ttlSeconds: "60" as never },
   ];
   test.each(BAD)("of %j is refused by every method that takes one, before anything is sent", async (lifetime) => {
     const { halo, edge } = connect();

@@ -31,6 +31,8 @@ export class CollectedShard {
   readonly log: Batch[] = [];
   /** All mutations that it has proposed. */
   readonly proposed: Mutation[] = [];
+  /** The limits for which it has reported eviction. */
+  readonly evictionReports: string[] = [];
   readonly core = {
     status: {
       term: 1,
@@ -63,7 +65,11 @@ export class CollectedShard {
       eviction: this.eviction,
       background: this.background,
       options: { shard: 0, storage },
-      ports: { storage: this.table, ownership: { slotsOf: () => SLOT_COUNT } },
+      ports: {
+        storage: this.table,
+        ownership: { slotsOf: () => SLOT_COUNT },
+        evictionStarted: (namespace: string) => this.evictionReports.push(namespace),
+      },
     };
     const context = parts as unknown as ConstructorParameters<typeof Admission>[0] &
       ConstructorParameters<typeof GarbageCollector>[0];

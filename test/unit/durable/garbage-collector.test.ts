@@ -430,6 +430,7 @@ describe("eviction", () => {
     const turns = keeping.settle();
     expect(turns).toBeLessThan(100);
     expect(keeping.store.usage.keys).toBe(held);
+    expect(keeping.evictionReports).toEqual([]);
     expect(keeping.write(put(key(500)))).toMatchObject({ status: "full" });
     // Writes that need no room are accepted, and the refusals end once there is room.
     expect(keeping.write(put(key(0)))).toMatchObject({ kind: "stored", created: false });
@@ -627,6 +628,26 @@ describe("eviction", () => {
     keeping.settle();
     expect(keeping.has("big")).toBe(false);
     expect(keeping.counters.rows_evicted).toBe(1);
+  });
+
+  test("is reported when it begins, once for each limit", () => {
+    const keeping = new CollectedShard({
+      storageBytesMax: 100_000,
+      namespaces: new Map([["q", { quotaBytes: 20_000 }]]),
+    });
+    const fill = (namespace: string, first: number, count: number) => {
+      for (const number of range(count)) keeping.apply(put(storedKey(namespace, named(first + number))));
+      keeping.checkpoint();
+      keeping.nowMs += PASS_PAUSE_MS;
+      keeping.settle();
+      return [...keeping.evictionReports];
+    };
+    expect(fill("q", 0, 10)).toEqual([]);
+    expect(fill("q", 10, 150)).toEqual(["q"]);
+    const evicted = keeping.counters.rows_evicted;
+    expect(fill("q", 160, 150)).toEqual(["q"]);
+    expect(keeping.counters.rows_evicted).toBeGreaterThan(evicted);
+    expect(fill("", 0, 700)).toEqual(["q", "*"]);
   });
 
   test("does not pause for one namespace because another has nothing to evict", () => {

@@ -357,5 +357,5 @@ test("if Halo fails or has something else under the key, the origin answers", as
   site.halo.binding.request = down;
   expect(await site.visit()).toMatchObject({ body: "2", note: "Halo; fwd=bypass; detail=halo-network" });
   expect((await site.visit({ method: "POST" })).note).toContain("not-invalidated");
-  await expect(site.fetch({ ttlSeconds: 0.5 })).rejects.toMatchObject({ slug: "malformed-ttl" });
+  await expect(site.fetch({ ttlSeconds: -0.5 })).rejects.toMatchObject({ slug: "malformed-ttl" });
 });

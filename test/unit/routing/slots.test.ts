@@ -1,12 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import { hash32 } from "../../../routing/hash.ts";
 import { SLOT_COUNT, slotOf } from "../../../routing/slots.ts";
 
-/** Mostly braces: nested, doubled, empty, unbalanced. */
-const keysOfBraces = fc.string({ unit: fc.constantFrom("{", "}", "a", "b", "\n"), maxLength: 10 });
-/** A second implementation of valid hash tags. */
-const TAG = /^[^{]*\{([^}]+)\}/;
+const untagged = (key: string) => hash32(key) % SLOT_COUNT;
 
 describe("slotOf", () => {
   test("is the hash modulo 1024, which must never change", () => {
@@ -14,17 +12,45 @@ describe("slotOf", () => {
     expect(slotOf("ключ/значение/長い鍵")).toBe(235);
   });
 
-  test("hashes only what is between the first { and the first } after it", () => {
-    expect(slotOf("user:{42}:name")).toBe(slotOf("42"));
-    expect(slotOf("{42}")).toBe(slotOf("42"));
-    expect(slotOf("a{b}c{d}e")).toBe(slotOf("b"));
-    expect(slotOf("a{{b}}c")).toBe(slotOf("{b"));
-    expect(slotOf("a}{b}")).toBe(slotOf("b"));
-  });
+  test.each(["42", "order:7", "ada+x@example.com", "a/b.c-d_e", "ключ"])(
+    "hashes only the tag {%s}, for values, locks and rate limits of any namespace",
+    (tag) => {
+      const names = [`{${tag}}`, `{${tag}}state`, `{${tag}}/a}\n\u0001`];
+      for (const name of names)
+        for (const namespace of ["", "shop"]) {
+          const keys = [
+            storedKey(namespace, name),
+            systemKey("lock", namespace, name),
+            systemKey("limit", namespace, name),
+          ];
+          expect(keys.map(slotOf)).toEqual(keys.map(() => untagged(tag)));
+        }
+    },
+  );
 
-  test("hashes the whole key when the tag is empty or not closed, as Redis Cluster does", () => {
-    for (const key of ["foo{}{bar}", "{}", "foo{bar", "foo}bar{"]) {
-      expect(slotOf(key)).toBe(hash32(key) % SLOT_COUNT);
+  test.each(["{}", "{}{a}", "{a", "a}{b}", "{{a}}", "user:{42}:name", "{a}{b}", "{a b}", "\u0001x\u0001{a}"])(
+    "hashes the whole of %j, which has no tag",
+    (name) => {
+      for (const key of [storedKey("", name), storedKey("shop", name)]) expect(slotOf(key)).toBe(untagged(key));
+    },
+  );
+
+  test.each<[string, (id: number) => string]>([
+    ["nested JSON", (id) => JSON.stringify({ where: { active: true }, id })],
+    ["JSON in a list", (id) => JSON.stringify([{ active: true }, id])],
+    ["prefixed JSON", (id) => `users:${JSON.stringify({ active: true })}:${id}`],
+    ["JSON before an id", (id) => `${JSON.stringify({ page: 1 })}${id}`],
+    ["a GraphQL query", (id) => `query { me { name } user(id: ${id}) { name } }`],
+    ["a minified GraphQL query", (id) => `{me{name}user(id:${id}){name}}`],
+    ["a GraphQL query with variables", (id) => `{version}${JSON.stringify({ id })}`],
+    ["a URL template", (id) => `GET /users/{id}/posts ${id}`],
+    ["a URL template that begins with a variable", (id) => `{base}/users/{id} ${id}`],
+    ["a URL template with an operator", (id) => `{+base}/users/${id}`],
+    ["a printed map", (id) => `{active=true}${id}`],
+  ])("spreads keys made of %s", (_, keyOf) => {
+    for (const namespace of ["", "shop"]) {
+      const slots = Array.from({ length: 50 }, (_, id) => slotOf(storedKey(namespace, keyOf(id))));
+      expect(new Set(slots).size).toBeGreaterThan(40);
     }
   });
 
@@ -34,29 +60,6 @@ describe("slotOf", () => {
         const slot = slotOf(key);
         expect(Number.isInteger(slot) && slot >= 0 && slot < SLOT_COUNT).toBe(true);
       }),
-    );
-  });
-
-  test("gives keys with the same tag the same slot", () => {
-    const outside = fc.string().map((text) => text.replaceAll(/[{}]/g, ""));
-    const tag = fc
-      .string({ minLength: 1 })
-      .map((text) => text.replaceAll("}", ""))
-      .filter((text) => text !== "");
-    fc.assert(
-      fc.property(outside, tag, fc.string(), (before, inside, after) => {
-        expect(slotOf(`${before}{${inside}}${after}`)).toBe(slotOf(`{${inside}}`));
-      }),
-    );
-  });
-
-  test("hashes the text between the first { and the next }, or the whole key if that is empty or not closed", () => {
-    fc.assert(
-      fc.property(keysOfBraces, (key) => {
-        const tag = TAG.exec(key)?.[1];
-        expect(slotOf(key)).toBe(hash32(tag ?? key) % SLOT_COUNT);
-      }),
-      { numRuns: 500 },
     );
   });
 

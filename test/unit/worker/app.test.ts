@@ -443,7 +443,6 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     ["no key at all", "GET", "/v1/kv", {}, 400, "malformed-key"],
     ["an oversized key", "PUT", `/v1/kv/${"k".repeat(1_025)}`, {}, 414, "key-too-long"],
     ["a key that is not UTF-8", "PUT", "/v1/kv/%FF", {}, 400, "malformed-key"],
-    ["a key with a dot segment", "PUT", "/v1/kv/a%2F..%2Fb", {}, 400, "malformed-key"],
     ["a query", "GET", "/v1/kv/a?b", {}, 400, "unexpected-query"],
     ["a malformed TTL", "PUT", "/v1/kv/a", { "Cache-Control": "max-age=soon" }, 400, "malformed-ttl"],
     ["a negative TTL", "PUT", "/v1/kv/a", { "Cache-Control": "max-age=-5" }, 400, "malformed-ttl"],

@@ -14,7 +14,7 @@ import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { pendingNotes } from "./other-environments.ts";
-import { type Plan, planConfiguration } from "./plan.ts";
+import { EVICTION_NOTE, type Plan, planConfiguration } from "./plan.ts";
 import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
 
@@ -54,7 +54,11 @@ export async function planBeside(
       place: "your Vitest configuration, if it has Cloudflare's plugin",
       lines: app === undefined ? [] : vitestLines(environment),
     },
-    notes: [...(app?.config === undefined ? [] : bindingNotes(app.config, environment)), ...(secrets?.notes ?? [])],
+    notes: [
+      ...(isNew ? [EVICTION_NOTE] : []),
+      ...(app?.config === undefined ? [] : bindingNotes(app.config, environment)),
+      ...(secrets?.notes ?? []),
+    ],
     next: nextCommands(worker, app, options, secrets?.deployed),
   };
 }

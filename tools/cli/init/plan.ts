@@ -46,6 +46,11 @@ export async function planConfiguration(
   return [{ file: found.file, before: found.text, after }];
 }
 
+/** For the plan of a new cluster. */
+export const EVICTION_NOTE =
+  "Halo is a cache: a full shard evicts the least-used values, even those without a lifetime. " +
+  'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}.';
+
 /** Shows the edits, writes them if the user agrees, and says what to do next. */
 export async function applyPlan(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
   const { edits, advice, notes, next } = plan;

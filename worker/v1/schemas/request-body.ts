@@ -2,10 +2,10 @@
 
 import type * as z from "zod/mini";
 import { type Parsed, type ProblemSlug, parsed, problem, refused } from "../../../common/http/problem.ts";
+import { percentDecoded } from "../../../common/keys/key-path.ts";
 import { validate } from "../../../common/validate.ts";
 import { GrowingBytes } from "../../http/growing-bytes.ts";
 import { membersOfJson } from "../../http/json-shape.ts";
-import { percentDecoded } from "../../http/key.ts";
 import { NO_MEMORY, type RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
 

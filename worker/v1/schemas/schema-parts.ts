@@ -37,7 +37,7 @@ export const keySchema = named(
       const checked = checkKey(text);
       if (!checked.ok) context.addIssue({ code: "custom", message: checked.problem.detail });
     }),
-    z.describe("A key of 1 to 1,024 bytes of UTF-8. Keys with the same hash tag, {…}, share a slot."),
+    z.describe("A key of 1 to 1,024 bytes of UTF-8. Keys that begin with the same hash tag, {word}, share a slot."),
   ),
 );
 

@@ -147,14 +147,12 @@ describe("a signed URL", () => {
   test("works for any valid key", async () => {
     const { open, port } = edge();
     const char = fc.oneof(
-      fc.constantFrom("/", "?", "#", "%", " ", "\n", "é", "\u{1f600}", "+", "&", "="),
+      fc.constantFrom(".", "..", "/", "?", "#", "%", " ", "\n", "é", "\u{1f600}", "+", "&", "="),
       fc.string({ minLength: 1, maxLength: 1 }),
     );
     const keys = fc.array(char, { minLength: 1, maxLength: 8 }).map((chars) => chars.join(""));
-    const isKey = (key: string) =>
-      key.split("/").every((segment) => segment !== "." && segment !== "..") && !/[{}]/.test(key);
     await fc.assert(
-      fc.asyncProperty(keys.filter(isKey), async (key) => {
+      fc.asyncProperty(keys, async (key) => {
         port.calls.length = 0;
         expect((await open(await sign({ key }))).status).toBe(200);
         const asked = port.calls.map(({ request }) => (request as { key: string }).key);

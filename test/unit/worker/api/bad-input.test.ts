@@ -71,15 +71,6 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     operation({ op: "get", key }),
   ],
   ["an empty key", "POST", "/v1/batch", 400, "malformed-body", /expected 1 to/, operation({ op: "get", key: "" })],
-  [
-    "a key with a dot segment",
-    "POST",
-    "/v1/batch",
-    400,
-    "malformed-body",
-    /segment/,
-    operation({ op: "get", key: "a/../b" }),
-  ],
   ["no value", "POST", "/v1/batch", 400, "malformed-body", /value/, operation({ op: "set", key: "k" })],
   [
     "two values",

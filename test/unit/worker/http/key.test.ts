@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { encodeKey } from "../../../../common/keys/key-path.ts";
 import { utf8Length } from "../../../../common/keys/utf8-length.ts";
 import { KEY_BYTES_MAX, keyOf } from "../../../../worker/http/key.ts";
 
@@ -18,6 +19,11 @@ describe("the key of a request", () => {
     ["user:{42}:name", "user:{42}:name"],
     ["{}", "{}"],
     ["a%7Bb", "a{b"],
+    ["a%2F..%2Fb", "a/../b"],
+    [",.", "."],
+    [",..", ".."],
+    ["%2C..", ",.."],
+    [",...", ",..."],
     ["%00", "\0"],
     ["a%2F...%2F.b%2F..c%2Fd.", "a/.../.b/..c/d."],
     ["k".repeat(KEY_BYTES_MAX), "k".repeat(KEY_BYTES_MAX)],
@@ -38,10 +44,6 @@ describe("the key of a request", () => {
     ["%C0%80", "malformed-key"],
     ["%ED%A0%80", "malformed-key"],
     ["grüße", "malformed-key"],
-    ["a%2F..%2Fb", "malformed-key"],
-    ["%2E", "malformed-key"],
-    ["a%2F%2e", "malformed-key"],
-    ["..%2Fa", "malformed-key"],
     ["a?b=c", "unexpected-query"],
     ["a?", "unexpected-query"],
     ["k".repeat(KEY_BYTES_MAX + 1), "key-too-long"],
@@ -58,13 +60,22 @@ describe("the key of a request", () => {
   });
 
   it("decodes any percent-encoded UTF-8 text", () => {
-    const keys = fc
-      .string({ unit: "grapheme", minLength: 1, maxLength: 60 })
-      .filter((key) => !/(?:^|\/)\.\.?(?:\/|$)/.test(key));
+    const keys = fc.string({ unit: "grapheme", minLength: 1, maxLength: 60 });
     fc.assert(
       fc.property(keys, (key) => {
         expect(keyOf(urlOf(encodeURIComponent(key)))).toEqual({ ok: true, value: key });
       }),
+    );
+  });
+
+  it("survives a URL parser and a proxy that merges and trims slashes", () => {
+    const unit = fc.constantFrom(".", "..", "/", "\\", ",", "%2e", "a", " ", "\t", "\n", "\0", "?", "#");
+    fc.assert(
+      fc.property(fc.string({ unit, minLength: 1, maxLength: 5 }), (key) => {
+        const { origin, pathname } = new URL(urlOf(encodeKey(key)));
+        expect(keyOf(origin + pathname.replaceAll(/\/+/g, "/").replace(/\/$/, ""))).toEqual({ ok: true, value: key });
+      }),
+      { numRuns: 1_000 },
     );
   });
 

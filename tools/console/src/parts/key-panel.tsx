@@ -1,8 +1,9 @@
 // Shows one key: its value, its metadata and its version at each replica. All content is shown as text.
 
 import { useEffect, useState } from "preact/hooks";
+import { encodeKey } from "../../../../common/keys/key-path.ts";
 import type { KeyView } from "../../../../worker/admin/admin-schemas.ts";
-import { ApiError, callJson, messageOf } from "../api.ts";
+import { callJson, messageOf } from "../api.ts";
 import { bytes, count, dateTime } from "../format.ts";
 import { hasRoute } from "../routes.ts";
 import { Role, ShardBadge } from "./badges.tsx";
@@ -93,15 +94,7 @@ export function KeyPanel({ namespace, name, item, onGone, onChanged, onClose }: 
 
 async function inspect(namespace: string, name: string): Promise<KeyView | undefined> {
   if (hasRoute("/admin/v1/keys/{}") !== true) return undefined;
-  try {
-    return await callJson<KeyView>(`/admin/v1/keys/${encodeURIComponent(name)}`, {
-      headers: namespaceHeaders(namespace),
-    });
-  } catch (error) {
-    // Status 404 means that a URL path cannot contain this key, such as "..".
-    if (error instanceof ApiError && error.status === 404) return undefined;
-    throw error;
-  }
+  return await callJson<KeyView>(`/admin/v1/keys/${encodeKey(name)}`, { headers: namespaceHeaders(namespace) });
 }
 
 function Entry({ entry, item }: { readonly entry: Lookup; readonly item: Item | undefined }) {

@@ -1,0 +1,45 @@
+// The names of the options that each method accepts. In JavaScript, a misspelt option would otherwise be ignored:
+// `{ ttl: 60 }` would store a value for ever, and `{ version: 7 }` would make a write unconditional.
+
+import { invalid } from "../errors.ts";
+
+/** Lists every option of a type. A list that lacks one is a type error. */
+export type Names<Options> = { readonly [Name in keyof Options]-?: true };
+
+/** Returns `options`. Throws `HaloInvalidRequestError` if it is not an object, or sets an option that is not in `names`. */
+export function known<Options extends object>(options: Options, names: NoInfer<Names<Options>>): Options {
+  const expected = () => `expected an object with any of ${Object.keys(names).join(", ")}`;
+  if (typeof options !== "object" || options === null) throw invalid("unknown-option", `the options: ${expected()}`);
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && !Object.hasOwn(names, name))
+      throw invalid("unknown-option", `there is no option "${name}": ${expected()}`);
+  return options;
+}
+
+export const CALL = { signal: true, deadlineMs: true } as const;
+export const READ = { consistency: true, ...CALL } as const;
+export const WRITE = { idempotencyKey: true, ...CALL } as const;
+
+const DEFAULT_LIFETIME = { ttlSeconds: true, staleWhileRevalidateSeconds: true, staleIfErrorSeconds: true } as const;
+export const LIFETIME = { ...DEFAULT_LIFETIME, expiresAt: true, slidingSeconds: true } as const;
+export const CONDITIONS = {
+  ifVersion: true,
+  ifNotVersion: true,
+  ifExists: true,
+  ifAbsent: true,
+  ifValue: true,
+} as const;
+export const STORE = { ...LIFETIME, tags: true, metadata: true } as const;
+export const CHANGE = { ...LIFETIME, ...CONDITIONS } as const;
+export const INCREMENT = { ...CHANGE, initial: true, min: true, max: true, onBound: true } as const;
+export const SET = { ...STORE, ...CONDITIONS, sourceVersion: true, ...WRITE } as const;
+export const GET = { maxStaleSeconds: true, ...READ } as const;
+export const FILL = {
+  leaseMs: true,
+  waitMs: true,
+  onWaitTimeout: true,
+  waitUntil: true,
+  earlyRefresh: true,
+  onRefreshError: true,
+} as const;
+export const DEFAULTS = { ...DEFAULT_LIFETIME, ...FILL, codec: true, consistency: true, deadlineMs: true } as const;

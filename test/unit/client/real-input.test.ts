@@ -1,0 +1,117 @@
+// Lifetimes, options and values as applications pass them, against the code of a deployment.
+
+import { beforeEach, describe, expect, test } from "vitest";
+import { Halo, HaloBatchError, op, text } from "../../../client/index.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
+
+const halo = createTestHalo();
+beforeEach(() => halo.clear());
+
+describe("a fraction", () => {
+  test("of a second in a lifetime is rounded up, alone and in a batch", async () => {
+    const lifetime = { ttlSeconds: 1.2, staleWhileRevalidateSeconds: 0.5, staleIfErrorSeconds: 0.5 };
+    await halo.set("alone", 1, lifetime);
+    await halo.setMany([["batched", 1]], lifetime);
+    await halo.getOrSet("filled", () => 1, { ...lifetime, leaseMs: 999.5, waitMs: 0.5 });
+    await halo.set("sliding", 1, { slidingSeconds: 0.1 });
+    const keys = ["alone", "batched", "filled"];
+    for (const key of keys) expect(await halo.head(key)).toMatchObject({ lifetimeSeconds: 2 });
+    halo.clock.advance(3_000);
+    expect(await halo.getMany([...keys, "sliding"])).toEqual([undefined, undefined, undefined, undefined]);
+  });
+
+  test("is accepted in every other duration", async () => {
+    await halo.set("k", 1);
+    expect(await halo.get("k", { maxStaleSeconds: 0.5, consistency: { boundedMs: 10.5 } })).toBe(1);
+    expect((await halo.lock("job").acquire({ ttlMs: 5_000.5 })).ttlMs).toBe(5_001);
+    expect(await halo.rateLimit("ip", { limit: 1, windowMs: 10_000 / 3 })).toMatchObject({ allowed: true });
+    const fetch = () => new Response("page");
+    await (await halo.fetch("https://origin.test/", { ttlSeconds: 59.5, fetch })).text();
+    expect((await halo.fetch("https://origin.test/", { fetch })).headers.get("Cache-Status")).toMatch(/hit; ttl=\d+$/);
+  });
+});
+
+describe("an unknown option", () => {
+  test("is named in the error, with those that exist", async () => {
+    await expect(halo.set("k", 1, { ttl: 60 } as never)).rejects.toMatchObject({
+      name: "HaloInvalidRequestError",
+      slug: "unknown-option",
+      detail: expect.stringMatching(/^there is no option "ttl": expected .* ttlSeconds, /),
+    });
+  });
+
+  test.each([{ ttl: 60 }, { runsMax: 1, pageSize: 1 }, 60])("%j is refused by every method", async (given) => {
+    const bad = given as never;
+    const calls = [
+      () => halo.get("k", bad),
+      () => halo.head("k", bad),
+      () => halo.getStream("k", bad),
+      () => halo.set("k", "v", bad),
+      () => halo.set("k", "v", text, bad),
+      () => halo.setStream("k", new Blob(["v"]), bad),
+      () => halo.getOrSet("k", () => 1, bad),
+      () => halo.getOrSet("k", ({ setOptions }) => setOptions(bad)),
+      () => halo.delete("k", bad),
+      () => halo.touch("k", bad),
+      () => halo.increment("k", 1, bad),
+      () => halo.incrementFloat("k", 1, bad),
+      () => halo.append("k", "v", bad),
+      () => halo.getAndSet("k", 1, bad),
+      () => halo.getAndDelete("k", bad),
+      () => halo.compareAndSet("k", undefined, 1, bad),
+      () => halo.batch([op.set("k", 1)], bad),
+      () => halo.getMany(["k"], bad),
+      () => halo.setMany([["k", 1]], bad),
+      () => halo.scan(bad).next(),
+      () => halo.count(bad),
+      () => halo.purge({ all: true }, bad),
+      () => halo.transaction(bad),
+      () => halo.transaction({ onSuccess: [op.set("k", 1)] }, bad),
+      () => halo.transaction((tx) => tx.set("k", 1), bad),
+      () => halo.transaction((tx) => tx.set("k", 1, bad)),
+      () => halo.withLock("k", () => 1, bad),
+      () => halo.rateLimit("k", { limit: 1, windowMs: 1_000 }, bad),
+      async () => op.set("k", 1, bad),
+      async () => op.delete("k", bad),
+      async () => op.touch("k", bad),
+      async () => op.increment("k", 1, bad),
+      async () => op.append("k", "v", bad),
+      async () => new Halo(bad),
+    ];
+    for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject({ slug: "unknown-option" });
+    expect(await halo.count()).toBe(0);
+  });
+
+  test("does not turn a comparison into none", async () => {
+    const transaction = halo.transaction({ compare: [{ key: "k", version: 7 } as never], onSuccess: [op.set("k", 1)] });
+    await expect(transaction).rejects.toMatchObject({ slug: "unknown-option" });
+  });
+});
+
+describe("values above 1 MiB", () => {
+  const LARGE = "x".repeat(1_048_577);
+  const sizes = (values: readonly (string | undefined)[]) => values.map((value) => value?.length);
+
+  test("are stored and returned with small ones, and the last write of a key wins", async () => {
+    const entries = Object.entries({ a: "1", large: LARGE, b: "22", twice: LARGE });
+    const stored = await halo.setMany([...entries, ["twice", "333"]], text, { ttlSeconds: 60 });
+    expect(stored.map(({ created }) => created)).toEqual([true, true, true, true, false]);
+    const values = await halo.getMany(["a", "large", "none", "b", "twice"], text);
+    expect(sizes(values)).toEqual([1, LARGE.length, undefined, 2, 3]);
+    expect(await halo.getEntries(["large"], text)).toMatchObject([
+      { lifetimeSeconds: 60, contentType: text.contentType },
+    ]);
+  });
+
+  test("in sum are returned, although one reply cannot hold them", async () => {
+    await halo.set("k", LARGE.slice(1), text);
+    expect(sizes(await halo.getMany(Array(12).fill("k"), text))).toEqual(Array(12).fill(LARGE.length - 1));
+  });
+
+  test("fail alone if their own request fails", async () => {
+    halo.faults.unavailable({ key: "large" });
+    const error = await halo.setMany(Object.entries({ large: LARGE, small: "1" }), text).catch((error) => error);
+    expect(error).toBeInstanceOf(HaloBatchError);
+    expect(error.results).toMatchObject([{ ok: false }, { ok: true }]);
+  });
+});
