@@ -12,17 +12,27 @@ import { createCore, type HaloOptions } from "./options/options.ts";
 import type { FetchOptions, RequestLike, ResponseCache } from "./options/response-options.ts";
 import { cachedFetch, match, put, remove } from "./responses/client.ts";
 
+/** A rate limit. Each combination of name, `limit`, `windowMs` and `algorithm` is counted separately. */
 export interface RateLimit {
+  /** The quota of one window, or the size of the token bucket: 1 to 1,000,000,000. */
   readonly limit: number;
+  /** The length of the window, or the time in which an empty token bucket refills: up to a day. */
   readonly windowMs: number;
+  /** Default: 1. With 0, the call only reports what remains. */
   readonly cost?: number | undefined;
-  readonly algorithm?: "fixed_window" | "sliding_window" | undefined;
+  /** Default: `sliding_window`. */
+  readonly algorithm?: "fixed_window" | "sliding_window" | "token_bucket" | undefined;
+  /**
+   * `take` (default) consumes `cost`. `refund` gives back the most recent `cost`, and `reset` the whole quota. An isolate
+   * that has refused a caller repeats the refusal until its retry time, unless the refund or reset passes through it.
+   */
+  readonly action?: "take" | "refund" | "reset" | undefined;
 }
 
 export interface RateLimitResult {
   readonly allowed: boolean;
   readonly remaining: number;
-  /** When the full quota is available again, in milliseconds since the Unix epoch. */
+  /** When the full quota is available again, or a refused cost will fit, in milliseconds since the Unix epoch. */
   readonly resetMs: number;
   readonly retryAfterMs: number | undefined;
 }
@@ -119,7 +129,8 @@ export class Halo extends ManyClient {
    * const { allowed } = await halo.rateLimit(`ip:${ip}`, { limit: 100, windowMs: 60_000 });
    */
   async rateLimit(name: string, limit: RateLimit, options: WriteOptions = {}): Promise<RateLimitResult> {
-    const kind = known(options, WRITE).idempotencyKey ? "keyed" : "repeatable";
+    // A repeated refund would give back what other requests have taken.
+    const kind = known(options, WRITE).idempotencyKey || (limit.action ?? "take") !== "take" ? "keyed" : "repeatable";
     const { headers, body } = await this.core.send(
       callOf("POST", "/v1/limits/", name, { ...jsonBody({ ...limit, windowMs: Math.ceil(limit.windowMs) }), kind }),
       options,

@@ -53,9 +53,14 @@ export interface Counted<N = bigint> {
   readonly value: N;
   readonly version: number;
   readonly created: boolean;
+  /** When the counter expires, in milliseconds since the Unix epoch. Undefined: never. */
+  readonly expiresMs?: number | undefined;
 }
 
+/** Only a new counter gets the lifetime. Later increments do not extend it. */
 export interface IncrementOptions extends Lifetime, Conditions {
+  /** The lifetime in milliseconds, rounded up. It takes precedence over `ttlSeconds` and `expiresAt`. */
+  readonly ttlMs?: number | undefined;
   /** The number to start from if there is no entry. Default: 0. */
   readonly initial?: bigint | number | undefined;
   readonly min?: bigint | number | undefined;
@@ -149,14 +154,14 @@ export const op = {
   },
 
   /**
-   * Like `increment`, but the result also has the entry's version, and says whether the operation created the entry.
+   * Like `increment`, but the result also has the entry's version and expiry, and says whether the operation created the entry.
    *
    * @example
    * const [counted] = await halo.batch([op.incrementEntry("visits")]);
    */
   incrementEntry(key: string, by: bigint | number = 1, options: IncrementOptions = {}): Operation<Counted> {
     known(options, INCREMENT);
-    return { wire: { op: "increment", key, ...counterBody(by, options), ...wireWrite(options) }, read: countedOf };
+    return { wire: { op: "increment", key, ...wireWrite(options), ...counterBody(by, options) }, read: countedOf };
   },
 
   /**
@@ -177,13 +182,21 @@ function mapped<A, B>({ wire, read }: Operation<A>, map: (result: A) => B): Oper
   return { wire, read: (result) => map(read(result)) };
 }
 
-export function counterBody(by: bigint | number, options: IncrementOptions): Record<string, string | undefined> {
-  const { initial, min, max, onBound } = options;
-  return { by: `${by}`, initial: initial?.toString(), min: min?.toString(), max: max?.toString(), onBound };
+export function counterBody(by: bigint | number, options: IncrementOptions): object {
+  const { initial, min, max, onBound, ttlMs } = options;
+  const lifetime = ttlMs !== undefined && { ttlMs: Math.ceil(ttlMs) };
+  return {
+    by: `${by}`,
+    initial: initial?.toString(),
+    min: min?.toString(),
+    max: max?.toString(),
+    onBound,
+    ...lifetime,
+  };
 }
 
-export function countedOf({ value, version = 0, created = false }: Omit<WireResult, "status">): Counted {
-  return { value: BigInt(value as string), version, created };
+export function countedOf({ value, version = 0, created = false, expiresMs }: Omit<WireResult, "status">): Counted {
+  return { value: BigInt(value as string), version, created, expiresMs };
 }
 
 /**

@@ -234,10 +234,10 @@ export class ValueClient {
   }
 
   /**
-   * Like `increment`, but returns the sum with the entry's version, and whether the call created the entry.
+   * Like `increment`, but returns the sum with the entry's version and expiry, and whether the call created the entry.
    *
    * @example
-   * const { value, created } = await halo.incrementEntry("visits");
+   * const { value, expiresMs } = await halo.incrementEntry("visits", 1, { ttlMs: 1_500 });
    */
   async incrementEntry(
     key: string,
@@ -372,7 +372,8 @@ export class ValueClient {
   async #count(key: string, request: object, options: WriteOptions & IncrementOptions): Promise<Counted<string>> {
     known(options, { ...INCREMENT, ...WRITE });
     const { headers, body } = jsonBody(request);
-    const all = { ...writeHeaders(withDefaults(this.core.options, options)), ...headers };
+    const complete = options.ttlMs === undefined ? withDefaults(this.core.options, options) : options;
+    const all = { ...writeHeaders(complete), ...headers };
     return await this.core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options);
   }
 }

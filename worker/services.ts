@@ -9,6 +9,7 @@ import type { EdgeConfig } from "./config.ts";
 import { clusterTag } from "./http/bookmark.ts";
 import { createNearClient, type NearClientDeps } from "./near-cache/near-client.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
+import { withLimitRefusals } from "./shards/limit-refusals.ts";
 import { createShardClient, type ShardClientDeps, type ShardClientOptions } from "./shards/shard-client.ts";
 import { EdgeTelemetry, type EdgeTelemetryDeps, NO_EXPORT } from "./telemetry/edge-telemetry.ts";
 
@@ -50,10 +51,11 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   const counts = telemetry.metrics.calls;
   const options = { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS };
   const shards = createShardClient({ ...deps, counts, options });
-  const client =
+  const cached =
     nearCache === undefined || settings.HALO_NEAR_CACHE_MS === 0
       ? shards
       : createNearClient(shards, { ...deps, ...nearCache, counts, eventualMs: settings.HALO_NEAR_CACHE_MS });
+  const client = withLimitRefusals(cached, () => deps.now());
   const auditLog = deps.auditLog ?? createAuditLog({ ...deps, client: shards, onRecord, onUnwritten });
   return {
     ...deps,

@@ -31,7 +31,7 @@ export const CONDITIONS = {
 } as const;
 export const STORE = { ...LIFETIME, tags: true, metadata: true } as const;
 export const CHANGE = { ...LIFETIME, ...CONDITIONS } as const;
-export const INCREMENT = { ...CHANGE, initial: true, min: true, max: true, onBound: true } as const;
+export const INCREMENT = { ...CHANGE, ttlMs: true, initial: true, min: true, max: true, onBound: true } as const;
 export const SET = { ...STORE, ...CONDITIONS, sourceVersion: true, ...WRITE } as const;
 export const GET = { maxStaleSeconds: true, ...READ } as const;
 export const FILL = {

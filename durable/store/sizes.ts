@@ -28,7 +28,7 @@ export function accountedBytes(row: Entry | EntryHead): number {
 }
 
 /** The end of the key of a rate limit's counter (`limitKey`). */
-const LIMIT_KEY_END = /(\d+) \d+ (fixed|sliding)_window$/;
+const LIMIT_KEY_END = /(\d+) \d+ (fixed_window|sliding_window|token_bucket)$/;
 /** Upper bounds of a counter's fixed part, of one take in it, and of its number of takes: see commands/limit.ts. */
 const LIMIT_ROW = { startBytes: 32, takeBytes: 8, takesMax: 260 };
 
@@ -39,7 +39,7 @@ const LIMIT_ROW = { startBytes: 32, takeBytes: 8, takesMax: 260 };
 function reservedBytes(key: string): number {
   const match = isPinnedKey(key) ? LIMIT_KEY_END.exec(key) : null;
   if (match === null) return 0;
-  const takes = match[2] === "fixed" ? 2 : Math.min(Number(match[1]), LIMIT_ROW.takesMax);
+  const takes = match[2] === "sliding_window" ? Math.min(Number(match[1]), LIMIT_ROW.takesMax) : 2;
   return LIMIT_ROW.startBytes + takes * LIMIT_ROW.takeBytes;
 }
 

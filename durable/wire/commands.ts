@@ -8,6 +8,7 @@ export type {
   DeleteMutation,
   GetOperation,
   KeyMutation,
+  LimitMutation,
   Outcome,
   Parts,
   PurgeAttempt,

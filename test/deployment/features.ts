@@ -181,7 +181,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   },
 
   async "rate limits"(before) {
-    const limits = (["fixed_window", "sliding_window"] as const).map((algorithm) => {
+    const limits = (["fixed_window", "sliding_window", "token_bucket"] as const).map((algorithm) => {
       return { limit: 10, windowMs: 2 * LONG_SECONDS * 1_000, algorithm };
     });
     for (const limit of limits) for (let taken = 0; taken < 6; taken++) await before.rateLimit(limit.algorithm, limit);

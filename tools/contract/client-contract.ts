@@ -301,4 +301,34 @@ function describeCoordination({ test, expect, connect }: Suite): void {
     await pass(1_000);
     expect((await halo.rateLimit("short", short)).allowed).toBe(true);
   });
+
+  test("a rate limit can be refunded and reset, and a repeated refund counts once", async () => {
+    const { halo } = connect();
+    for (const algorithm of ["sliding_window", "token_bucket"] as const) {
+      const limit = { limit: 5, windowMs: 86_400_000, algorithm };
+      const refund = () => halo.rateLimit("l", { ...limit, cost: 2, action: "refund" }, { idempotencyKey: algorithm });
+      await halo.rateLimit("l", { ...limit, cost: 5 });
+      await refund();
+      await refund();
+      expect(await halo.rateLimit("l", limit)).toMatchObject({ allowed: true, remaining: 1 });
+      await halo.rateLimit("l", { ...limit, action: "reset" });
+      expect(await halo.rateLimit("l", limit)).toMatchObject({ allowed: true, remaining: 4 });
+    }
+  });
+
+  test("a new counter gets a lifetime in milliseconds, and every increment returns the expiry", async () => {
+    const { halo } = connect();
+    const first = await halo.incrementEntry("n", 1, { ttlMs: 600_123 });
+    const [second, other] = await halo.batch([
+      op.incrementEntry("n", 1, { ttlMs: 5 }),
+      op.incrementEntry("m", 1, { ttlMs: 600_456, ttlSeconds: 1 }),
+    ]);
+    expect(second).toMatchObject({ value: { value: 2n, expiresMs: first.expiresMs } });
+    const [created] = (await halo.scanPage({ prefix: "m" })).items;
+    expect(other).toMatchObject({ value: { expiresMs: (created?.modifiedMs ?? 0) + 600_456 } });
+    const single = await halo.incrementEntry("o", 1, { ttlMs: 600_789 });
+    const [stored] = (await halo.scanPage({ prefix: "o" })).items;
+    expect(single.expiresMs).toBe((stored?.modifiedMs ?? 0) + 600_789);
+    await expect(halo.increment("p", 1, { ttlMs: 0 })).rejects.toMatchObject({ slug: "malformed-body" });
+  });
 }

@@ -11,9 +11,9 @@ import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
 import { mutationProblem } from "./schemas/mutations.ts";
 import { counterFields, counterOf } from "./schemas/operations.ts";
-import { named, time, version } from "./schemas/schema-parts.ts";
+import { lifetime as lifetimeFields, named, time, version } from "./schemas/schema-parts.ts";
 
-const counterSchema = named("CounterRequest", z.strictObject(counterFields));
+const counterSchema = named("CounterRequest", z.strictObject({ ...counterFields, ttlMs: lifetimeFields.ttlMs }));
 const counterReplySchema = named(
   "CounterReply",
   z.strictObject({ value: z.string(), version, created: z.boolean(), expiresMs: z.optional(time) }),
@@ -46,6 +46,7 @@ export const counterRoutes = [
         ...target,
         ...conditions,
         ...lifetime,
+        ttlMs: counter.ttlMs ?? lifetime.ttlMs,
         ...counterOf(counter),
       });
       const refused = mutationProblem(mutation);

@@ -91,8 +91,9 @@ export class LimitPath {
     const { driver } = this.#deps;
     const { timers } = this.#deps.ports;
     const key = limitKey(mutation);
-    // The log must remember the outcome of a request with an idempotency key, so no allowance can serve it.
-    const needsEntry = mutation.idempotency !== undefined;
+    // The log must remember the outcome of a request with an idempotency key, and a refund changes the row. So no
+    // allowance can serve them.
+    const needsEntry = mutation.idempotency !== undefined || mutation.refund !== undefined;
     if (needsEntry) this.#demands.delete(key);
     else this.#demandOf(key).note(mutation.cost, timers.now());
     let waits = 0;

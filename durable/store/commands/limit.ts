@@ -1,14 +1,17 @@
-// Pure. Rate limits. An allowed request takes a part of the budget. Both algorithms store the time and the cost of each
-// allowed request (a `Take`), and add up the costs in the window.
+// Pure. Rate limits. An allowed request takes a part of the budget. The two window algorithms store the time and the
+// cost of each allowed request (a `Take`), and add up the costs in the window.
 //
 //   fixed_window     at most `limit` in each window. Windows are aligned to the epoch.
 //   sliding_window   at most `limit` in any span of `windowMs` less the slack below. This is the "sliding log"
 //                    (Guanlan Dai, "How to Design a Scalable Rate Limiting Algorithm", Kong, 2017). To bound the log,
 //                    takes of a limit above BUCKETS_MAX are summed in time buckets (Nikrad Mahdi, "An
 //                    alternative approach to rate limiting", Figma, 2017).
+//   token_bucket     a burst of at most `limit`, and then `limit` in each `windowMs`, evenly (token-bucket.ts).
 //
 // A caller that stays within the limit is never denied. Requests reach the log with varying delay. So two requests that
-// were sent a window apart may arrive closer together, and the slack allows for that.
+// were sent a window apart may arrive closer together, and the slack of the sliding window allows for that.
+//
+// A refund removes the most recent costs, because it does not say which request it is for. A reset refunds all of them.
 //
 // Each combination of name, limit, window and algorithm has its own row, and is counted separately.
 //
@@ -25,6 +28,9 @@ import { accountedBytes } from "../sizes.ts";
 import type { Workspace } from "../workspace.ts";
 import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 import { capacityRefusal, targetOf } from "./target.ts";
+import { missingTokens, refilledMs, type Take, withTake } from "./token-bucket.ts";
+
+export type { Take };
 
 /** How long an allowance is valid. */
 export const ALLOWANCE_MS = 1_000;
@@ -36,11 +42,6 @@ export const ALLOWANCE_MS = 1_000;
 export const BUCKETS_MAX = 256;
 /** A take stops counting this long before its window ends, or a tenth of the window if that is shorter. */
 const SLACK_MS = 50;
-
-export interface Take {
-  readonly atMs: number;
-  readonly cost: number;
-}
 
 /** The decoded row of a rate limit. */
 interface Counted {
@@ -60,11 +61,11 @@ export interface LimitDecision {
   readonly left: number;
 }
 
-type Limit = Pick<LimitMutation, "limit" | "windowMs" | "cost" | "algorithm">;
+type Limit = Pick<LimitMutation, "limit" | "windowMs" | "cost" | "algorithm" | "refund">;
 
 // Format of a row: the time of the first take as a double, then the size of the allowance, and its end as milliseconds
 // since that time. Then each take has its time since the first one, and its cost. All but the first have 32 bits. That
-// is enough: a window has fewer than 2³² milliseconds, and a limit is below 2³².
+// is enough: a window has fewer than 2³² milliseconds, and twice a limit is below 2³².
 const START_BYTES = 16;
 const TAKE_BYTES = 8;
 /** One take for each bucket of the window, plus the two partial buckets at its ends. */
@@ -74,7 +75,7 @@ const fields = {
   limit: count(1, LIMIT_MAX),
   windowMs: count(1, LIMIT_WINDOW_MS_MAX),
   cost: count(0, LIMIT_MAX),
-  algorithm: oneOf("fixed_window", "sliding_window"),
+  algorithm: oneOf("fixed_window", "sliding_window", "token_bucket"),
   /** The allowance that the leader requests: what it may grant within ALLOWANCE_MS without a log entry. */
   ahead: optional(count(1, LIMIT_MAX)),
   /**
@@ -82,6 +83,8 @@ const fields = {
    * the leader has granted from it (`encodeTakes`). Absent, or for another version: the whole allowance counts as used.
    */
   spent: optional(row({ version: count(), takes: bytes(SPENT_BYTES_MAX) })),
+  /** Gives this much back to the budget, or all that was taken if that is less, before the request is decided. */
+  refund: optional(count()),
 };
 
 /** Takes `cost` from a budget of `limit` per window, if enough is left. */
@@ -109,7 +112,7 @@ export const limit: Command<LimitMutation, "limited"> = {
 };
 
 function apply(work: Workspace, mutation: LimitMutation): Result<"limited"> {
-  const { slot, limit, cost, spent } = mutation;
+  const { slot, cost, spent, refund } = mutation;
   const key = limitKey(mutation);
   const { present, current } = targetOf(work, { slot, key });
   const nowMs = work.clockMs;
@@ -117,11 +120,12 @@ function apply(work: Workspace, mutation: LimitMutation): Result<"limited"> {
   const { isAllowed, remaining, resetMs, takes } = decideLimit(mutation, current && work.load(current), nowMs, taken);
   const outcome: Result<"limited"> = { kind: "limited", isAllowed, remaining, resetMs };
   const hasTaken = isAllowed && cost > 0;
-  if (!hasTaken && taken === undefined) return outcome;
+  const hasRefunded = refund !== undefined && current !== undefined;
+  if (!hasTaken && !hasRefunded && taken === undefined) return outcome;
   const noCapacity = capacityRefusal(work, key, present);
   if (noCapacity !== undefined) return noCapacity;
   const { spanMs } = measuresOf(mutation);
-  const ahead = hasTaken ? Math.min(mutation.ahead ?? 0, limit - sumOf(takes)) : 0;
+  const ahead = hasTaken ? Math.min(mutation.ahead ?? 0, remaining) : 0;
   const untilMs = ahead === 0 ? 0 : allowanceEndMs(mutation, nowMs);
   const entry: Entry = {
     slot,
@@ -132,7 +136,7 @@ function apply(work: Workspace, mutation: LimitMutation): Result<"limited"> {
     createdMs: current?.createdMs ?? nowMs,
     modifiedMs: nowMs,
     // The row can be deleted after this time: the whole budget is then available, as without a row.
-    expiresMs: Math.max(wholeMs(takes, spanMs, nowMs), ahead === 0 ? 0 : untilMs + spanMs),
+    expiresMs: Math.max(freedMs(takes, mutation, 0, nowMs), ahead === 0 ? 0 : untilMs + spanMs),
   };
   work.put(entry, present);
   return outcome;
@@ -155,6 +159,8 @@ export function measuresOf({ limit, windowMs, algorithm }: Omit<Limit, "cost">):
   readonly spanMs: number;
 } {
   if (algorithm === "fixed_window") return { bucketMs: windowMs, spanMs: windowMs };
+  // A token bucket lists takes only within an allowance, and is full again a window after any of them.
+  if (algorithm === "token_bucket") return { bucketMs: Math.ceil(ALLOWANCE_MS / BUCKETS_MAX), spanMs: windowMs };
   const bucketMs = limit <= BUCKETS_MAX ? 1 : Math.ceil(windowMs / BUCKETS_MAX);
   // All takes in one bucket count from the time of the last of them. So the slack is at least as long as a bucket (less
   // 1 ms). Otherwise a take could count for longer than the window.
@@ -172,23 +178,23 @@ export function decideLimit(
   nowMs: number,
   spent?: readonly Take[],
 ): LimitDecision {
-  const { limit, cost } = mutation;
-  const { spanMs } = measuresOf(mutation);
+  const { limit, cost, refund = 0 } = mutation;
   const { takes: all, ahead, untilMs } = decodeTakes(current?.value ?? encodeTakes([]));
   const foreign = ahead === 0 ? [] : [{ atMs: untilMs - 1, cost: ahead }];
-  for (const take of spent ?? foreign) add(all, mutation, take);
-  const takes = all.filter(({ atMs }) => atMs > nowMs - spanMs);
+  for (const take of spent ?? foreign) record(all, mutation, take);
+  removeNewest(all, refund);
+  const takes = countingAt(all, mutation, nowMs);
   const left = spent === undefined || nowMs >= untilMs ? 0 : ahead - sumOf(spent);
-  let used = sumOf(takes);
+  let used = mutation.algorithm === "token_bucket" ? missingTokens(mutation, takes[0], nowMs) : sumOf(takes);
   const isAllowed = used + cost <= limit;
   if (isAllowed && cost > 0) {
-    add(takes, mutation, { atMs: nowMs, cost });
+    record(takes, mutation, { atMs: nowMs, cost });
     used += cost;
   }
   // Whether the request can be allowed later. A cost above the limit never fits. Its caller is told when the whole
   // budget is available.
   const isWaiting = !isAllowed && cost <= limit;
-  const resetMs = isWaiting ? fitsMs(takes, used, mutation) : wholeMs(takes, spanMs, nowMs);
+  const resetMs = freedMs(takes, mutation, isWaiting ? limit - cost : 0, nowMs);
   return { isAllowed, remaining: Math.max(0, limit - used), resetMs, takes, left };
 }
 
@@ -196,21 +202,37 @@ function sumOf(takes: readonly Take[]): number {
   return takes.reduce((sum, { cost }) => sum + cost, 0);
 }
 
-function wholeMs(takes: readonly Take[], spanMs: number, nowMs: number): number {
-  const last = takes.at(-1);
-  return last === undefined ? nowMs : last.atMs + spanMs;
+/** The takes that still count at `nowMs`. */
+function countingAt(takes: readonly Take[], mutation: Limit, nowMs: number): Take[] {
+  if (mutation.algorithm === "token_bucket") return takes.filter((state) => missingTokens(mutation, state, nowMs) > 0);
+  const { spanMs } = measuresOf(mutation);
+  return takes.filter(({ atMs }) => atMs > nowMs - spanMs);
 }
 
-/** When the refused cost will fit, because enough takes have left the window. */
-function fitsMs(takes: readonly Take[], used: number, mutation: Limit): number {
-  const { limit, cost } = mutation;
-  const { spanMs } = measuresOf(mutation);
-  let left = used;
-  for (const take of takes) {
-    left -= take.cost;
-    if (left + cost <= limit) return take.atMs + spanMs;
+/** The first time at which no more than `usedMax` of the budget is in use. `takes`: those that count at `nowMs`. */
+function freedMs(takes: readonly Take[], mutation: Limit, usedMax: number, nowMs: number): number {
+  if (mutation.algorithm === "token_bucket") return takes[0] ? refilledMs(mutation, takes[0], usedMax) : nowMs;
+  let later = 0;
+  const lastToLeave = takes.findLast(({ cost }) => {
+    later += cost;
+    return later > usedMax;
+  });
+  return lastToLeave === undefined ? nowMs : lastToLeave.atMs + measuresOf(mutation).spanMs;
+}
+
+/** Counts a take in the takes of a row. */
+function record(takes: Take[], mutation: Limit, take: Take): void {
+  if (mutation.algorithm === "token_bucket") takes[0] = withTake(mutation, takes[0], take);
+  else add(takes, mutation, take);
+}
+
+function removeNewest(takes: Take[], cost: number): void {
+  for (let left = cost; left > 0; ) {
+    const last = takes.pop();
+    if (last === undefined) return;
+    if (last.cost > left) takes.push({ atMs: last.atMs, cost: last.cost - left });
+    left -= last.cost;
   }
-  throw new Error("halo: a cost within the limit fits into an empty window");
 }
 
 /**

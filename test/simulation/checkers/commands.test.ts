@@ -318,6 +318,23 @@ describe("rate limits", () => {
     expect(limit(allowed(100), allowed(100), allowed(100))).toHaveLength(1);
     expect(limit(allowed(100), allowed(100, 2))).toHaveLength(1);
   });
+
+  const changed = (one: CommandOperation, command: object, clockMs = 0) =>
+    ({ ...one, clockMs, command: { ...one.command, ...command } }) as CommandOperation;
+
+  it("accept as much more as was refunded", () => {
+    const refund = changed(allowed(100, 0), { refund: 1 });
+    expect(limit(allowed(100, 2), refund, allowed(100))).toEqual([]);
+    expect(limit(allowed(100, 2), refund, allowed(100, 2))).toHaveLength(1);
+  });
+
+  it("refuse a token that is taken twice, or before the bucket has it", () => {
+    const token = (clockMs: number, resetMs: number) =>
+      changed(allowed(resetMs), { algorithm: "token_bucket" }, clockMs);
+    expect(limit(token(0, 50), token(0, 100), token(50, 150))).toEqual([]);
+    expect(limit(token(0, 50), token(0, 100), token(10, 100))).toHaveLength(1);
+    expect(limit(token(0, 50), token(0, 100), token(49, 150))).toHaveLength(1);
+  });
 });
 
 // --- fills and purges ---

@@ -1,24 +1,69 @@
 // A rate limit never allows more than its limit in any window by the shard's clock, whatever other limits have its name. The
 // moment at which the budget is whole again says when the request was counted: one window before that. A sliding window is
 // promised to be as long as said less 50 ms, or a tenth. A limit above BUCKETS_MAX counts by grains, and may lose one.
+//
+// A token bucket never allows more than its size and what it has gained between any two requests.
+//
+// Every refund that may have been applied raises these bounds by its amount.
 
+import type { LimitMutation } from "../../../durable/store/command.ts";
 import { BUCKETS_MAX } from "../../../durable/store/commands/limit.ts";
 import type { CommandOperation } from "../workload/history.ts";
 import type { Report } from "./report.ts";
 
+interface Allowed {
+  readonly cost: number;
+  readonly resetMs: number;
+  readonly clockMs: number;
+}
+
 export function checkRateLimit(name: string, operations: readonly CommandOperation[], report: Report): void {
-  const allowed = operations.flatMap(({ command, told }) => {
-    if (command.kind !== "limit" || told?.kind !== "limited" || !told.isAllowed) return [];
-    const { cost, limit, windowMs, algorithm } = command;
-    const slackMs = Math.max(Math.min(50, windowMs / 10), limit > BUCKETS_MAX ? windowMs / BUCKETS_MAX : 0);
-    const spanMs = algorithm === "fixed_window" ? windowMs : windowMs - slackMs;
-    return [{ atMs: told.resetMs - spanMs, cost, limit, spanMs, of: `${limit} ${windowMs} ${algorithm}` }];
-  });
-  for (const { atMs, limit, spanMs, of } of allowed) {
-    const inWindow = allowed.filter((one) => one.of === of && one.atMs > atMs - spanMs && one.atMs <= atMs);
-    const sum = inWindow.reduce((total, { cost }) => total + cost, 0);
-    if (sum <= limit) continue;
-    report(`${name}: ${sum} were allowed in the ${spanMs} ms up to ${atMs}, the limit is ${limit}`);
-    return;
+  const limits = new Map<string, { readonly rule: LimitMutation; readonly allowed: Allowed[]; refunded: number }>();
+  for (const { command, told, outcome, clockMs = 0 } of operations) {
+    if (command.kind !== "limit") continue;
+    const { cost, limit, windowMs, algorithm, refund = 0 } = command;
+    const of = `${limit} ${windowMs} ${algorithm}`;
+    const found = limits.get(of) ?? { rule: command, allowed: [], refunded: 0 };
+    limits.set(of, found);
+    if (outcome !== "fail") found.refunded += refund;
+    if (told?.kind === "limited" && told.isAllowed && cost > 0)
+      found.allowed.push({ cost, resetMs: told.resetMs, clockMs });
   }
+  for (const { rule, allowed, refunded } of limits.values()) {
+    const excess = (rule.algorithm === "token_bucket" ? bucketExcess : windowExcess)(rule, allowed, refunded);
+    if (excess !== undefined) report(`${name}: ${excess}, the limit is ${rule.limit}`);
+  }
+}
+
+function windowExcess(rule: LimitMutation, allowed: readonly Allowed[], refunded: number): string | undefined {
+  const { limit, windowMs, algorithm } = rule;
+  const slackMs = Math.max(Math.min(50, windowMs / 10), limit > BUCKETS_MAX ? windowMs / BUCKETS_MAX : 0);
+  const spanMs = algorithm === "fixed_window" ? windowMs : windowMs - slackMs;
+  for (const { resetMs } of allowed) {
+    const inWindow = allowed.filter((one) => one.resetMs > resetMs - spanMs && one.resetMs <= resetMs);
+    const sum = inWindow.reduce((total, { cost }) => total + cost, 0);
+    if (sum > limit + refunded) return `${sum} were allowed in the ${spanMs} ms up to ${resetMs - spanMs}`;
+  }
+  return undefined;
+}
+
+/**
+ * A request was counted no later than its reply, and no earlier than a window before the bucket is full again. A repeated
+ * reply has a later clock, which only loosens the check.
+ */
+function bucketExcess(rule: LimitMutation, allowed: readonly Allowed[], refunded: number): string | undefined {
+  const { limit, windowMs } = rule;
+  const early = allowed.find(({ resetMs, clockMs }) => resetMs > clockMs + windowMs);
+  if (early !== undefined) return `a request was allowed at ${early.clockMs} that left less than an empty bucket`;
+  // Each request postpones the time at which the bucket is full by the time in which it gains the cost.
+  const inOrder = allowed.toSorted((one, other) => one.resetMs - other.resetMs || other.cost - one.cost);
+  for (const [at, first] of inOrder.entries()) {
+    let sum = 0;
+    for (const { cost, resetMs } of inOrder.slice(at + 1)) {
+      sum += cost;
+      if (sum > ((resetMs - first.resetMs + 1) * limit) / windowMs + refunded)
+        return `${sum} were allowed while the time of a full bucket went from ${first.resetMs} to ${resetMs}`;
+    }
+  }
+  return undefined;
 }

@@ -17,6 +17,8 @@ export class RateLimit implements WorkloadObject {
   readonly keys: readonly string[];
   readonly #key: string;
   readonly #limits: readonly Pick<LimitMutation, "limit" | "windowMs" | "algorithm">[];
+  /** Each refund loosens the check of its limit, so most limits have none. */
+  readonly #refundChance: number;
 
   constructor(name: string, random: SeededRandom, windowsMs = [random.pick([500, 2_000]), 6_000], limitMax = 6) {
     this.name = name;
@@ -25,8 +27,9 @@ export class RateLimit implements WorkloadObject {
     this.#limits = windowsMs.map((windowMs) => ({
       limit: random.orBoundary(2 + random.below(limitMax - 1), [1, BUCKETS_MAX, BUCKETS_MAX + 1, LIMIT_MAX]),
       windowMs,
-      algorithm: random.pick(["fixed_window", "sliding_window"]),
+      algorithm: random.pick(["fixed_window", "sliding_window", "token_bucket"]),
     }));
+    this.#refundChance = random.chance(0.2) ? 0.05 : 0;
   }
 
   /** Several requests at once make the leader log an allowance. */
@@ -41,6 +44,10 @@ export class RateLimit implements WorkloadObject {
     const boundaries = [chosen.limit, Math.min(chosen.limit + 1, LIMIT_MAX), LIMIT_MAX];
     const cost = random.orBoundary(random.pick([0, 1, 1, 2]), boundaries);
     const mutation = { kind: "limit", slot: slotOf(this.#key), key: this.#key, ...chosen, cost } as const;
+    if (random.chance(this.#refundChance)) {
+      await actor.write(this.name, { ...mutation, cost: 0, refund: cost }, true);
+      return;
+    }
     // An idempotency key keeps the leader from opening an allowance, so few requests have one.
     const { told } = await actor.write(this.name, mutation, random.chance(0.15));
     if (told?.kind !== "limited") return;

@@ -99,6 +99,22 @@ describe("a rate limit is exact", () => {
     return { group, leader };
   }
 
+  test("after a refund, which settles the allowance first", async () => {
+    const { group, leader } = await busy();
+    expect(await remainingAt(leader, { refund: 5 })).toBe(975);
+    await takeSteadily(group, leader, 10, 10);
+    expect(await remainingAt(leader)).toBe(965);
+  });
+
+  test("as a token bucket, although most requests are answered from memory", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const before = batches(leader);
+    const rate = { limit: 200, windowMs: 86_400_000, algorithm: "token_bucket" };
+    expect(await takeSteadily(group, leader, 250, 10, rate)).toBe(200);
+    expect(batches(leader) - before).toBeLessThan(20);
+  });
+
   test("after a request of cost 0 that came without a lease", async () => {
     const { group, leader } = await busy();
     await group.clock.pass(T.leaseMs + 100);

@@ -179,7 +179,8 @@ export function keyMutationsOf(keys: Keys): fc.Arbitrary<KeyMutation> {
     limit: fc.integer({ min: 1, max: 5 }),
     windowMs: fc.constantFrom(1, 4, 10),
     cost: fc.nat({ max: 3 }),
-    algorithm: fc.constantFrom("fixed_window" as const, "sliding_window" as const),
+    algorithm: fc.constantFrom("fixed_window" as const, "sliding_window" as const, "token_bucket" as const),
+    refund: seldom(1, fc.constantFrom(1, 2, 99)),
     ahead: seldom(1, fc.constantFrom(1, 3)),
     spent: seldom(
       1,

@@ -382,7 +382,8 @@ export class StoreModel {
   }
 
   #limit(mutation: LimitMutation): Outcome {
-    const { key: name, limit, windowMs, cost, algorithm, spent, ahead = 0 } = mutation;
+    if (mutation.algorithm === "token_bucket") return this.#tokenBucket(mutation);
+    const { key: name, limit, windowMs, cost, algorithm, spent, ahead = 0, refund } = mutation;
     const key = `${name}\u0001${limit} ${windowMs} ${algorithm}`;
     const current = this.read(key, 0);
     const isFixed = algorithm === "fixed_window";
@@ -401,14 +402,17 @@ export class StoreModel {
     };
     const isSettled = spent !== undefined && spent.version === current?.version;
     for (const take of isSettled ? countedIn(spent.takes).takes : untold) note(take);
-    log = log.filter(([atMs]) => atMs + spanMs > this.clockMs);
+    // A refund leaves of each take what it and the later ones have beyond the refund.
+    const sumFrom = (at: number) => log.slice(at).reduce((sum, [, one]) => sum + one, 0);
+    log = log.map(([atMs, one], at): Take => [atMs, Math.min(one, sumFrom(at) - (refund ?? 0))]);
+    log = log.filter(([atMs, one]) => one > 0 && atMs + spanMs > this.clockMs);
     const usedAt = (nowMs: number) => log.reduce((sum, [atMs, one]) => (atMs + spanMs > nowMs ? sum + one : sum), 0);
     const isAllowed = usedAt(this.clockMs) + cost <= limit;
     if (isAllowed && cost > 0) note([this.clockMs, cost]);
     const most = isAllowed || cost > limit ? 0 : limit - cost;
     const endsMs = log.map(([atMs]) => atMs + spanMs).sort((one, other) => one - other);
     const resetMs = [this.clockMs, ...endsMs].find((atMs) => usedAt(atMs) <= most) ?? this.clockMs;
-    if ((isAllowed && cost > 0) || isSettled) {
+    if ((isAllowed && cost > 0) || isSettled || (refund !== undefined && current !== undefined)) {
       const granted = isAllowed && cost > 0 ? Math.min(ahead, limit - usedAt(this.clockMs)) : 0;
       const windowEndMs = isFixed ? (Math.floor(this.clockMs / windowMs) + 1) * windowMs : Number.POSITIVE_INFINITY;
       const untilMs = granted === 0 ? 0 : Math.min(this.clockMs + 1_000, windowEndMs);
@@ -419,6 +423,43 @@ export class StoreModel {
       });
     }
     return { kind: "limited", isAllowed, remaining: Math.max(0, limit - usedAt(this.clockMs)), resetMs };
+  }
+
+  /** The bucket lacked `lacked` tokens at `sinceMs`. The numbers of the tests are small enough for doubles. */
+  #tokenBucket(mutation: LimitMutation): Outcome {
+    const { key: name, limit, windowMs, cost, spent, ahead = 0, refund } = mutation;
+    const key = `${name}\u0001${limit} ${windowMs} token_bucket`;
+    const current = this.read(key, 0);
+    const before = countedIn(current?.value);
+    let [sinceMs, lacked] = before.takes[0] ?? [0, 0];
+    const usedAt = (atMs: number) =>
+      lacked === 0 ? 0 : Math.max(0, lacked - Math.floor(((atMs - sinceMs) * limit) / windowMs));
+    const note = ([atMs, one]: Take) => {
+      if (usedAt(atMs) === 0) [sinceMs, lacked] = [atMs, 0];
+      for (; sinceMs + windowMs <= atMs; sinceMs += windowMs) lacked -= limit;
+      lacked += one;
+    };
+    const firstMs = (most: number) => {
+      let atMs = this.clockMs;
+      while (usedAt(atMs) > most) atMs += 1;
+      return atMs;
+    };
+    const isSettled = spent !== undefined && spent.version === current?.version;
+    if (isSettled) countedIn(spent.takes).takes.forEach(note);
+    else if (before.ahead > 0) note([before.untilMs - 1, before.ahead]);
+    lacked = Math.max(0, lacked - (refund ?? 0));
+    const isAllowed = usedAt(this.clockMs) + cost <= limit;
+    const hasTaken = isAllowed && cost > 0;
+    if (hasTaken) note([this.clockMs, cost]);
+    const remaining = Math.max(0, limit - usedAt(this.clockMs));
+    if (hasTaken || isSettled || (refund !== undefined && current !== undefined)) {
+      const granted = hasTaken ? Math.min(ahead, remaining) : 0;
+      const untilMs = granted === 0 ? 0 : this.clockMs + 1_000;
+      const takes: Take[] = usedAt(this.clockMs) === 0 ? [] : [[sinceMs, lacked]];
+      const expiresMs = Math.max(firstMs(0), granted === 0 ? 0 : untilMs + windowMs);
+      this.#write({ ...mutation, key }, bytesOfTakes({ takes, ahead: granted, untilMs }), "", { current, expiresMs });
+    }
+    return { kind: "limited", isAllowed, remaining, resetMs: firstMs(isAllowed || cost > limit ? 0 : limit - cost) };
   }
 
   /** Purges of a scope go together, once the newest of them may go. */

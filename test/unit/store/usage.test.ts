@@ -47,6 +47,7 @@ describe("usage", () => {
 
   it.each([
     ["fixed_window", 1_000],
+    ["token_bucket", 1_000],
     ["sliding_window", 5],
     ["sliding_window", 256],
     ["sliding_window", 1_000_000],

@@ -322,7 +322,7 @@ describe("mutationProblem", () => {
       "an unknown algorithm",
       limit("l"),
       { algorithm: "leaky_bucket" },
-      'algorithm: expected "fixed_window" or "sliding_window"',
+      'algorithm: expected "fixed_window" or "sliding_window" or "token_bucket"',
     ],
     ["a limit of 0", limit("l", { limit: 0 }), {}, "limit: expected a whole number from 1"],
     ["a limit that is too high", limit("l", { limit: LIMIT_MAX + 1 }), {}, "limit: expected a whole number from 1"],

@@ -191,7 +191,7 @@ describe("a lock", () => {
 });
 
 describe("a rate limit", () => {
-  test.each(["fixed_window", "sliding_window"])(
+  test.each(["fixed_window", "sliding_window", "token_bucket"])(
     "%s lets exactly the budget through, however many come",
     async (algorithm) => {
       // A day, so that no window ends meanwhile, unless it is midnight: then twice the budget passes.

@@ -16,13 +16,15 @@ import { limit, OneShard } from "../one-shard.ts";
 const WINDOW_MS = 1_000;
 const START_MS = 1_000_000;
 
+const ALGORITHMS = ["fixed_window", "sliding_window", "token_bucket"] as const;
+
 let shard: OneShard;
 
 beforeEach(() => {
   shard = new OneShard();
 });
 
-function take(atMs: number, cost: number, algorithm: "fixed_window" | "sliding_window"): Outcome {
+function take(atMs: number, cost: number, algorithm: LimitMutation["algorithm"]): Outcome {
   const [outcome] = shard.apply(atMs, limit("l", { cost, algorithm, windowMs: WINDOW_MS }));
   return outcome as Outcome;
 }
@@ -156,7 +158,7 @@ describe("a sliding window", () => {
   it("returns the first millisecond at which a refused cost fits", () => {
     const windowMs = fc.oneof(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: LIMIT_WINDOW_MS_MAX }));
     const budget = fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: LIMIT_MAX }));
-    const algorithm = fc.constantFrom("fixed_window" as const, "sliding_window" as const);
+    const algorithm = fc.constantFrom(...ALGORITHMS);
     let refusals = 0;
     fc.assert(
       fc.property(windowMs, budget, algorithm, fc.array(fc.tuple(fc.nat(), fc.nat())), (window, most, how, takes) => {
@@ -175,6 +177,79 @@ describe("a sliding window", () => {
     );
     expect(refusals).toBeGreaterThan(0);
   });
+});
+
+describe("a token bucket", () => {
+  const at = (ms: number, cost: number) => take(START_MS + ms, cost, "token_bucket");
+
+  it("allows a burst of its size, and then refills evenly, up to its size", () => {
+    expect(at(0, 10)).toEqual(limited(true, 0, START_MS + 1_000));
+    expect(at(99, 1)).toEqual(limited(false, 0, START_MS + 100));
+    expect(at(100, 1)).toEqual(limited(true, 0, START_MS + 1_100));
+    expect(at(450, 4)).toEqual(limited(false, 3, START_MS + 500));
+    expect(at(60_000, 11)).toEqual(limited(false, 10, START_MS + 60_000));
+  });
+
+  it("decides like a bucket of exact fractions, with any limit and window", () => {
+    const windowMs = fc.oneof(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: LIMIT_WINDOW_MS_MAX }));
+    const size = fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: LIMIT_MAX }));
+    const share = fc.integer({ min: 0, max: 100 });
+    fc.assert(
+      fc.property(windowMs, size, fc.array(fc.tuple(share, share), { size: "medium" }), (window, most, takes) => {
+        const fresh = new OneShard();
+        // One token is `window` units.
+        const full = BigInt(most) * BigInt(window);
+        let [nowMs, units] = [START_MS, full];
+        for (const [pause, part] of takes) {
+          const [pauseMs, cost] = [Math.floor((pause * window) / 150), Math.ceil((part * most) / 100)];
+          nowMs += pauseMs;
+          units += BigInt(pauseMs) * BigInt(most);
+          if (units > full) units = full;
+          const isAllowed = units >= BigInt(cost) * BigInt(window);
+          if (isAllowed) units -= BigInt(cost) * BigInt(window);
+          const mutation = limit("l", { limit: most, windowMs: window, cost, algorithm: "token_bucket" });
+          const remaining = Number(units / BigInt(window));
+          expect(fresh.apply(nowMs, mutation)).toMatchObject([{ isAllowed, remaining }]);
+        }
+      }),
+    );
+  });
+
+  it("still counts earlier takes while the allowance of a failed leader lies in the future", () => {
+    shard.apply(START_MS, limit("l", { algorithm: "token_bucket", cost: 7, ahead: 3 }));
+    expect(at(10, 1)).toMatchObject({ isAllowed: false });
+    expect(at(ALLOWANCE_MS, 8)).toMatchObject({ isAllowed: false, remaining: 7 });
+  });
+});
+
+describe.each(ALGORITHMS)("a refund, with %s,", (algorithm) => {
+  const refund = (amount: number) => shard.apply(START_MS, limit("l", { algorithm, cost: 0, refund: amount }))[0];
+
+  it("gives back its amount, and never more than was taken", () => {
+    take(START_MS, 10, algorithm);
+    expect(refund(3)).toMatchObject({ isAllowed: true, remaining: 3 });
+    expect(take(START_MS, 4, algorithm)).toMatchObject({ isAllowed: false, remaining: 3 });
+    expect(refund(99)).toEqual(limited(true, 10, START_MS));
+    expect(take(START_MS, 10, algorithm)).toMatchObject({ isAllowed: true, remaining: 0 });
+  });
+
+  it("writes no row if there is none", () => {
+    refund(1);
+    expect(shard.store.dirtyKeys).toBe(0);
+  });
+
+  it("of everything includes the allowance of a failed leader", () => {
+    shard.apply(START_MS, limit("l", { algorithm, ahead: 9 }));
+    refund(Number.MAX_SAFE_INTEGER);
+    expect(take(START_MS, 10, algorithm)).toMatchObject({ isAllowed: true });
+  });
+});
+
+it("a refund removes the newest take, so that older ones leave the window on time", () => {
+  take(START_MS, 1, "sliding_window");
+  take(START_MS + 500, 1, "sliding_window");
+  const refund = limit("l", { algorithm: "sliding_window", cost: 0, refund: 1 });
+  expect(shard.apply(START_MS + 600, refund)).toEqual([limited(true, 9, START_MS + 950)]);
 });
 
 describe("limits of one name", () => {

@@ -1,0 +1,113 @@
+// The edge repeats the refusal of a rate limit without calling a shard.
+
+import { beforeEach, expect, test } from "vitest";
+import type { LimitMutation } from "../../../durable/store/command.ts";
+import { REFUSALS_BYTES_MAX, withLimitRefusals } from "../../../worker/shards/limit-refusals.ts";
+import type { ShardClient } from "../../../worker/shards/operations.ts";
+import { limit, OneShard } from "../store/one-shard.ts";
+
+/** The shard's clock is ahead of the edge's by this much. */
+const SKEW_MS = 5_000_000;
+const FROM = { shard: 0, replica: 0, role: "leader", term: 1, index: 1 } as const;
+
+let nowMs: number;
+let calls: number;
+/** Replies wait for this promise. */
+let gate: Promise<void> | undefined;
+let shards: ShardClient;
+let edge: ShardClient;
+
+beforeEach(() => {
+  [nowMs, calls, gate] = [0, 0, undefined];
+  let shard = new OneShard();
+  shards = {
+    async write(mutation) {
+      calls += 1;
+      const clockMs = nowMs + SKEW_MS;
+      const [outcome] = shard.apply(clockMs, mutation);
+      await gate;
+      return { status: "ok", outcome, from: FROM, clockMs };
+    },
+    async purge(..._) {
+      shard = new OneShard();
+      return [] as unknown;
+    },
+  } as ShardClient;
+  edge = withLimitRefusals(shards, () => nowMs);
+});
+
+async function take(more: Partial<LimitMutation> = {}, name = "l", through = edge) {
+  const result = await through.write(limit(name, { limit: 2, cost: 2, ...more }));
+  if (result.status !== "ok" || result.outcome.kind !== "limited") throw new Error("expected a decision");
+  return result.outcome.isAllowed ? "allowed" : result.outcome.resetMs - result.clockMs;
+}
+
+const RESETS = {
+  refund: () => take({ cost: 0, refund: 2 }),
+  purge: () => edge.purge([{ kind: "locks", namespace: "" }], false),
+};
+
+test("a flood costs one call until the retry time, which counts down", async () => {
+  await take();
+  for (nowMs = 0; nowMs < 1_000; nowMs++) expect(await take()).toBe(1_000 - nowMs);
+  expect(calls).toBe(2);
+  expect(await take()).toBe("allowed");
+});
+
+test("a smaller cost, another name and another limit are still decided by the shard", async () => {
+  await take({ cost: 1 });
+  expect(await take()).toBe(1_000);
+  expect([await take({ cost: 1 }), await take({}, "other"), await take({ limit: 3 })]).toEqual(
+    Array(3).fill("allowed"),
+  );
+});
+
+test("the retry of an allowed request gets its first answer", async () => {
+  const once = { idempotency: { id: "a", fingerprint: "f" } };
+  expect([await take(once), await take(), await take(once)]).toEqual(["allowed", 1_000, "allowed"]);
+});
+
+test.each(Object.entries(RESETS))("a %s through the same isolate ends the refusal at once", async (_, reset) => {
+  await take();
+  await take();
+  await reset();
+  expect([await take(), await take(), await take()]).toEqual(["allowed", 1_000, 1_000]);
+});
+
+test.each(Object.entries(RESETS))("a refusal that a %s has overtaken is not remembered", async (_, reset) => {
+  await take();
+  const { promise, resolve } = Promise.withResolvers<void>();
+  gate = promise;
+  const overtaken = take();
+  gate = undefined;
+  await reset();
+  resolve();
+  expect([await overtaken, await take()]).toEqual([1_000, "allowed"]);
+});
+
+test("a refund through another isolate takes effect at the retry time", async () => {
+  await take();
+  await take();
+  await take({ cost: 0, refund: 2 }, "l", shards);
+  expect(await take()).toBe(1_000);
+  nowMs = 1_000;
+  expect(await take()).toBe("allowed");
+});
+
+test("a clock that jumps back does not prolong a refusal", async () => {
+  await take();
+  await take();
+  nowMs = -1;
+  await take();
+  expect(calls).toBe(3);
+});
+
+test("the oldest refusals are dropped when their memory is full", async () => {
+  const names = Array.from({ length: REFUSALS_BYTES_MAX / 2_048 }, (_, at) => String(at).padStart(1_000, "0"));
+  for (const name of [...names, ...names].sort()) await take({}, name);
+  calls = 0;
+  await take({}, names.at(-1));
+  expect(calls).toBe(0);
+  await take({}, names[0]);
+  expect(calls).toBe(1);
+});
