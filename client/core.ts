@@ -97,7 +97,7 @@ export interface BytesReply extends Reply {
 }
 
 /** The largest value that the API accepts. */
-const VALUE_BYTES_MAX = 16 * 1_048_576;
+const VALUE_BYTES_MAX = 25 * 1_048_576;
 /** The slowest upload that one attempt allows for: 100 kB a second. */
 const UPLOAD_BYTES_PER_MS = 100;
 

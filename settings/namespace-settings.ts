@@ -2,6 +2,7 @@
 // every value that a shard accepts, values never expire, and they may be evicted.
 
 import { isSystemKey, namespaceOf } from "../common/keys/keyspace.ts";
+import { isKVNamespace } from "../common/keys/kv-namespace.ts";
 import type { Lifetime } from "../common/keys/lifetime.ts";
 import type { BalancePolicy } from "../routing/balancing/balance-policy.ts";
 
@@ -21,7 +22,10 @@ export interface NamespaceSettings {
    * only its own entries. Set for the proxy; HALO_NAMESPACES has no such field.
    */
   readonly spareBytesMax?: number | undefined;
-  /** Whether entries may be evicted. If false, a write to a full namespace is rejected. Default: true. */
+  /**
+   * Whether entries may be evicted. If false, a write to a full namespace is rejected. Default: true, except in the
+   * namespaces of `halo-cache/kv`.
+   */
   readonly evict?: boolean | undefined;
   /** How the edge chooses a replica if several may answer. */
   readonly balance?: BalancePolicy | undefined;
@@ -42,7 +46,7 @@ export function namespacesReadEverywhere(namespaces: Namespaces): readonly strin
 }
 
 export function isEvictableNamespace(namespaces: Namespaces, namespace: string): boolean {
-  return namespaces.get(namespace)?.evict !== false;
+  return namespaces.get(namespace)?.evict ?? !isKVNamespace(namespace);
 }
 
 /** This shard's part of the quota; infinite if there is no quota. */

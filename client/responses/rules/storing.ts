@@ -3,11 +3,11 @@
 import { formatHttpDate, parseHttpDateMs } from "../../../common/http/http-date.ts";
 import type { ResponsePolicy } from "../../../common/http/response-policy.ts";
 import { areTagsValid, tagsOf } from "../../../common/http/tags.ts";
-import { LARGE_VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { type Directives, deltaSeconds, parseCacheControl, parseTargeted } from "./directives.ts";
 import { FIELD_NAME, type Fields, type Head, hopByHop, namesIn, without } from "./fields.ts";
 
-export const BODY_BYTES_MAX = LARGE_VALUE_BYTES_MAX;
+/** The largest body to store. It is recorded in memory, so it is smaller than the largest value. */
+export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 /** The maximum number of characters in the names and values of a stored response's fields. */
 export const HEAD_CHARS_MAX = 32 * 1024;
 /** How long a stale response is kept for validation, and served if the origin cannot be reached (section 4.2.4). */

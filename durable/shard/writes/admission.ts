@@ -200,14 +200,15 @@ export class Admission {
   /** The namespaces above their quota that allow eviction. `isUnderWay`: whether eviction has started. */
   excesses(isUnderWay: boolean): readonly Excess[] {
     const found: Excess[] = [];
-    for (const [namespace, settings] of this.#namespaces) {
+    for (const namespace of this.#namespaces.keys()) {
       const quota = this.#rowQuota(namespace);
       const { bytes, pinnedBytes } = this.#deps.store.usage.of(namespace);
       const start = quota * (isUnderWay ? EVICTION_STOP_SHARE : EVICTION_START_SHARE);
       const bytesMax = quota - (this.#refusedBytes.get(namespace) ?? 0);
       if (bytes <= bytesMax) this.#refusedBytes.delete(namespace);
       // A pass that finds nothing to evict would pause eviction in all namespaces.
-      if (settings.evict === false || bytes === pinnedBytes || bytes <= Math.min(start, bytesMax)) continue;
+      const isKept = !isEvictableNamespace(this.#namespaces, namespace);
+      if (isKept || bytes === pinnedBytes || bytes <= Math.min(start, bytesMax)) continue;
       found.push({ namespace, bytes: bytes - Math.max(pinnedBytes, Math.min(quota * EVICTION_STOP_SHARE, bytesMax)) });
     }
     return found;
@@ -264,9 +265,9 @@ export class Admission {
     const { usage } = this.#deps.store;
     if (this.space.isFull()) return LIMIT_REASONS.full;
     const coming = [size, ...promised];
-    const kept = [...this.#namespaces.keys()].filter((name) => !isEvictableNamespace(this.#namespaces, name));
-    const keptBytes = kept
-      .map((name) => usage.of(name))
+    const keptBytes = usage
+      .all()
+      .filter(({ namespace }) => !isEvictableNamespace(this.#namespaces, namespace))
       .reduce((sum, { bytes, pinnedBytes }) => sum + bytes - pinnedBytes, usage.pinnedBytes);
     const bytes = this.#usedBytes + coming.reduce((sum, each) => sum + each.bytes, 0);
     const least = keptBytes + coming.reduce((sum, each) => sum + each.keptBytes, 0);

@@ -15,7 +15,7 @@ import {
 import { parseStorageDirectives } from "../../../common/http/cache-control.ts";
 
 const MIB = 1_048_576;
-const VALUE_BYTES_MAX = 16 * MIB;
+const VALUE_BYTES_MAX = 25 * MIB;
 const retry = { attemptsMax: 2, backoffMs: 1 };
 const servers: Server[] = [];
 

@@ -420,6 +420,23 @@ describe("eviction", () => {
     expect(keeping.has(named(1_960))).toBe(true);
   });
 
+  test.each([
+    ["kv", false],
+    ["kv.sessions", false],
+    ["kv-migration", false],
+    ["kvetch", true],
+  ])("without any setting, a full shard evicts from the namespace %s: %s", (namespace, isEvicted) => {
+    const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces: new Map() });
+    const key = (number: number) => storedKey(namespace, String(number).padStart(4, "0"));
+    for (const number of range(300)) keeping.write(put(key(number)));
+    const held = keeping.store.usage.keys;
+    keeping.settle();
+    expect(keeping.store.usage.keys < held).toBe(isEvicted);
+    expect(keeping.write(put(key(500)))).toMatchObject(isEvicted ? { kind: "stored" } : { status: "full" });
+    // A slot of another shard fits only if this shard can evict for it.
+    expect(keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
+  });
+
   test("spares no-evict namespaces, locks and limits; with nothing else left, writes are refused as full", () => {
     const namespaces: Namespaces = new Map([["ledger", { evict: false }]]);
     const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces });

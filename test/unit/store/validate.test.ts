@@ -246,8 +246,8 @@ describe("mutationProblem", () => {
     [
       "too many parts",
       put("k", ""),
-      { parts: { ...PARTS, count: 17 } },
-      "parts.count: expected a whole number from 1 to 16",
+      { parts: { ...PARTS, count: PARTS_MAX + 1 } },
+      "parts.count: expected a whole number from 1 to 25",
     ],
     [
       "a value too large in parts",
@@ -262,7 +262,7 @@ describe("mutationProblem", () => {
       "upload: expected 1 to 36 letters",
     ],
     ["an upload that is too long", stage("k", "u".repeat(37), 0, "1"), {}, "upload: expected 1 to 36 letters"],
-    ["a part beyond the last", stage("k", "u", PARTS_MAX, "1"), {}, "part: expected a whole number from 0 to 15"],
+    ["a part beyond the last", stage("k", "u", PARTS_MAX, "1"), {}, "part: expected a whole number from 0 to 24"],
     [
       "a part that is too large",
       stage("k", "u", 0, "1"),

@@ -475,7 +475,7 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     ["a malformed content type", "PUT", "/v1/kv/a", { "Content-Type": "text" }, 400, "malformed-content-type"],
     ["a content coding", "PUT", "/v1/kv/a", { "Content-Encoding": "gzip" }, 415, "unsupported-encoding"],
     ["a partial value", "PUT", "/v1/kv/a", { "Content-Range": "bytes 0-1/2" }, 400, "partial-put"],
-    ["a value announced too large", "PUT", "/v1/kv/a", { "Content-Length": "16777217" }, 413, "value-too-large", "x"],
+    ["a value announced too large", "PUT", "/v1/kv/a", { "Content-Length": "26214401" }, 413, "value-too-large", "x"],
     ["a length that is no number", "PUT", "/v1/kv/a", { "Content-Length": "-1" }, 400, "incomplete-body", "x"],
     ["a body shorter than announced", "PUT", "/v1/kv/a", { "Content-Length": "10" }, 400, "incomplete-body", "x"],
     ["an unknown path", "GET", "/v2/kv/a", {}, 404, "unknown-path"],

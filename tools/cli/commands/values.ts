@@ -22,7 +22,7 @@ import { printable, printableLines } from "../terminal/escape.ts";
 import { collected, formatBytes, formatDuration, parseInteger, parseSeconds, plural } from "../terminal/units.ts";
 
 /** The API's limit for one value (docs/use/api.md, "Limits"). */
-const VALUE_BYTES_MAX = 16 * 1024 * 1024;
+const VALUE_BYTES_MAX = 25 * 1024 * 1024;
 /** The most keys in one page of a scan. */
 const PAGE_MAX = 1_000;
 const LIMIT_MAX = 1_000_000_000;
