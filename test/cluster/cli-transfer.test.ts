@@ -30,7 +30,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const one = { shards: 1, replicas: 1, regions: ["weur"] };
     to = await startLocal({ ...one, persistTo: path.join(directory, "to"), token: newToken() });
     await Promise.all([from, to].map((cluster) => untilAllAnswer(cluster, START_TIMEOUT_MS)));
-    const halo = new Halo(from);
+    const halo = new Halo({ url: from.url, token: from.token });
     const small = Array.from({ length: SMALL_KEYS }, (_, at) => [`small/${at}`, `value ${at}`] as const);
     await halo.setMany(small, text);
     await halo.set("tagged", "x", text, { ttlSeconds: 3_600, tags: ["one"], metadata: "mine" });
@@ -79,13 +79,13 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     await writeFile(altered, (await readFile(file, "utf8")).replace('"tags":["one"]', '"tags":["two"]'));
     const { status, stderr } = await run(to, ["import", altered]);
     expect([status, stderr]).toEqual([EXIT.failed, expect.stringMatching(/checksum mismatch.*nothing was sent/)]);
-    expect(await new Halo(to).count()).toBe(0);
+    expect(await new Halo({ url: to.url, token: to.token }).count()).toBe(0);
   });
 
   test("everything arrives, with what belongs to it, and a second time changes nothing", async () => {
     const first = await run(to, ["import", file]);
     expect([first.status, first.stdout], first.stderr).toEqual([EXIT.ok, "23 stored, 0 skipped, 0 expired\n"]);
-    const halo = new Halo(to);
+    const halo = new Halo({ url: to.url, token: to.token });
     expect(await halo.count()).toBe(SMALL_KEYS + 2);
     expect(await halo.get("small/7", text)).toBe("value 7");
     expect(await halo.getEntry("tagged", text)).toMatchObject({ value: "x", tags: ["one"], metadata: "mine" });
@@ -101,7 +101,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
   test("while both clusters are written to: nothing that stands still is missing, nothing acknowledged is replaced", async () => {
     const still = Array.from({ length: STILL_KEYS }, (_, at) => [`still/${at}`, `still ${at}`] as const);
     const shared = Array.from({ length: WRITERS * KEYS_OF_WRITER }, (_, at) => [sharedKey(at), "of the file"] as const);
-    await new Halo(from).setMany([...still, ...shared], text);
+    await new Halo({ url: from.url, token: from.token }).setMany([...still, ...shared], text);
     const loaded = path.join(directory, "loaded.ndjson");
 
     const source = new Writers(from, (at) => `busy/${at}`);
@@ -126,7 +126,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     expect(stored + skipped).toBe(entries);
 
     const valuesOf = async (keys: Iterable<string>) => {
-      const found = await new Halo(to).getEntries([...keys], text);
+      const found = await new Halo({ url: to.url, token: to.token }).getEntries([...keys], text);
       return found.map((entry) => entry?.value);
     };
     expect(await valuesOf(still.map(([key]) => key))).toEqual(still.map(([, value]) => value));
@@ -155,7 +155,7 @@ class Writers {
   readonly #loops: readonly Promise<void>[];
 
   constructor(cluster: LocalCluster, keyOf: (at: number) => string) {
-    const halo = new Halo(cluster);
+    const halo = new Halo({ url: cluster.url, token: cluster.token });
     this.#loops = Array.from({ length: WRITERS }, (_, writer) => this.#run(halo, writer, keyOf));
   }
 

@@ -59,7 +59,7 @@ async function longestOf(work: { isOver: boolean; calls: number }, act: (at: num
 }
 
 test("a cluster in use moves to another region, even if the command is stopped on the way", async () => {
-  const halo = new Halo(cluster);
+  const halo = new Halo({ url: cluster.url, token: cluster.token });
   await Promise.all(KEYS.map((key) => halo.set(key, key, text)));
   // Followers may lack the newest writes, which the eventual reads below expect. This brings all to the same position.
   await run(["verify"]);
@@ -69,7 +69,7 @@ test("a cluster in use moves to another region, even if the command is stopped o
   const writes = { isOver: false, calls: 0 };
   const reading = longestOf(work, async (at) => {
     const key = KEYS[at % KEYS.length] ?? "";
-    expect(await halo.get(key, { ...text, consistency: "eventual" })).toBe(key);
+    expect(await halo.get(key, text, { consistency: "eventual" })).toBe(key);
   });
   const writing = longestOf(writes, async (at) => {
     await halo.set(`counted/${at}`, String(at), text);

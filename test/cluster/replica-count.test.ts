@@ -40,7 +40,7 @@ async function replicasOfShards(): Promise<readonly (readonly string[])[]> {
 }
 
 test("a cluster in use grows and shrinks", async () => {
-  const halo = new Halo(cluster);
+  const halo = new Halo({ url: cluster.url, token: cluster.token });
   await Promise.all(KEYS.map((key) => halo.set(key, key, text)));
   const work = { isOver: false, reads: 0, writes: 0 };
   /** Ends with the first request that fails. */

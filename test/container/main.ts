@@ -78,7 +78,7 @@ try {
     const plain = new Container({ ...common, data: SMALL_DISK_BYTES, environment: { PORT: new URL(place.url).port } });
     containers.push(plain);
     await untilReady(place, plain);
-    await new Halo({ ...place, token: plain.run("cat", "/data/token").trim() }).set("a", "b", text);
+    await new Halo({ url: place.url, token: plain.run("cat", "/data/token").trim() }).set("a", "b", text);
     plain.run("halo", "status");
     assert.match(await (await fetch(`${place.url}/console`)).text(), /<!doctype html>/i);
     await plain.remove();
@@ -187,7 +187,7 @@ try {
     await small.remove();
   });
 
-  const halo = new Halo(cluster);
+  const halo = new Halo({ url: cluster.url, token: cluster.token });
   await step("finishes a request that has begun, and ends", async () => {
     const finish = await beginUpload(cluster, "slow");
     const startMs = performance.now();

@@ -44,7 +44,11 @@ try {
     await npm("run", "build:worker", "--workspace", name);
     const secret = `SESSION_SECRET:${newToken()}`;
     const serve = () => project.serve("--cwd", name, "--var", secret);
-    await visit({ serve, halo: new Halo(cluster), directory: path.join(directory, name) });
+    await visit({
+      serve,
+      halo: new Halo({ url: cluster.url, token: cluster.token }),
+      directory: path.join(directory, name),
+    });
     if (name === "next") await visitNextBehindProxy();
     console.log(`${name} works`);
   }

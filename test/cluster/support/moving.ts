@@ -28,7 +28,7 @@ export async function moveOutAndBack(
   directory: string,
   replace: (variables: Readonly<Record<string, string>>) => Promise<void>,
 ): Promise<void> {
-  const halo = new Halo({ ...container, deadlineMs: DEADLINE_MS });
+  const halo = new Halo({ url: container.url, token: container.token, deadlineMs: DEADLINE_MS });
   await halo.set("moved/endless", "a", text);
   await halo.set("moved/hour", "b", text, { ttlSeconds: 3_600, tags: ["tag"], metadata: "mine" });
   await halo.set("moved/stale", "c", text, { ttlSeconds: 3_600, staleWhileRevalidateSeconds: 60 });
@@ -61,7 +61,7 @@ export async function moveOutAndBack(
 
 async function assertArrived(cluster: Endpoint, entries: readonly object[]): Promise<void> {
   assert.deepEqual(await movedEntries(cluster), entries);
-  const halo = new Halo({ ...cluster, namespace: "moved", deadlineMs: DEADLINE_MS });
+  const halo = new Halo({ url: cluster.url, token: cluster.token, namespace: "moved", deadlineMs: DEADLINE_MS });
   await halo.set("new", "gets the lifetime of its namespace", text);
   assert.equal((await halo.head("new"))?.lifetimeSeconds, 1_800);
   const headers = { Origin: MOVED_SETTINGS.HALO_CORS_ORIGINS, "Access-Control-Request-Method": "GET" };
