@@ -2,6 +2,7 @@
 
 import type { RegionWeights } from "../routing/balancing/load-balancer.ts";
 import { type Placement, regionsOfShard } from "../routing/regions/home.ts";
+import { type Jurisdiction, outsideProblem } from "../routing/regions/jurisdiction.ts";
 import { REGIONS, type Region } from "../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../routing/regions/standby.ts";
 import { type ClusterConfig, REPLICA_COUNTS, WEIGHT_MAX } from "../routing/topology/cluster-config.ts";
@@ -104,6 +105,30 @@ export function shapeProblem(settings: ShapeSettings): string | undefined {
   }
   if (weights.every((weight) => weight === 0)) {
     return "HALO_WEIGHTS has only zeros: expected at least one weight above 0";
+  }
+  return undefined;
+}
+
+interface RegionSettings extends ShapeSettings {
+  readonly HALO_JURISDICTION: Jurisdiction | undefined;
+  readonly HALO_READ_REPLICAS: ReadReplicaRegions;
+  readonly HALO_STANDBY: StandbyRegion;
+}
+
+/** Names the first setting that asks for a region outside HALO_JURISDICTION. Undefined if none does. */
+export function jurisdictionProblem(settings: RegionSettings): string | undefined {
+  const { HALO_JURISDICTION, HALO_HOME, HALO_REGIONS, HALO_READ_REPLICAS, HALO_STANDBY, HALO_INCARNATION } = settings;
+  const asked = {
+    HALO_REGIONS,
+    HALO_HOME: HALO_REGIONS.length === 0 ? [HALO_HOME] : [],
+    HALO_PLACEMENT: clusterOf(settings).regions,
+    HALO_READ_REPLICAS: HALO_READ_REPLICAS === "auto" ? [] : HALO_READ_REPLICAS,
+    HALO_STANDBY: HALO_STANDBY === "auto" || HALO_STANDBY === "off" ? [] : [HALO_STANDBY],
+    HALO_INCARNATION: HALO_INCARNATION.from === undefined ? [] : [HALO_INCARNATION.from],
+  };
+  for (const [name, regions] of Object.entries(asked)) {
+    const problem = outsideProblem(HALO_JURISDICTION, regions);
+    if (problem !== undefined) return `${name}: ${problem}`;
   }
   return undefined;
 }

@@ -1,7 +1,7 @@
 // Pure. The only parser of a deployment's variables. A variable is text, or a number or table if wrangler.toml has no
 // quotes around it. An absent or empty variable has its default value.
 
-import { shapeProblem } from "./cluster.ts";
+import { jurisdictionProblem, shapeProblem } from "./cluster.ts";
 import { type Kind, quoted } from "./kinds.ts";
 import { SETTINGS, type Setting } from "./table.ts";
 
@@ -90,6 +90,7 @@ export function textOf(variable: unknown): string {
 /** Checks that settings which are valid individually also fit together. Each rule returns the problem, or undefined. */
 const RULES: readonly ((settings: ObjectSettings) => string | undefined)[] = [
   shapeProblem,
+  jurisdictionProblem,
   ({ HALO_HEARTBEAT_MS: heartbeatMs = 0, HALO_LEASE_MS: leaseMs }) =>
     heartbeatMs * 2 <= leaseMs
       ? undefined

@@ -9,6 +9,7 @@ import { STORAGE_BYTES_LIMIT, STORAGE_BYTES_MAX_DEFAULT, STORAGE_BYTES_MIN } fro
 import { PLANS } from "../common/plan-limits.ts";
 import { BALANCE_POLICIES, DEFAULT_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
 import { PLACEMENTS } from "../routing/regions/home.ts";
+import { JURISDICTIONS } from "../routing/regions/jurisdiction.ts";
 import { CLUSTER_NAME, SHARDS_MAX } from "../routing/topology/cluster-config.ts";
 import { corsOrigins, rootToken, scopedTokens, signingKey } from "./access.ts";
 import {
@@ -115,6 +116,12 @@ export const SETTINGS = {
     default: "3",
     reader: "both",
     help: "Initial number of replicas per shard.",
+  },
+  HALO_JURISDICTION: {
+    kind: optional(choice(JURISDICTIONS)),
+    default: "",
+    reader: "both",
+    help: "Keeps all objects in a jurisdiction. Changing it starts an empty cluster.",
   },
   HALO_HOME: {
     kind: region,

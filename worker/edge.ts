@@ -145,7 +145,11 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
       waitUntil(read.catch(() => undefined));
       return read;
     },
-    nearCache: { shared: dataCentreCache(config.cluster.cluster), background: (work) => waitUntil(work) },
+    // The Cache API stores values in the data centre of the request, which may be outside the jurisdiction.
+    nearCache: {
+      shared: settings.HALO_JURISDICTION === undefined ? dataCentreCache(config.cluster.cluster) : undefined,
+      background: (work) => waitUntil(work),
+    },
     health: {
       ping: (address) => port.ping(address),
       background: (work) => waitUntil(work),

@@ -66,7 +66,8 @@ export function createServices(deps: ServiceDeps): EdgeServices {
     streams: new OpenStreams(EVENT_STREAMS),
     cluster: config.cluster.cluster,
     settings,
-    bookmarkTag: clusterTag(config.cluster.cluster),
+    // Each jurisdiction has a cluster of its own, with other log positions.
+    bookmarkTag: clusterTag([config.cluster.cluster, settings.HALO_JURISDICTION ?? []].flat().join(":")),
     audit: auditLog.append,
     auditLog,
     limits: new TokenLimits({ client: shards, now: deps.now, onUnmetered: (id) => deps.onUnmetered?.(id) }),

@@ -29,6 +29,7 @@ import { objectSettings, type Variables } from "../../settings/read.ts";
 import type { MovesReply } from "../shard/ports.ts";
 import type { HealthCheckRecord, HealthView } from "../wire/health-protocol.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
+import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
 import type { PublishReply } from "../wire/topology-replies.ts";
 
@@ -130,6 +131,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
+    assertInJurisdiction(env, ctx.id);
     const settings = objectSettings(env);
     const config = clusterOf(settings);
     this.#incarnation = settings.HALO_INCARNATION;

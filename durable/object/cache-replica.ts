@@ -40,7 +40,7 @@ import {
 import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { haveFormerLeft } from "../wire/stubs/former-replicas.ts";
-import { areRegionsApart } from "../wire/stubs/namespaces.ts";
+import { areRegionsApart, assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import type { HandOverReply, ReplicaRpc, RetireReply } from "../wire/stubs/replica-rpc.ts";
 import { statusOn } from "../wire/stubs/topology-admin.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
@@ -79,6 +79,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
+    assertInJurisdiction(env, ctx.id);
     this.#settings = objectSettings(env);
     const config = clusterOf(this.#settings);
     this.#colo = new ObservedColo(this.#settings.HALO_COLO_URL, (url, init) => fetch(url, init), this.#timers);

@@ -56,6 +56,12 @@ export function regionsOfNew(
   return [...known].filter((region) => present.every((replica) => replica.region !== region)).slice(0, count);
 }
 
+/** The nearest of the `allowed` regions in which a shard has no replica. `from` itself if there is none. */
+export function nearestUnusedRegion(from: Region, replicas: Shard["replicas"], allowed: readonly Region[]): Region {
+  const isUnused = (near: Region) => allowed.includes(near) && replicas.every(({ region }) => region !== near);
+  return regionsByDistance(from).find(isUnused) ?? from;
+}
+
 export interface Relocation {
   readonly replica: number;
   readonly from: string;

@@ -4,6 +4,7 @@
 // decided so.
 
 import { regionsOfNew } from "../regions/home.ts";
+import { type Jurisdiction, outsideProblem } from "../regions/jurisdiction.ts";
 import { REGIONS, type Region } from "../regions/region.ts";
 import { REPLICA_COUNTS } from "./cluster-config.ts";
 import { isEpochAvailable } from "./incarnation.ts";
@@ -45,7 +46,9 @@ export type ReplicaChange =
     };
 
 /** The document of the next epoch, or why there is none. */
-export function changedTopology(topology: Topology, change: TopologyChange): ChangeResult {
+export function changedTopology(topology: Topology, change: TopologyChange, jurisdiction?: Jurisdiction): ChangeResult {
+  const outside = outsideProblem(jurisdiction, regionsOf(change));
+  if (outside !== undefined) return refused("unknown_region", outside);
   const shard = "shard" in change ? change.shard : undefined;
   if (shard !== undefined && !topology.shards.some((placement) => placement.shard === shard)) {
     return refused("unknown_shard", `shard: there is no shard ${shard}`);
@@ -136,8 +139,10 @@ function resizedReplicas(
   return [...kept, ...numbers.map((replica, at) => ({ replica, region: turned(regions, at), generation }))];
 }
 
-function regionsOf(change: ReplicaChange): readonly Region[] {
-  return change.kind === "replace_replica" ? [change.region] : (change.regions ?? []);
+/** The regions that a change names. */
+function regionsOf(change: TopologyChange): readonly Region[] {
+  if ("region" in change) return [change.region];
+  return ("regions" in change ? change.regions : undefined) ?? [];
 }
 
 function freeNumbers(replicas: readonly ReplicaPlacement[], count: number): readonly number[] {

@@ -1,7 +1,15 @@
 // Runs a local cluster under a profile of Cloudflare's platform. tools/platform/workerd/ imposes it.
 
 import { readFileSync } from "node:fs";
-import { FAULT_PATH, type Fault, IMPOSED_VARIABLE, type Imposed, TRACE_URL } from "../platform/imposed.ts";
+import {
+  FAULT_PATH,
+  type Fault,
+  IMPOSED_VARIABLE,
+  type Imposed,
+  type ModelledObject,
+  OBJECTS_PATH,
+  TRACE_URL,
+} from "../platform/imposed.ts";
 import { PROFILE_NAMES, type Profile, parseProfile, profileNamed } from "../platform/profiles.ts";
 import { type CheckedConfig, type ClusterOptions, clusterConfig } from "./cluster-options.ts";
 import { UsageError } from "./command.ts";
@@ -45,4 +53,11 @@ export async function injectFault({ url, token }: Endpoint, fault: Fault): Promi
   const headers = { Authorization: `Bearer ${token}` };
   const response = await fetch(`${url}${FAULT_PATH}`, { method: "POST", headers, body: JSON.stringify(fault) });
   if (!response.ok) throw new Error(`POST ${FAULT_PATH}: ${response.status} ${await response.text()}`);
+}
+
+/** Lists the objects of a cluster that runs under a profile. */
+export async function listObjects({ url, token }: Endpoint): Promise<readonly ModelledObject[]> {
+  const response = await fetch(`${url}${OBJECTS_PATH}`, { headers: { Authorization: `Bearer ${token}` } });
+  if (!response.ok) throw new Error(`GET ${OBJECTS_PATH}: ${response.status} ${await response.text()}`);
+  return (await response.json()) as ModelledObject[];
 }

@@ -18,6 +18,19 @@ export const TRACE_URL = "https://cloudflare.com/cdn-cgi/trace";
 /** A POST of a `Fault` to this path, with the root token, injects it. Cloudflare never passes such a path to a Worker. */
 export const FAULT_PATH = "/cdn-cgi/fault";
 
+/** A GET of this path, with the root token, returns a `ModelledObject` for each object that a stub was made for. */
+export const OBJECTS_PATH = "/cdn-cgi/objects";
+
+export interface ModelledObject {
+  readonly name: string;
+  readonly jurisdiction?: string | undefined;
+  /** The location hint of its first stub. */
+  readonly hint?: string | undefined;
+  readonly dataCentre: string;
+  /** Whether it has written to its storage since workerd started. Without a write, an object is not billed for storage. */
+  readonly hasWritten: boolean;
+}
+
 export type Fault =
   /** Confirms no write of the object with this name for `forMs`. Default: the profile's `storageStallMs`. */
   | { readonly kind: "stall"; readonly object: string; readonly forMs?: number }

@@ -3,6 +3,7 @@
 
 import * as z from "zod/mini";
 import { PLANS } from "../../common/plan-limits.ts";
+import { JURISDICTIONS } from "../../routing/regions/jurisdiction.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
 import { named, queryFlag, queryNumber, shardNumber } from "../v1/schemas/schema-parts.ts";
 import { readValueSchema } from "../v1/schemas/values.ts";
@@ -111,6 +112,7 @@ export const clusterViewSchema = named(
   "ClusterView",
   z.object({
     cluster: z.string(),
+    jurisdiction: z.optional(z.enum(JURISDICTIONS)),
     version: z.string(),
     epoch: z.int(),
     atMs: time,

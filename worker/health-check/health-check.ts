@@ -18,9 +18,8 @@ import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { haveFormerLeft } from "../../durable/wire/stubs/former-replicas.ts";
 import type { ChangeConditions } from "../../durable/wire/stubs/topology-changes.ts";
 import { hasMajorityWithFormerVoters, newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
-import { homeOf, isSpread } from "../../routing/regions/home.ts";
-import type { Region } from "../../routing/regions/region.ts";
-import { regionsByDistance } from "../../routing/regions/region-distance.ts";
+import { homeOf, isSpread, nearestUnusedRegion } from "../../routing/regions/home.ts";
+import { REGIONS, type Region } from "../../routing/regions/region.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { memberId, replicaName } from "../../routing/topology/replica-name.ts";
 import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
@@ -77,6 +76,8 @@ export interface HealthCheckOptions {
   readonly replaceAfterMs: number;
   /** Minimum time between two replacements. Default: REPLACE_COOLDOWN_MS. */
   readonly cooldownMs?: number | undefined;
+  /** The regions in which a new replica may be placed. Default: all. */
+  readonly regions?: readonly Region[] | undefined;
 }
 
 /** The replies of one shard's replicas, by replica name. */
@@ -220,21 +221,23 @@ async function wipeRetired(
 /** Replaces one replica at most. Returns what this adds to the record. */
 async function maybeRepair(
   ports: HealthCheckPorts,
-  { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS }: HealthCheckOptions,
+  options: HealthCheckOptions,
   found: HealthCheckRecord,
   statuses: readonly ShardStatuses[],
 ): Promise<Pick<HealthCheckRecord, "replaced" | "separated">> {
+  const { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS } = options;
   const { atMs, replaced, separated } = found;
   const kept = separated === undefined ? {} : { separated };
   if (replaced !== undefined && atMs - replaced.atMs < cooldownMs) return kept;
-  const successor = replaceAfterMs === 0 ? undefined : await maybeReplaceLost(ports, replaceAfterMs, found, statuses);
+  const successor = replaceAfterMs === 0 ? undefined : await maybeReplaceLost(ports, options, found, statuses);
   if (successor !== undefined) return { ...kept, replaced: successor };
-  return (await maybeSeparate(ports, found, statuses)) ?? kept;
+  return (await maybeSeparate(ports, options, found, statuses)) ?? kept;
 }
 
 /** Replaces a replica that shares its isolate with another one of its shard. Skips under-replicated shards. */
 async function maybeSeparate(
   { replace }: HealthCheckPorts,
+  { regions }: HealthCheckOptions,
   { atMs, epoch, separated = [] }: HealthCheckRecord,
   statuses: readonly ShardStatuses[],
 ): Promise<Pick<HealthCheckRecord, "replaced" | "separated"> | undefined> {
@@ -242,7 +245,7 @@ async function maybeSeparate(
     const { shard, replicas } = checked.shard;
     const times = separated.find((before) => before.shard === shard)?.times ?? 0;
     const next =
-      underReplicated(checked).length > 0 ? undefined : nextSeparation(checked.shard, checked.answers, times);
+      underReplicated(checked).length > 0 ? undefined : nextSeparation(checked.shard, checked.answers, times, regions);
     const name = replicas.find(({ replica }) => replica === next?.replica)?.name;
     if (next === undefined || name === undefined) continue;
     const inEpoch = await replace(next, epoch, {});
@@ -255,7 +258,7 @@ async function maybeSeparate(
 
 async function maybeReplaceLost(
   ports: HealthCheckPorts,
-  replaceAfterMs: number,
+  { replaceAfterMs, regions }: HealthCheckOptions,
   { atMs, epoch, unreachable }: HealthCheckRecord,
   statuses: readonly ShardStatuses[],
 ): Promise<HealthCheckRecord["replaced"]> {
@@ -270,7 +273,7 @@ async function maybeReplaceLost(
     // Replaces the lost replica only if another replica does not reach it either. Otherwise the health check itself is
     // cut off.
     if (probe === undefined || (await ports.reaches(probe, memberId(lost)))) continue;
-    const region = successorRegion(lost, checked.shard, statuses);
+    const region = successorRegion(lost, checked.shard, statuses, regions);
     const inEpoch = await ports.replace({ shard: checked.shard.shard, replica: lost.replica, region }, epoch, {
       onlyIfUnreachable: true,
     });
@@ -301,13 +304,11 @@ export function successorRegion(
   lost: Pick<ReplicaView, "region">,
   shard: Pick<ShardView, "replicas">,
   statuses: readonly { readonly shard: ShardView; readonly answers: ReadonlyMap<string, unknown> }[],
+  allowed: readonly Region[] = REGIONS,
 ): Region {
   const preferred = isSpread([shard]) ? lost.region : homeOf(shard.replicas);
   const isReached = statuses.some(({ shard: { replicas }, answers }) =>
     replicas.some(({ region, name }) => region === preferred && answers.has(name)),
   );
-  if (isReached) return preferred;
-  return (
-    regionsByDistance(preferred).find((near) => shard.replicas.every(({ region }) => region !== near)) ?? preferred
-  );
+  return isReached ? preferred : nearestUnusedRegion(preferred, shard.replicas, allowed);
 }

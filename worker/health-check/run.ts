@@ -1,6 +1,7 @@
 // The cron trigger's handler: runs the health check, and pushes its metrics.
 
 import { VERSION } from "../../common/version.ts";
+import { regionsIn } from "../../routing/regions/jurisdiction.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
 import { edgeConfigOf } from "../config.ts";
 import { pushReplicas, StatusRecorder } from "../telemetry/replica-push.ts";
@@ -13,8 +14,9 @@ export async function runHealthCheck(env: Variables): Promise<void> {
   if (!read.ok) throw new Error(read.problems.join("; "));
   const { cluster, telemetry } = edgeConfigOf(read.settings);
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
+  const regions = regionsIn(read.settings.HALO_JURISDICTION);
   const recorder = new StatusRecorder(healthCheckPorts(env, cluster.cluster));
-  const { unreachable, underReplicated, replaced } = await healthCheck(recorder.ports, { replaceAfterMs });
+  const { unreachable, underReplicated, replaced } = await healthCheck(recorder.ports, { replaceAfterMs, regions });
   const found = { unreachable: unreachable.length, underReplicated: underReplicated.length, replaced };
   const { otlp } = telemetry;
   const deps = {

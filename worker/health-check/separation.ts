@@ -3,9 +3,9 @@
 // the new one may share an isolate again.
 
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import type { Region } from "../../routing/regions/region.ts";
-import { regionsByDistance } from "../../routing/regions/region-distance.ts";
-import type { ReplicaView, ShardView } from "../../routing/topology/topology-view.ts";
+import { nearestUnusedRegion } from "../../routing/regions/home.ts";
+import { REGIONS, type Region } from "../../routing/regions/region.ts";
+import type { ShardView } from "../../routing/topology/topology-view.ts";
 
 /**
  * The maximum number of replicas of a shard that health checks ever replace because they share an isolate. The last one
@@ -34,16 +34,17 @@ export function nextSeparation(
   { shard, replicas }: Pick<ShardView, "shard" | "replicas">,
   answers: ReadonlyMap<string, Located & Pick<ReplicaStatus, "role">>,
   attempts: number,
+  allowed: readonly Region[] = REGIONS,
 ): Replacement | undefined {
   const sharing = sharingIsolate(answers);
   const chosen = replicas.findLast(({ name }) => sharing.includes(name) && answers.get(name)?.role !== "leader");
   if (chosen === undefined || attempts >= SEPARATIONS_MAX) return undefined;
   const isLast = attempts === SEPARATIONS_MAX - 1;
-  return { shard, replica: chosen.replica, region: isLast ? neighbourOf(chosen, replicas) : chosen.region };
-}
-
-function neighbourOf({ region }: ReplicaView, replicas: readonly ReplicaView[]): ReplicaView["region"] {
-  return regionsByDistance(region).find((near) => replicas.every((other) => other.region !== near)) ?? region;
+  return {
+    shard,
+    replica: chosen.replica,
+    region: isLast ? nearestUnusedRegion(chosen.region, replicas, allowed) : chosen.region,
+  };
 }
 
 /** A replica that gets a new object. */

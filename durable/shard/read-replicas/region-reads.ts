@@ -1,6 +1,7 @@
 // Decides whether a distant region reads a shard often enough to get a read replica. Edges name their region in reads
 // that a distant replica answers; each replica counts the reads that it gets. Platform-free.
 
+import { regionsIn } from "../../../routing/regions/jurisdiction.ts";
 import { readReplicaPlacedIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { memberId } from "../../../routing/topology/replica-name.ts";
@@ -41,6 +42,7 @@ export class RegionReads {
     const { driver, options, ports, store } = this.#deps;
     const allowed = options.settings?.HALO_READ_REPLICAS ?? [];
     if (allowed !== "auto") return allowed.includes(region);
+    if (!regionsIn(options.settings?.HALO_JURISDICTION).includes(region)) return false;
     // An edge that has just started does not know that its region has one. The leader does.
     if (driver.replication.shipper.isSubscribed(memberId(readReplicaPlacedIn(region, ports.ownership.epoch))))
       return true;

@@ -2,11 +2,15 @@
 // that it exports through `exports`. A local cluster runs each region as a Worker of its own, or as several. Such a
 // Worker binds the objects of the others as HALO_DIRECTORY and HALO_REPLICA_<REGION> (HALO_REPLICA_APAC_NE, ...). A
 // region of several Workers has a further binding for each replica number: HALO_REPLICA_APAC_NE_1.
+//
+// Every stub comes from a namespace of this file. So HALO_JURISDICTION, which restricts them, holds for every object.
 
 import { exports } from "cloudflare:workers";
+import type { Jurisdiction } from "../../../routing/regions/jurisdiction.ts";
 import { DIRECTORY_BINDING, replicaBindingName } from "../../../routing/regions/region.ts";
 import type { ReplicaPlacement } from "../../../routing/topology/topology.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import { readSetting, type Variables } from "../../../settings/read.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
@@ -55,7 +59,43 @@ export function missingClasses(env: HaloEnv): string[] {
   return areRegionsApart(env) ? [] : [REPLICA_CLASS, DIRECTORY_CLASS].flatMap((name) => problemWith(name) ?? []);
 }
 
+/**
+ * Throws if the object was created under another HALO_JURISDICTION. The same name is another object in each
+ * jurisdiction. Race: after the setting has changed, an alarm or an old edge starts an object of the old cluster with
+ * the new setting. It would send its log to the new cluster's replicas, and so across the border.
+ */
+export function assertInJurisdiction(env: HaloEnv, id: DurableObjectId): void {
+  const [own, wanted] = [id.jurisdiction ?? undefined, jurisdictionOf(env)];
+  if (own === wanted) return;
+  const namespace = unrestricted(env, DIRECTORY_BINDING, DIRECTORY_CLASS);
+  const isLocal = own === undefined && restricted(namespace, wanted) === namespace;
+  if (!isLocal) throw new Error(`HALO_JURISDICTION was ${own ?? "unset"} when this object was created`);
+}
+
+/** Throws if the setting is invalid, so that a typing error creates no object outside. */
+export function jurisdictionOf(env: Variables): Jurisdiction | undefined {
+  if (env.HALO_JURISDICTION === undefined) return undefined;
+  const read = readSetting("HALO_JURISDICTION", env.HALO_JURISDICTION);
+  if (!read.ok) throw new Error(read.problem);
+  return read.value as Jurisdiction | undefined;
+}
+
 function namespaceOf(env: HaloEnv, binding: string, className: string): unknown {
+  return restricted(unrestricted(env, binding, className), jurisdictionOf(env));
+}
+
+function restricted(namespace: unknown, jurisdiction: Jurisdiction | undefined): unknown {
+  if (jurisdiction === undefined) return namespace;
+  try {
+    return (namespace as DurableObjectNamespace).jurisdiction(jurisdiction);
+  } catch (error) {
+    // `wrangler dev` and tests run the production configuration on one machine.
+    if (String(error).includes("not implemented in workerd")) return namespace;
+    throw error;
+  }
+}
+
+function unrestricted(env: HaloEnv, binding: string, className: string): unknown {
   const bound = (env as Readonly<Record<string, unknown>>)[binding];
   if (bound !== undefined) return bound;
   const problem = problemWith(className);

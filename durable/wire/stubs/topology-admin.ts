@@ -10,7 +10,7 @@ import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../protocol.ts";
 import type { ChangeReply } from "../topology-replies.ts";
 import { createDirectoryClient } from "./directory-client.ts";
-import { type HaloEnv, stubOf } from "./namespaces.ts";
+import { type HaloEnv, jurisdictionOf, stubOf } from "./namespaces.ts";
 import { type ChangeConditions, publishChange, tellSources } from "./topology-changes.ts";
 
 /**
@@ -37,7 +37,7 @@ export function changeTopology(
   const { read, publish } = createDirectoryClient(env, cluster);
   const timers = createTimers();
   const ports = { read, publish, tell: tellOn(env, timers), status: statusOn(env, timers) };
-  return publishChange(ports, change, expectedEpoch, conditions);
+  return publishChange(ports, change, expectedEpoch, { ...conditions, jurisdiction: jurisdictionOf(env) });
 }
 
 export function wakeSources(env: HaloEnv, topology: Topology, others?: readonly number[]): Promise<void> {

@@ -7,6 +7,7 @@
 // learns of the change from the shard that moves the first slot to it. Platform-free: topology-admin.ts provides stubs,
 // the simulator its network.
 
+import type { Jurisdiction } from "../../../routing/regions/jurisdiction.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
@@ -32,6 +33,8 @@ export type TellReplica = (replica: ReplicaView, epoch: number) => Promise<boole
 export interface ChangeConditions {
   /** Replace the replica only if it does not answer now. */
   readonly onlyIfUnreachable?: boolean | undefined;
+  /** Refuse regions outside this jurisdiction. */
+  readonly jurisdiction?: Jurisdiction | undefined;
 }
 
 /**
@@ -42,11 +45,11 @@ export async function publishChange(
   ports: TopologyChangePorts,
   change: TopologyChange,
   expectedEpoch: number,
-  { onlyIfUnreachable = false }: ChangeConditions = {},
+  { onlyIfUnreachable = false, jurisdiction }: ChangeConditions = {},
 ): Promise<ChangeReply> {
   const current = await ports.read();
   if (current.epoch !== expectedEpoch) return { status: "epoch_conflict", current };
-  const changed = changedTopology(current, change);
+  const changed = changedTopology(current, change, jurisdiction);
   if (!changed.ok) return { status: "refused", code: changed.code, problem: changed.problem };
   const { epoch } = changed.topology;
   const changing = changed.topology.shards.filter(({ since, createdIn }) => since === epoch && createdIn !== epoch);

@@ -29,7 +29,7 @@ export interface ObjectCall {
 
 export class Deployment {
   readonly time: VirtualTime;
-  /** Every object that was ever called, by name. */
+  /** Every object that was ever called, by name. In a jurisdiction, the key is like `eu/<name>`. */
   readonly objects = new Map<string, ObjectHost>();
   /** What the Worker and its objects have logged. */
   readonly log: string[] = [];
@@ -116,31 +116,38 @@ export class Deployment {
   }
 
   #exportsFor(caller: Caller): ScopePorts["exports"] {
-    const namespace = (className: ClassName) => {
+    const namespace = (className: ClassName, jurisdiction?: string): object => {
       const get = (name: string, options?: { locationHint?: Region; retry?: { maxRetries?: number } }) => {
-        const object = () => this.#object(className, name, options?.locationHint ?? caller.region);
+        const object = () => this.#object(className, name, options?.locationHint ?? caller.region, jurisdiction);
         const method =
           (name: string) =>
           (...args: unknown[]) =>
             this.#call(caller, object(), name, args, options?.retry?.maxRetries !== 0);
         return new Proxy({}, { get: (_, name: string) => (name === "then" ? undefined : method(name)) });
       };
-      return { idFromName: (name: string) => name, get, getByName: get };
+      return {
+        idFromName: (name: string) => name,
+        get,
+        getByName: get,
+        jurisdiction: (to: string) => namespace(className, to),
+      };
     };
     return { HaloReplica: namespace("HaloReplica"), HaloDirectory: namespace("HaloDirectory") };
   }
 
-  #object(className: ClassName, name: string, region: Region): ObjectHost {
+  #object(className: ClassName, name: string, region: Region, jurisdiction: string | undefined): ObjectHost {
+    const key = jurisdiction === undefined ? name : `${jurisdiction}/${name}`;
     const object =
-      this.objects.get(name) ??
+      this.objects.get(key) ??
       new ObjectHost(className, name, region, {
+        jurisdiction,
         time: this.time,
         log: (line) => this.log.push(line),
         env: () => this.#variables,
         exportsFor: (caller) => this.#exportsFor(caller),
         onCommit: (commit) => this.onCommit(commit),
       });
-    this.objects.set(name, object);
+    this.objects.set(key, object);
     return object;
   }
 

@@ -54,7 +54,9 @@ const CRYPTO = {
 };
 
 /** The Cache API as on workers.dev, where it stores nothing. */
-const CACHES = { open: async () => ({ match: async () => undefined, put: async () => {}, delete: async () => false }) };
+export const CACHES = {
+  open: async () => ({ match: async () => undefined, put: async () => {}, delete: async () => false }),
+};
 
 class PlatformClass {
   readonly ctx: object;

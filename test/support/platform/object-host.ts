@@ -34,6 +34,7 @@ export interface Commit {
 }
 
 export interface HostPorts extends Pick<ScopePorts, "time" | "log"> {
+  readonly jurisdiction?: string | undefined;
   readonly env: () => object;
   readonly exportsFor: (caller: Caller) => ScopePorts["exports"];
   /** Called for each commit. Says whether the object crashes there. */
@@ -152,7 +153,7 @@ class Instance implements Caller {
       queueMicrotask(() => this.#commit());
     };
     const context = {
-      id: { name: host.name },
+      id: { name: host.name, jurisdiction: ports.jurisdiction },
       storage: this.#storage,
       waitUntil: this.#scope.waitUntil,
       abort: () => this.end(),

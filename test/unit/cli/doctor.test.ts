@@ -61,6 +61,13 @@ describe("a healthy cluster", () => {
 describe("what is wrong", () => {
   const CASES: readonly [string, Partial<ClusterView>, Partial<ClusterFindings>, Check["verdict"], RegExp][] = [
     ["version", { version: "0.2.0" }, {}, "warn", /deployment runs 0\.2\.0, but this CLI is 0\.1\.0/],
+    [
+      "jurisdiction",
+      { jurisdiction: "eu" },
+      {},
+      "fail",
+      /deployed HALO_JURISDICTION is eu, but the local one is unset/,
+    ],
     ["topology", { cluster: "other" }, {}, "fail", /"other".*"halo"/],
     ["topology", { shards: [shardView()] }, {}, "fail", /1 shard, but the local HALO_SHARDS is 2/],
     ["topology", { shards: [shardView({ weight: 2 }), shardView({ shard: 1 })] }, {}, "fail", /HALO_WEIGHTS/],

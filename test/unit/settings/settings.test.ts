@@ -56,6 +56,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_CLUSTER: ["a:b", "Shop", "x".repeat(33)],
   HALO_SHARDS: ["0", "257", "-1", "4.5", "1e2", "four"],
   HALO_REPLICAS: ["2", "0", "7", "three"],
+  HALO_JURISDICTION: ["EU", "weur"],
   HALO_HOME: ["mars", "weur,enam"],
   HALO_PLACEMENT: ["everywhere"],
   HALO_REGIONS: ["weur,mars,apac", "weur,enam", "weur,enam,apac,", "1"],

@@ -4,11 +4,12 @@
 
 import type { Command } from "commander";
 import { PLACEMENTS, type Relocation, regionsOfShard, relocations } from "../../../routing/regions/home.ts";
+import { outsideProblem } from "../../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { replicaName } from "../../../routing/topology/replica-name.ts";
 import { generationIn } from "../../../routing/topology/topology.ts";
 import type { ShardView } from "../../../worker/admin/admin-schemas.ts";
-import { CliError, EXIT } from "../exit.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { waitUntilSettled } from "../settle.ts";
@@ -38,6 +39,12 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   const planned = (shard: ShardView) => stepsOf(shard, regionsOfShard(home, placement, shard.replicas.length));
   const admin = await session.admin();
   const view = await admin.cluster({ signal });
+  // The cluster would refuse only the first step that leaves the jurisdiction, when others are already done.
+  const outside = outsideProblem(
+    view.jurisdiction,
+    view.shards.flatMap(planned).map(({ to }) => to),
+  );
+  if (outside !== undefined) throw usageError(outside);
   const total = view.shards.flatMap(planned).length;
   const line = (text: string) => (out.isJson ? undefined : out.line(text));
   if (isDryRun) for (const shard of view.shards) for (const step of planned(shard)) line(textOf(shard, step));

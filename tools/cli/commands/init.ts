@@ -18,6 +18,7 @@ export function addInit(program: Command, start: Start): void {
     .option("--cluster <name>", "name of the cluster, which is part of every object's name")
     .option("--shards <count>", "number of shards, 1 to 256")
     .option("--replicas <count>", "replicas of each shard: 1, 3 or 5")
+    .option("--jurisdiction <name>", "keep all objects in eu, us or fedramp")
     .option("--home <region>", "home region, close to most writers")
     .option("--placement <form>", "home: all replicas in the home region; spread: across the nearest regions")
     .option("--consistency <level>", "default consistency level of reads")

@@ -6,7 +6,7 @@ import { shardStatus } from "../shared/shard-status.ts";
 import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/units.ts";
 import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
-import { checkHome, checkPlacement, type PlacementSettings } from "./placement.ts";
+import { checkHome, checkJurisdiction, checkPlacement, type PlacementSettings } from "./placement.ts";
 import { checkIncarnation, checkStandby } from "./standby.ts";
 
 export interface ClusterFindings {
@@ -48,6 +48,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     checkVersion(findings),
     checkTopology(findings),
     checkHome(findings.view, findings.local?.placement),
+    ...checkJurisdiction(findings.view, findings.local?.placement),
     checkPlacement(findings.view),
     checkReplication(findings.view),
     checkStandby(findings.view),

@@ -2,13 +2,14 @@
 // shard can fail together.
 
 import { homeOf, isSpread } from "../../../routing/regions/home.ts";
-import type { ShapeSettings } from "../../../settings/cluster.ts";
+import type { Settings } from "../../../settings/read.ts";
 import type { ClusterView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { sharingIsolate } from "../../../worker/health-check/separation.ts";
 import { shardNames } from "../view.ts";
-import { type Check, pass, skip, warn } from "./check.ts";
+import { type Check, fail, pass, skip, warn } from "./check.ts";
 
-export type PlacementSettings = Pick<ShapeSettings, "HALO_HOME" | "HALO_PLACEMENT" | "HALO_REGIONS">;
+export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT" | "HALO_REGIONS"> &
+  Partial<Pick<Settings, "HALO_JURISDICTION">>;
 
 /** `settings`: those on this machine. Undefined: there are none, or they are invalid. */
 export function checkHome({ shards }: ClusterView, settings: PlacementSettings | undefined): Check {
@@ -40,6 +41,15 @@ export function checkHome({ shards }: ClusterView, settings: PlacementSettings |
     `HALO_HOME is ${home}, but the voters run in ${places}`,
     `\`npx halo-cache home move ${home}\`, or set HALO_HOME to ${homeOf(replicas)}`,
   );
+}
+
+/** Whether the next deployment from here would keep the cluster's jurisdiction. No check if neither has one. */
+export function checkJurisdiction({ jurisdiction }: ClusterView, settings: PlacementSettings | undefined): Check[] {
+  const name = "jurisdiction";
+  const local = settings === undefined ? jurisdiction : settings.HALO_JURISDICTION;
+  if (local === jurisdiction) return local === undefined ? [] : [pass(name, `all objects are restricted to ${local}`)];
+  const text = `the deployed HALO_JURISDICTION is ${jurisdiction ?? "unset"}, but the local one is ${local ?? "unset"}`;
+  return [fail(name, text, "the next deployment would start an empty cluster: revert the change, or export first")];
 }
 
 export function checkPlacement({ shards }: ClusterView): Check {

@@ -2,7 +2,8 @@
 // a terminal.
 
 import type { Plan } from "../../../common/plan-limits.ts";
-import { REGIONS } from "../../../routing/regions/region.ts";
+import { JURISDICTIONS, regionsIn } from "../../../routing/regions/jurisdiction.ts";
+import type { Region } from "../../../routing/regions/region.ts";
 import { readSettings, type SettingName } from "../../../settings/read.ts";
 import { SETTINGS } from "../../../settings/table.ts";
 import { usageError } from "../exit.ts";
@@ -17,6 +18,7 @@ export interface SizeOptions {
   readonly cluster?: string;
   readonly shards?: string;
   readonly replicas?: string;
+  readonly jurisdiction?: string;
   readonly home?: string;
   readonly placement?: string;
   readonly consistency?: string;
@@ -51,8 +53,8 @@ Which Workers plan is your account on?
 You can switch later, without downtime: set HALO_PLAN to paid, and run \`npx halo-cache replica count 3\`.
 `;
 
-const HOME = `
-Which region should host the cluster? Choose the one closest to most writers: ${REGIONS.join(", ")}.
+const homeQuestion = (regions: readonly Region[]) => `
+Which region should host the cluster? Choose the one closest to most writers: ${regions.join(", ")}.
 `;
 
 /** A Worker's name is part of its host name, so it must be a valid DNS label. */
@@ -133,19 +135,40 @@ export async function chooseSize(
       set("HALO_SHARDS", await questions.answer(undefined, text, vars.HALO_SHARDS ?? "1", problemWith));
     }
   }
+  vars = withJurisdiction(vars, options);
   for (const [option, name] of OPTIONS) {
     const value = options[option];
     if (typeof value === "string") set(name, value);
   }
   // Without a terminal, the default applies, so that the same command writes the same file on every machine.
   if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
-    const guess = vars.HALO_HOME ? undefined : guessedRegion();
-    questions.explain(guess === undefined ? HOME : `${HOME}This machine's time zone suggests ${guess}.\n`);
+    const [regions, guessed] = [regionsOf(vars), vars.HALO_HOME ? undefined : guessedRegion()];
+    const [text, guess] = [homeQuestion(regions), regions.find((region) => region === guessed)];
+    questions.explain(guess === undefined ? text : `${text}This machine's time zone suggests ${guess}.\n`);
     const fallback = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
     const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
     set("HALO_HOME", await questions.answer(undefined, "Home", fallback, problemWith));
   }
   return vars;
+}
+
+/**
+ * Sets the jurisdiction and the home together, because either alone may conflict with the other's old value. If the
+ * default home is outside, and the user has chosen none, the home is the jurisdiction's first region.
+ */
+function withJurisdiction(vars: Vars, { jurisdiction, home }: SizeOptions): Vars {
+  if (jurisdiction === undefined) return vars;
+  const next: Record<string, string> = { ...vars, HALO_JURISDICTION: jurisdiction };
+  const [first = "", ...others] = regionsOf(next);
+  const isDefaultInside = [first, ...others].includes(SETTINGS.HALO_HOME.default);
+  if (home !== undefined || !(vars.HALO_HOME || isDefaultInside)) next.HALO_HOME = home ?? first;
+  const problem = newProblem(vars, next);
+  if (problem !== undefined) throw usageError(problem);
+  return next;
+}
+
+function regionsOf(vars: Vars): readonly Region[] {
+  return regionsIn(JURISDICTIONS.find((known) => known === vars.HALO_JURISDICTION));
 }
 
 export function asksForHttp(questions: Questions): Promise<boolean> {

@@ -14,7 +14,7 @@ import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { pendingNotes } from "./other-environments.ts";
-import { EVICTION_NOTE, type Plan, planConfiguration } from "./plan.ts";
+import { EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
 
@@ -55,7 +55,7 @@ export async function planBeside(
       lines: app === undefined ? [] : vitestLines(environment),
     },
     notes: [
-      ...(isNew ? [EVICTION_NOTE] : []),
+      ...(isNew ? [EVICTION_NOTE] : jurisdictionNotes(current, variables)),
       ...(app?.config === undefined ? [] : bindingNotes(app.config, environment)),
       ...(secrets?.notes ?? []),
     ],

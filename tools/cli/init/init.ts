@@ -14,7 +14,7 @@ import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } fro
 import { planBeside } from "./beside.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
-import { applyPlan, EVICTION_NOTE, type Plan, planConfiguration } from "./plan.ts";
+import { applyPlan, EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import {
   CLASSES,
   ENTRYPOINT,
@@ -76,7 +76,7 @@ async function planInside(
     advice: { place: entry.main, lines: entryLines(entry, crons, isOpen) },
     notes: [
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
-      ...(isNew ? [EVICTION_NOTE] : []),
+      ...(isNew ? [EVICTION_NOTE] : jurisdictionNotes(current, variables)),
       ...(losesLogs ? [LOGS_NOTE] : []),
       ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),

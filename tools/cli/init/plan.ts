@@ -51,6 +51,15 @@ export const EVICTION_NOTE =
   "Halo is a cache: a full shard evicts the least-used values, even those without a lifetime. " +
   'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}.';
 
+/** `before` and `after`: the variables of a cluster that may be deployed. */
+export function jurisdictionNotes(before: Readonly<Record<string, string>>, after: typeof before): readonly string[] {
+  if (before.HALO_JURISDICTION === after.HALO_JURISDICTION) return [];
+  return [
+    "With another HALO_JURISDICTION, the next deployment starts an empty cluster, and the old data stays where it is. " +
+      "Export and purge it first, and import it afterwards.",
+  ];
+}
+
 /** Shows the edits, writes them if the user agrees, and says what to do next. */
 export async function applyPlan(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
   const { edits, advice, notes, next } = plan;

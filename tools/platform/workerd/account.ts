@@ -5,7 +5,7 @@ import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { SeededRandom } from "../../load/seeded-random.ts";
 import { DailyQuotas } from "../daily-quotas.ts";
-import { IMPOSED_VARIABLE, type Imposed } from "../imposed.ts";
+import { IMPOSED_VARIABLE, type Imposed, type ModelledObject } from "../imposed.ts";
 import { drawDataCentre, drawMs, extraRoundTripMs, type Latency, type Profile } from "../profiles.ts";
 import { runtime } from "./runtime.ts";
 
@@ -23,6 +23,9 @@ export interface ObjectRecord {
   stalledUntilMs: number;
   /** The class of the object. Undefined until a stub has been made for it. */
   className?: string;
+  /** What its first stub was made with. */
+  origin?: Pick<ModelledObject, "name" | "jurisdiction" | "hint">;
+  hasWritten?: true;
 }
 
 export class Account {

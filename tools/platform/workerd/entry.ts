@@ -4,7 +4,7 @@
 
 import type { HaloRequest, HaloResponse } from "../../../client/transport.ts";
 import worker, * as halo from "../../../worker/index.ts";
-import { FAULT_PATH, type Fault } from "../imposed.ts";
+import { FAULT_PATH, type Fault, type ModelledObject, OBJECTS_PATH } from "../imposed.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";
 import { type Account, accountOf } from "./account.ts";
 import { Context } from "./context.ts";
@@ -34,9 +34,11 @@ export class HaloEntrypoint extends halo.HaloEntrypoint {
 export default {
   async fetch(request: Request, env: { readonly HALO_TOKEN: string }, ctx: ExecutionContext): Promise<Response> {
     const account = accountOf(env);
-    if (new URL(request.url).pathname === FAULT_PATH) {
+    const { pathname } = new URL(request.url);
+    if (pathname === FAULT_PATH || pathname === OBJECTS_PATH) {
       if (request.headers.get("Authorization") !== `Bearer ${env.HALO_TOKEN}`)
         return new Response(null, { status: 401 });
+      if (pathname === OBJECTS_PATH) return Response.json(objectsOf(account));
       await inject(await request.json<Fault>(), account, ctx.exports as Namespaces);
       return new Response(null, { status: 204 });
     }
@@ -59,6 +61,12 @@ function atEdge<T>(env: object, ctx: ExecutionContext, work: () => T): T {
   return context.run(modelledExports(context, ctx.exports), work);
 }
 
+function objectsOf({ objects }: Account): ModelledObject[] {
+  return [...objects.values()].flatMap(({ origin, place: { dataCentre }, hasWritten = false }) =>
+    origin === undefined ? [] : [{ ...origin, dataCentre, hasWritten }],
+  );
+}
+
 async function inject(fault: Fault, account: Account, namespaces: Namespaces): Promise<void> {
   for (const [hex, record] of [...account.objects]) {
     const namespace = namespaces[record.className ?? ""];
@@ -67,7 +75,7 @@ async function inject(fault: Fault, account: Account, namespaces: Namespaces): P
       const stub = namespace.get(namespace.idFromString(hex), { retry: { maxRetries: 0 } });
       // The call fails, because it resets its own callee.
       await stub.reset().catch(() => undefined);
-    } else if (namespace.idFromName(fault.object).toString() === hex) {
+    } else if (record.origin?.name === fault.object) {
       record.stalledUntilMs = runtime.now() + (fault.forMs ?? account.profile.storageStallMs);
     }
   }

@@ -7,7 +7,7 @@ import { accountOf, type ObjectRecord } from "./account.ts";
 import { Context } from "./context.ts";
 import { runtime, sleep } from "./runtime.ts";
 import { imposeOnStorage } from "./storage.ts";
-import { type HostRpc, modelledExports } from "./stubs.ts";
+import { type HostRpc, modelledExports, modelledId } from "./stubs.ts";
 
 /** An active object is billed as 128 MB, whatever it uses. */
 const BILLED_GB = 0.128;
@@ -33,6 +33,7 @@ export abstract class ObjectHost extends DurableObject<object> implements HostRp
     this.#context = new Context(account, record.place, (wasBusy) => this.#noteActivity(wasBusy));
     this.#exports = modelledExports(this.#context, state.exports);
     imposeOnStorage(state.storage, this.#context, record);
+    Object.defineProperty(state, "id", { value: modelledId(state.id) });
     const abort = state.abort.bind(state);
     record.wasReset = false;
     state.abort = (...args) => {

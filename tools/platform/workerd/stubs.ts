@@ -1,6 +1,6 @@
 // Namespaces and stubs whose calls take as long as in production, and fail where they fail there.
 
-import { REGIONS } from "../../../routing/regions/region.ts";
+import { JURISDICTIONS, type Jurisdiction, regionsIn } from "../../../routing/regions/jurisdiction.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";
 import type { Place } from "./account.ts";
 import type { Context } from "./context.ts";
@@ -26,18 +26,35 @@ export function modelledExports(context: Context, real: object): object {
   return Object.fromEntries(modelled);
 }
 
-function modelledNamespace(context: Context, className: string, real: DurableObjectNamespace<HostRpc>) {
+/** workerd has no jurisdictions. The model puts `eu/` before a name, so that it is another object in each. */
+export function modelledId(real: DurableObjectId): Pick<DurableObjectId, "name" | "jurisdiction"> {
+  const jurisdiction = JURISDICTIONS.find((known) => real.name?.startsWith(`${known}/`));
+  return { jurisdiction, name: jurisdiction === undefined ? real.name : real.name?.slice(jurisdiction.length + 1) };
+}
+
+function modelledNamespace(
+  context: Context,
+  className: string,
+  real: DurableObjectNamespace<HostRpc>,
+  restrictedTo?: Jurisdiction,
+): object {
+  const idFromName = (name: string) => real.idFromName(restrictedTo === undefined ? name : `${restrictedTo}/${name}`);
   const get = (id: DurableObjectId, options?: DurableObjectNamespaceGetDurableObjectOptions) => {
-    const hinted = REGIONS.find((region) => region === options?.locationHint);
-    const record = context.account.object(id, hinted ?? context.place.region);
+    const hint = options?.locationHint;
+    const regions = regionsIn(restrictedTo);
+    const region = regions.find((inside) => inside === (hint ?? context.place.region)) ?? regions[0];
+    const record = context.account.object(id, region);
+    const { name = "", jurisdiction } = modelledId(id);
     record.className = className;
+    record.origin ??= { name, jurisdiction, hint };
     return modelledStub(context, record.place, real.get(id, options));
   };
   return {
     get,
-    idFromName: (name: string) => real.idFromName(name),
+    idFromName,
     getByName: (name: string, options?: DurableObjectNamespaceGetDurableObjectOptions) =>
-      get(real.idFromName(name), options),
+      get(idFromName(name), options),
+    jurisdiction: (jurisdiction: Jurisdiction) => modelledNamespace(context, className, real, jurisdiction),
   };
 }
 

@@ -38,6 +38,7 @@ export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
   const byName = new Map(reports.map((report) => [report.name, report]));
   return {
     version: VERSION,
+    jurisdiction: deps.settings.HALO_JURISDICTION,
     defaults: {
       consistency: describeConsistency(deps.settings.HALO_DEFAULT_CONSISTENCY),
       balance: deps.settings.HALO_BALANCE,

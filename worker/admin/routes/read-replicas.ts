@@ -2,6 +2,7 @@
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReadReplicaReport } from "../../../durable/wire/protocol.ts";
+import { regionsIn } from "../../../routing/regions/jurisdiction.ts";
 import { readReplicasOf } from "../../../routing/regions/read-replicas.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
@@ -21,7 +22,8 @@ export async function findReadReplicas(deps: EdgeDeps): Promise<readonly FoundRe
   const { shards, topology: document } = topology.view;
   const addresses = shards
     .slice(0, SHARDS_MAX)
-    .flatMap(({ shard }) => readReplicasOf({ ...document, shard }).map((placed) => ({ ...placed, shard })));
+    .flatMap(({ shard }) => readReplicasOf({ ...document, shard }).map((placed) => ({ ...placed, shard })))
+    .filter(({ region }) => regionsIn(deps.settings.HALO_JURISDICTION).includes(region));
   const answers = await Promise.all(
     addresses.map(async (address) => {
       const report = await inTime(findReadReplica(address), STATUS_DEADLINE_MS, timers, () => null);

@@ -3,6 +3,7 @@
 
 import { problem } from "../../../common/http/problem.ts";
 import { inTime } from "../../../common/time/in-time.ts";
+import { outsideProblem } from "../../../routing/regions/jurisdiction.ts";
 import { incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
 import { recoveredSlots } from "../../../routing/topology/recovery.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
@@ -22,12 +23,14 @@ export const standbyRoutes = [
     scope: OBSERVING,
     query: standbysQuerySchema,
     responses: { 200: { description: "The body describes the standby of each shard.", body: standbysSchema } },
-    problems: ["unavailable"],
+    problems: ["unavailable", "unknown-region"],
     async handler(c) {
       const { deps } = c.var;
       const { now, readStandbys, timers } = deps;
       const known = deps.topology.view.topology;
       const { region } = c.req.valid("query");
+      const outside = outsideProblem(deps.settings.HALO_JURISDICTION, [region]);
+      if (outside !== undefined) return problemReply(problem("unknown-region", outside));
       const found = readStandbys && (await inTime(readStandbys(known, region), STANDBYS_MS_MAX, timers));
       if (found === undefined) {
         const detail = `not all read replicas in ${region} answer; ask again, or try another region`;

@@ -137,11 +137,11 @@ function changeOf(
 }
 
 /** Plans the change on the current topology without publishing it. */
-async function dryRun({ admin, timers }: EdgeDeps, change: TopologyChange, epoch: number): Promise<Response> {
+async function dryRun({ admin, settings, timers }: EdgeDeps, change: TopologyChange, epoch: number): Promise<Response> {
   const current = await inTime(admin.read(), DIRECTORY_MS_MAX, timers);
   if (current === undefined) return noDirectory();
   if (current.epoch !== epoch) return epochConflict(current);
-  const changed = changedTopology(current, change);
+  const changed = changedTopology(current, change, settings.HALO_JURISDICTION);
   if (!changed.ok) return problemReply(problem(SLUGS[changed.code], changed.problem));
   return jsonReply({ dryRun: true, epoch: changed.topology.epoch, plan: planOf(changed.plan) }, {});
 }
