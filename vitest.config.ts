@@ -92,6 +92,8 @@ export default defineConfig({
         test: {
           name: "workerd",
           include: ["test/workerd/**/*.test.ts"],
+          // A cached test file resolves no imports, so `prebundle` would not run, and the tests would use an old bundle.
+          fsModuleCache: false,
           testTimeout: 30_000,
           hookTimeout: 30_000,
         },
