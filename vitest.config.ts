@@ -76,6 +76,7 @@ export default defineConfig({
             main: "./test/workerd/worker.ts",
             wrangler: { configPath: "./wrangler.toml" },
             miniflare: {
+              d1Databases: ["DB"],
               bindings: {
                 HALO_TOKEN: "token-of-the-tests",
                 HALO_NAMESPACES: '{"flags": {"reads": "everywhere"}}',

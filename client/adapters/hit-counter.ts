@@ -1,0 +1,66 @@
+// Counts requests for the rate limiters of libraries. Halo's rate limits do that where they can, because the edge refuses
+// a flood by itself. They need a known limit and a window of at most a day. A counter serves all other rules: its window
+// begins with the first request, and every request costs a write.
+
+import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
+import type { Halo, RateLimit } from "../index.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
+import { OwnClient } from "./own-client.ts";
+
+export interface Rule extends Pick<RateLimit, "windowMs" | "algorithm"> {
+  /** Undefined: the caller compares the hits with a limit of its own. */
+  readonly limit: number | undefined;
+}
+
+export interface Hits {
+  /** The requests in the window. Above the limit: this request is refused. */
+  readonly count: number;
+  /** When the window ends or a refused request would fit, in milliseconds since the Unix epoch. */
+  readonly resetMs: number;
+  /** Whether `count` includes a refused request that was not stored. */
+  readonly isUncounted?: boolean;
+}
+
+export interface HitCounter {
+  /** Counts one request, or only reads the count if `cost` is 0. */
+  add(key: string, cost: 0 | 1): Promise<Hits>;
+  /** Takes back one request. */
+  refund(key: string): Promise<unknown>;
+  reset(key: string): Promise<unknown>;
+}
+
+/** `store`: see `OwnClient`. */
+export function hitCounter(halo: Halo, store: string, { limit = 0, windowMs, algorithm }: Rule): HitCounter {
+  const fits = limit >= 1 && limit <= LIMIT_MAX && windowMs <= LIMIT_WINDOW_MS_MAX;
+  return fits
+    ? onRateLimit(halo, { limit: Math.floor(limit), windowMs, algorithm })
+    : onCounter(new OwnClient(halo, store), windowMs);
+}
+
+function onRateLimit(halo: Halo, rule: RateLimit): HitCounter {
+  return {
+    async add(key, cost) {
+      const { allowed, remaining, resetMs } = await halo.rateLimit(key, { ...rule, cost });
+      return { count: allowed ? rule.limit - remaining : rule.limit + 1, resetMs, isUncounted: !allowed };
+    },
+    refund: (key) => halo.rateLimit(key, { ...rule, action: "refund" }),
+    reset: (key) => halo.rateLimit(key, { ...rule, action: "reset" }),
+  };
+}
+
+function onCounter(client: OwnClient, windowMs: number): HitCounter {
+  const counterOf = (key: string) => `${key}:${windowMs}`;
+  // Without the condition, these changes would begin a window.
+  const change = (key: string, by: number) =>
+    client
+      .incrementEntry(counterOf(key), by, { ifExists: true, min: 0, onBound: "clamp" })
+      .catch(ignoreFailedCondition);
+  return {
+    async add(key, cost) {
+      const found = await (cost === 0 ? change(key, 0) : client.incrementEntry(counterOf(key), 1, { ttlMs: windowMs }));
+      return { count: Number(found?.value ?? 0), resetMs: found?.expiresMs ?? Date.now() };
+    },
+    refund: (key) => change(key, -1),
+    reset: (key) => client.delete(counterOf(key)),
+  };
+}

@@ -1,0 +1,109 @@
+// A store for hono-rate-limiter: `rateLimiter({ limit, keyGenerator, store: new HaloStore(halo) })`.
+
+import type { Halo, RateLimit } from "../index.ts";
+import { type HitCounter, hitCounter } from "./hit-counter.ts";
+import { hashedKey } from "./keys.ts";
+
+export interface HaloStoreOptions extends Pick<RateLimit, "algorithm"> {
+  /** Separates limiters that have the same limit, window and keys. Default: they share their counts. */
+  readonly prefix?: string | undefined;
+}
+
+/** The options of the middleware that the store needs. */
+interface LimiterOptions {
+  readonly windowMs: number;
+  /** A number, or a function of the request. */
+  readonly limit: unknown;
+  readonly skipFailedRequests?: boolean;
+  readonly skipSuccessfulRequests?: boolean;
+}
+
+/** hono-rate-limiter's `ClientRateLimitInfo`. */
+export interface ClientHits {
+  totalHits: number;
+  resetTime: Date;
+}
+
+/** Maximum number of callers whose refused requests one store remembers. It forgets the longest idle ones. */
+export const REFUSED_CALLERS_MAX = 10_000;
+/** Minimum time to remember a refused request. The middleware decrements it as soon as `requestWasSuccessful` returns. */
+const REFUSED_MS_MIN = 1_000;
+
+/**
+ * Counts the requests of one `rateLimiter` or `webSocketLimiter` in Halo. Keys are hashed, because they are often API keys.
+ * All methods reject with the client's errors, so no request passes uncounted.
+ */
+export class HaloStore {
+  readonly prefix: string;
+  readonly #halo: Halo;
+  readonly #algorithm: RateLimit["algorithm"];
+  #limiter: { readonly rule: string; readonly counter: HitCounter; readonly decrements: boolean } | undefined;
+  /**
+   * Refused requests, which Halo has not counted. With `skipSuccessfulRequests`, the middleware decrements those too. A
+   * refund would then free the place of another request, and every second request of a flood would pass.
+   */
+  readonly #refused = new Map<string, { count: number; readonly untilMs: number }>();
+
+  constructor(halo: Halo, { prefix = "", algorithm }: HaloStoreOptions = {}) {
+    this.#halo = halo;
+    this.prefix = prefix;
+    this.#algorithm = algorithm;
+  }
+
+  /** Called by the middleware. Throws a TypeError if a limiter with other options already uses this store. */
+  init({ windowMs, limit: given, skipFailedRequests, skipSuccessfulRequests }: LimiterOptions): void {
+    const limit = typeof given === "number" ? given : undefined;
+    const decrements = Boolean(skipFailedRequests || skipSuccessfulRequests);
+    const rule = `${limit} ${windowMs} ${decrements}`;
+    if (this.#limiter !== undefined && this.#limiter.rule !== rule)
+      throw new TypeError("HaloStore: another limiter uses this store; create one store for each limiter");
+    const counter = hitCounter(this.#halo, "hono-rate-limiter", { limit, windowMs, algorithm: this.#algorithm });
+    this.#limiter = { rule, counter, decrements };
+  }
+
+  async get(key: string): Promise<ClientHits | undefined> {
+    const { count, resetMs } = await this.#counter.add(await this.#keyOf(key), 0);
+    return count === 0 ? undefined : { totalHits: count, resetTime: new Date(resetMs) };
+  }
+
+  async increment(key: string): Promise<ClientHits> {
+    const hashed = await this.#keyOf(key);
+    const { count, resetMs, isUncounted } = await this.#counter.add(hashed, 1);
+    if (isUncounted && this.#limiter?.decrements) this.#noteRefused(hashed, resetMs);
+    return { totalHits: count, resetTime: new Date(resetMs) };
+  }
+
+  async decrement(key: string): Promise<void> {
+    const hashed = await this.#keyOf(key);
+    const refused = this.#refusedOf(hashed);
+    if (refused !== undefined && refused.count > 0) refused.count -= 1;
+    else await this.#counter.refund(hashed);
+  }
+
+  /** Another isolate that has refused this caller continues to do so until the retry time. */
+  async resetKey(key: string): Promise<void> {
+    await this.#counter.reset(await this.#keyOf(key));
+  }
+
+  get #counter(): HitCounter {
+    if (this.#limiter === undefined) throw new TypeError("HaloStore: pass the store to rateLimiter() before using it");
+    return this.#limiter.counter;
+  }
+
+  #keyOf(key: string): Promise<string> {
+    return hashedKey(`hono-rate-limiter:${this.prefix}:`, key);
+  }
+
+  #refusedOf(key: string) {
+    const refused = this.#refused.get(key);
+    return refused !== undefined && Date.now() < refused.untilMs ? refused : undefined;
+  }
+
+  #noteRefused(key: string, resetMs: number): void {
+    const count = (this.#refusedOf(key)?.count ?? 0) + 1;
+    // Moves the key to the end of the map's order.
+    this.#refused.delete(key);
+    this.#refused.set(key, { count, untilMs: Math.max(resetMs, Date.now() + REFUSED_MS_MIN) });
+    if (this.#refused.size > REFUSED_CALLERS_MAX) this.#refused.delete(this.#refused.keys().next().value as string);
+  }
+}

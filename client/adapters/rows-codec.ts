@@ -1,0 +1,46 @@
+// Stores the result of a database driver as JSON, with the values that JSON would change or refuse: bytes, dates, big
+// integers and numbers that are not finite. Each of these, and each array, becomes an array that begins with its type.
+
+import { fromUtf8, fromWire, toBase64, utf8 } from "../codec.ts";
+import type { Codec, Json } from "../index.ts";
+
+export const rows: Codec<unknown> = {
+  contentType: "application/json",
+  encode: (value) => utf8(JSON.stringify(packed(value))),
+  decode: (stored) => unpacked(JSON.parse(fromUtf8(stored))),
+};
+
+/** Node's `Buffer`, in which drivers for Postgres and MySQL return bytes. Undefined: the runtime has none. */
+function nodeBuffer() {
+  return (globalThis as { Buffer?: { isBuffer(value: unknown): boolean; from(bytes: Uint8Array): unknown } }).Buffer;
+}
+
+function packed(value: unknown): Json {
+  if (typeof value === "bigint") return ["bigint", `${value}`];
+  if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
+  if (typeof value !== "object" || value === null) return value;
+  if (value instanceof Date) return ["Date", `${value.getTime()}`];
+  if (value instanceof ArrayBuffer) return ["ArrayBuffer", toBase64(new Uint8Array(value))];
+  if (value instanceof Uint8Array) return [nodeBuffer()?.isBuffer(value) ? "Buffer" : "Uint8Array", toBase64(value)];
+  // A row of libSQL is an object with hidden indexes and a hidden length, by which Drizzle reads it.
+  if (Object.getOwnPropertyDescriptor(value, "length")?.enumerable === false)
+    return ["Array", Array.from(value as ArrayLike<unknown>, packed)];
+  return mapValues(value, packed);
+}
+
+function unpacked(value: Json): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (!Array.isArray(value)) return mapValues(value, unpacked);
+  const [type, content] = value;
+  if (type === "Array") return content.map(unpacked);
+  if (type === "bigint") return BigInt(content);
+  if (type === "number") return Number(content);
+  if (type === "Date") return new Date(Number(content));
+  const bytes = fromWire({ base64: content });
+  if (type === "ArrayBuffer") return bytes.buffer;
+  return (type === "Buffer" && nodeBuffer()?.from(bytes)) || bytes;
+}
+
+function mapValues(object: object, map: (value: unknown) => unknown): object {
+  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, map(value)]));
+}

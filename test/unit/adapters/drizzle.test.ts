@@ -1,0 +1,261 @@
+// Drizzle's cache, with Drizzle on SQLite and a simulated clock. test/workerd/adapters/ has it on D1 and real objects.
+
+import { createHash } from "node:crypto";
+import { DatabaseSync } from "node:sqlite";
+import { setImmediate } from "node:timers/promises";
+import { sql } from "drizzle-orm";
+import { pgSchema } from "drizzle-orm/pg-core";
+import { integer, sqliteTable } from "drizzle-orm/sqlite-core";
+import { drizzle } from "drizzle-orm/sqlite-proxy";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { ASSUMED_QUERY_MS, type HaloCacheOptions, haloCache, QUERY_MS_MAX } from "../../../client/adapters/drizzle.ts";
+import { Halo, HaloUnavailableError } from "../../../client/index.ts";
+import { createTestHalo, type TestHalo } from "../../../tools/testing/index.ts";
+import { SeededRandom } from "../../simulation/random.ts";
+
+const MUTATION_MS = 5_000;
+/** Ages of markers have whole seconds. */
+const SETTLED_MS = MUTATION_MS + 1_000;
+const users = sqliteTable("users", { n: integer().notNull() });
+const posts = sqliteTable("my posts, all", { m: integer().notNull() });
+
+let halo: TestHalo;
+const pass = (ms: number) => vi.setSystemTime(Date.now() + ms);
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["Date"] });
+  halo = createTestHalo();
+});
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+});
+
+/** Each table has one row with 0. `hooks.afterSelect` runs once, between the next select and its reply. */
+function database(options: HaloCacheOptions = {}, client: Halo = halo) {
+  const sqlite = new DatabaseSync(":memory:");
+  sqlite.exec(`create table users as select 0 as n; create table "my posts, all" as select 0 as m`);
+  const hooks: { selects: number; afterSelect?: (() => unknown) | undefined } = { selects: 0 };
+  const errors: unknown[] = [];
+  async function run(text: string, params: unknown[]) {
+    const found = sqlite.prepare(text).all(...(params as number[]));
+    if (text.startsWith("select")) {
+      const { afterSelect } = hooks;
+      Object.assign(hooks, { selects: hooks.selects + 1, afterSelect: undefined });
+      await afterSelect?.();
+    }
+    return { rows: found.map(Object.values) };
+  }
+  const cache = haloCache(client, { ttlSeconds: 86_400, onError: (error) => errors.push(error), ...options });
+  const db = drizzle(run, (all) => Promise.all(all.map((one) => run(one.sql, one.params))), { cache });
+  /** Runs a query. Returns its number, and where it came from. */
+  async function ask(query: PromiseLike<{ n: number }[]> = db.select().from(users).$withCache()) {
+    const before = hooks.selects;
+    return `${(await query)[0]?.n} ${hooks.selects === before ? "cached" : "loaded"}`;
+  }
+  return { db, hooks, errors, ask, set: (n: number) => db.update(users).set({ n }) };
+}
+
+test("a mutation invalidates the queries of its table only, and they are cached again after mutationMs", async () => {
+  const { db, ask, set } = database();
+  const joined = () => ask(db.select({ n: posts.m }).from(users).crossJoin(posts).$withCache());
+  const all = async () => [await ask(), await joined()];
+  await all();
+  await db.update(posts).set({ m: 1 });
+  expect(await all()).toEqual(["0 cached", "1 loaded"]);
+  await set(2);
+  pass(MUTATION_MS - 1);
+  expect([await ask(), await ask()]).toEqual(["2 loaded", "2 loaded"]);
+  pass(1);
+  await all();
+  expect(await all()).toEqual(["2 cached", "1 cached"]);
+});
+
+test("only queries that ask for it are cached, unless the cache is global", async () => {
+  for (const global of [false, true]) {
+    const { db, ask } = database({ global });
+    await ask(db.select().from(users));
+    expect(await ask(db.select().from(users))).toBe(global ? "0 cached" : "0 loaded");
+  }
+});
+
+test.each([
+  ["ex", () => ({ ex: 10 })],
+  ["px", () => ({ px: 10_000 })],
+  ["exat", () => ({ exat: Date.now() / 1_000 + 10 })],
+  ["pxat", () => ({ pxat: Date.now() + 10_000 })],
+])("%s sets the lifetime, whatever defaults the client has", async (_, configOf) => {
+  vi.setSystemTime(Math.ceil(Date.now() / 1_000) * 1_000);
+  const client = new Halo({ binding: halo.binding, ttlSeconds: 1, staleWhileRevalidateSeconds: 600 });
+  const { db, ask } = database({}, client);
+  const read = () => ask(db.select().from(users).$withCache({ config: configOf() }));
+  await read();
+  pass(9_999);
+  expect(await read()).toBe("0 cached");
+  pass(1);
+  expect(await read()).toBe("0 loaded");
+});
+
+describe("old rows are not stored", () => {
+  test.each([0, SETTLED_MS, 2 * ASSUMED_QUERY_MS, 2 * QUERY_MS_MAX])(
+    "by a query that returns %i ms after a mutation",
+    async (ms) => {
+      const { ask, hooks, set } = database();
+      hooks.afterSelect = () => set(1).then(() => pass(ms));
+      expect([await ask(), await ask()]).toEqual(["0 loaded", "1 loaded"]);
+    },
+  );
+
+  test("by a slow run of a prepared statement while a later run is going on", async () => {
+    const { db, ask, hooks, set } = database();
+    const prepared = db.select().from(users).$withCache().prepare();
+    const [hasRead, mayReply] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let later: Promise<unknown> | undefined;
+    hooks.afterSelect = async () => {
+      await set(1);
+      pass(SETTLED_MS);
+      hooks.afterSelect = () => {
+        hasRead.resolve();
+        return mayReply.promise;
+      };
+      later = prepared.all();
+      await hasRead.promise;
+    };
+    await prepared.all();
+    expect(await ask()).toBe("1 loaded");
+    mayReply.resolve();
+    await later;
+  });
+
+  test("by a query whose tag is invalidated while it runs", async () => {
+    const { db, ask, hooks, set } = database();
+    const read = () => ask(db.select().from(users).$withCache({ tag: "a/../b", autoInvalidate: false }));
+    hooks.afterSelect = () => set(1).then(() => db.$cache.invalidate({ tags: "a/../b" }));
+    expect([await read(), await read()]).toEqual(["0 loaded", "1 loaded"]);
+    pass(ASSUMED_QUERY_MS + SETTLED_MS);
+    await read();
+    await set(2);
+    expect(await read()).toBe("1 cached");
+    await db.$cache.invalidate({ tags: ["a/../b"] });
+    expect(await read()).toBe("2 loaded");
+  });
+
+  test("by a transaction that reads its own write and rolls back", async () => {
+    const { db, ask } = database();
+    const work = db.transaction(async (tx) => {
+      await tx.update(users).set({ n: 1 });
+      expect(await ask(tx.select().from(users).$withCache())).toBe("1 loaded");
+      tx.rollback();
+    });
+    await expect(work).rejects.toThrow("Rollback");
+    expect(await ask()).toBe("0 loaded");
+  });
+
+  /** Runs queries beside one mutation, with their requests and steps in a random order. Returns what is then cached. */
+  async function cachedAfterRace(random: SeededRandom) {
+    halo.clear();
+    const waiting: (() => void)[] = [];
+    const step = () => new Promise<void>((resolve) => waiting.push(resolve));
+    async function run<T>(work: Promise<T>): Promise<T> {
+      const ended = work.then(() => true);
+      while (!(await Promise.race([ended, setImmediate(false)])))
+        waiting.splice(random.below(Math.max(1, waiting.length)), 1)[0]?.();
+      return await work;
+    }
+    const binding = { request: (request: never) => step().then(() => halo.binding.request(request)) };
+    const cache = haloCache(new Halo({ binding }), { mutationMs: MUTATION_MS });
+    let committed = 0;
+    const query = async () => {
+      const tables = ["t"];
+      if ((await cache.get("q", tables, false)) !== undefined) return;
+      const rows = await step().then(() => [committed]);
+      await step();
+      await cache.put("q", rows, tables, false);
+    };
+    const commit = async () => {
+      await step().then(() => pass(random.below(MUTATION_MS)));
+      for (let steps = 0; steps < 4; steps++) await step();
+      committed += 1;
+    };
+    const mutation = async () => {
+      await step().then(() => Promise.all([commit(), cache.onMutate({ tables: "t" })]));
+      await step().then(() => pass(SETTLED_MS));
+    };
+    const queries = () => query().then(query).then(query);
+    await run(Promise.all([queries(), queries(), mutation()]));
+    // The last query finds what the race has stored, or else stores the new rows.
+    await run(query());
+    return await run(cache.get("q", ["t"], false));
+  }
+
+  test("in any order of the requests of queries and a mutation", async () => {
+    // Hashes from other threads would make the order depend on the machine.
+    vi.spyOn(crypto.subtle, "digest").mockImplementation(
+      async (_, data) =>
+        Uint8Array.from(
+          createHash("sha256")
+            .update(data as Uint8Array)
+            .digest(),
+        ).buffer,
+    );
+    for (let seed = 0; seed < 100; seed++)
+      expect(await cachedAfterRace(new SeededRandom(seed)), `seed ${seed}`).toEqual([1]);
+  });
+
+  test("if a mutation comes between the check of the markers and the write", async () => {
+    let beforeWrite: (() => PromiseLike<unknown>) | undefined;
+    const request: TestHalo["binding"]["request"] = async (sent) => {
+      if (sent.method === "PUT") await beforeWrite?.();
+      return await halo.binding.request(sent);
+    };
+    const { ask, set, errors } = database({}, new Halo({ binding: { request } }));
+    beforeWrite = () => set(1);
+    expect([await ask(), await ask(), errors]).toEqual(["0 loaded", "1 loaded", []]);
+  });
+});
+
+test("Drizzle does not report batches and raw SQL, so the application invalidates their tables", async () => {
+  const { db, ask, set } = database();
+  await ask();
+  await db.batch([set(1)]);
+  await db.run(sql`update users set n = 2`);
+  expect(await ask()).toBe("0 cached");
+  await db.$cache.invalidate({ tables: users });
+  expect(await ask()).toBe("2 loaded");
+});
+
+test("a table object invalidates the queries that name it with its schema", async () => {
+  const cache = haloCache(halo);
+  await cache.put("q", [1], ["shop.orders"], false);
+  expect(await cache.get("q", [], false)).toEqual([1]);
+  await cache.onMutate({ tables: [pgSchema("shop").table("orders", {})] });
+  expect(await cache.get("q", [], false)).toBeUndefined();
+});
+
+test("a prepared statement is cached again after a run has failed", async () => {
+  const { db, ask, hooks, set } = database();
+  const prepared = db.select().from(users).$withCache().prepare();
+  hooks.afterSelect = () => Promise.reject(new Error("connection lost"));
+  await expect(prepared.all()).rejects.toThrow();
+  await set(1);
+  pass(ASSUMED_QUERY_MS + SETTLED_MS);
+  await prepared.all();
+  expect(await ask()).toBe("1 cached");
+});
+
+test("without Halo, queries use the database, and mutations report that they could not invalidate", async () => {
+  const { ask, set, errors } = database();
+  halo.faults.unavailable();
+  expect(await ask()).toBe("0 loaded");
+  expect(errors).toEqual(Array(2).fill(expect.any(HaloUnavailableError)));
+  await expect(set(1)).rejects.toMatchObject({ cause: expect.any(HaloUnavailableError) });
+});
+
+test("the values of drivers come back as they were", async () => {
+  const cache = haloCache(halo);
+  const values = [2n ** 70n, new Date(5), Number.NaN, -Infinity, null, "\ud800", ["bigint", "1"], { length: 1 }];
+  const binary = [Uint8Array.of(0, 255), Buffer.from([1]), Uint8Array.of(2).buffer];
+  const libsqlRow = Object.defineProperties({ name: "Ada" }, { 0: { value: "Ada" }, length: { value: 1 } });
+  await cache.put("q", { rows: [values, binary, libsqlRow] }, [], false);
+  expect(await cache.get("q", [], false)).toStrictEqual({ rows: [values, binary, ["Ada"]] });
+});
