@@ -29,6 +29,7 @@ export type { Conditions, Lifetime, SetOptions } from "./headers.ts";
 export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./lock.ts";
 export type {
   Comparison,
+  CountOptions,
   PurgeResult,
   PurgeScope,
   ScanItem,

@@ -31,11 +31,21 @@ import { nowMs } from "./retry.ts";
 import { commit, type TransactionOptions, type TransactionWork, transact } from "./transaction.ts";
 import { readCall, ValueClient } from "./values.ts";
 
-export interface ScanOptions extends ReadOptions {
+export interface CountOptions extends ReadOptions {
+  /** Only keys that start with this text. */
   readonly prefix?: string | undefined;
+  /** The lowest key, inclusive. Keys are compared by their UTF-8 bytes. */
+  readonly start?: string | undefined;
+  /** The highest key, exclusive. */
+  readonly end?: string | undefined;
+}
+
+export interface ScanOptions extends CountOptions {
+  /** Lists the same keys in descending order. `start` is still the lower bound. */
+  readonly reverse?: boolean | undefined;
   /** The maximum number of keys in one page: 1 to 1,000. Default: 100. */
   readonly pageSize?: number | undefined;
-  /** The cursor of an earlier page, to continue after it. Default: begin with the first key. */
+  /** The cursor of an earlier page with the same `prefix`, `start`, `end` and `reverse`, to continue after it. */
   readonly cursor?: string | undefined;
 }
 
@@ -59,7 +69,7 @@ export interface ScanItem<T> {
 
 export interface ScanPage<T> {
   readonly items: readonly ScanItem<T>[];
-  /** The cursor of the next page, for `scanPage`. Undefined: this is the last page. */
+  /** The cursor of the next page, for `scanPage`. Undefined: this is the last page. Others may be short or empty. */
   readonly cursor: string | undefined;
 }
 
@@ -109,7 +119,8 @@ const BATCH_VALUE_BYTES_MAX = 1_048_576;
 /** How many values that did not fit into a batch are read at the same time. Workers allow six open connections. */
 const LARGE_READS_MAX = 4;
 
-const SCAN = { prefix: true, pageSize: true, cursor: true, values: true, ...READ } as const;
+const COUNT = { prefix: true, start: true, end: true, ...READ } as const;
+const SCAN = { ...COUNT, reverse: true, pageSize: true, cursor: true, values: true } as const;
 
 export class ManyClient extends ValueClient {
   /**
@@ -203,8 +214,8 @@ export class ManyClient extends ValueClient {
   }
 
   /**
-   * Iterates over the keys. A key that exists during the whole scan comes exactly once. With a codec, items have
-   * values.
+   * Iterates over the keys in the order of their UTF-8 bytes. A key that exists during the whole scan comes exactly
+   * once. With a codec, items have values.
    *
    * @example
    * for await (const { key, value } of halo.scan({ prefix: "user:", values: json<User>() })) console.log(key, value);
@@ -225,8 +236,16 @@ export class ManyClient extends ValueClient {
    * const { items, cursor } = await halo.scanPage({ prefix: "user:", pageSize: 20 });
    */
   async scanPage<T = undefined>(options: ScanOptions & { readonly values?: Codec<T> } = {}): Promise<ScanPage<T>> {
-    const { prefix, pageSize, cursor, values } = known(options, SCAN);
-    const query = { prefix, limit: pageSize, cursor, values: values && "true" };
+    const { prefix, start, end, reverse, pageSize, cursor, values } = known(options, SCAN);
+    const query = {
+      prefix,
+      start,
+      end,
+      reverse: reverse ? "true" : undefined,
+      limit: pageSize,
+      cursor,
+      values: values && "true",
+    };
     const page = await this.core.json<WirePage>(
       { method: "GET", path: withQuery("/v1/scan", query), kind: "read" },
       options,
@@ -245,8 +264,9 @@ export class ManyClient extends ValueClient {
    * @example
    * const users = await halo.count({ prefix: "user:" });
    */
-  async count(options: ReadOptions & { readonly prefix?: string | undefined } = {}): Promise<number> {
-    const path = withQuery("/v1/count", { prefix: known(options, { prefix: true, ...READ }).prefix });
+  async count(options: CountOptions = {}): Promise<number> {
+    const { prefix, start, end } = known(options, COUNT);
+    const path = withQuery("/v1/count", { prefix, start, end });
     return (await this.core.json<{ count: number }>({ method: "GET", path, kind: "read" }, options)).count;
   }
 

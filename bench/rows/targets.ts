@@ -10,7 +10,7 @@ const TARGETS: readonly (readonly [command: string, figure: keyof typeof FIGURES
   ["PUT, new key", "rows_per_op", 2.2],
   ["PUT, new key", "calls_per_op", 1.3],
   ["PUT, new key", "rows_per_op_together", 0.45],
-  ["batch of 50 sets", "rows_per_op", 3.5],
+  ["batch of 50 sets", "rows_per_op", 4],
   [FILL, "rows_per_op", 2.2],
   [FILL, "calls_per_op", 3],
   ["rate limit, allowed", "rows_per_op", 2.2],

@@ -92,6 +92,7 @@ class MemoryTable implements CheckpointReader {
 
   readonly records = () => [];
   readonly heads = () => [];
+  readonly index = () => [];
   readonly shardMetadata = () => [];
 
   /** Returns the place of the key's row. The empty key has place -1, which is before all rows. */

@@ -18,7 +18,7 @@ const STARTS = 9;
 const STRIDE = 611_953;
 
 const TARGETS = [
-  target("batch", `batch of ${BATCH}, with merges`, { most: 3.5 }, "rows"),
+  target("batch", `batch of ${BATCH}, with merges`, { most: 4 }, "rows"),
   target("single_put", "single PUT, with checkpoints", { most: 2.2 }, "rows"),
   target(
     "expiry",

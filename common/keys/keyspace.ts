@@ -1,7 +1,7 @@
 // Pure. Converts users' keys to stored keys and back. All stored keys are in one ordered key space:
 //
 //   greeting                       a key of the default namespace, unchanged
-//   \u0001 sessions \u0001 4711    a key of the namespace `sessions`, which is purged and scanned like any prefix
+//   \u0001 sessions \u0001 4711    a key of the namespace `sessions`, which is purged like any prefix
 //   \u0001 \u0001 \u0002…          a key of the default namespace that itself starts with one of the two separators
 //   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits, parts of large values, the audit log, and
 //                                  quotas of tokens. Requests for data cannot name the last two.
@@ -152,47 +152,11 @@ export function parsePartKey(stored: string): PartName | undefined {
   };
 }
 
-/** A range of stored keys, from `from` (inclusive) to `to` (exclusive). Without `to`, the range has no end. */
-export interface KeyRange {
-  readonly from: string;
-  readonly to?: string | undefined;
-}
-
 /** Stands for all namespaces. Not a valid name for a namespace. */
 export const ALL_NAMESPACES = "*";
 
-/**
- * Ranges of the namespace's stored keys that start with `prefix`, in ascending order. They contain none of Halo's own
- * keys.
- */
-export function rangesOf(namespace: string, prefix: string): readonly KeyRange[] {
-  if (namespace === ALL_NAMESPACES) return [{ from: "", to: SYSTEM_PREFIX }, { from: "\u0003" }];
-  if (namespace !== DEFAULT_NAMESPACE || startsWithMark(prefix)) return [prefixRange(storedKey(namespace, prefix))];
-  if (prefix !== "") return [prefixRange(prefix)];
-  // The default namespace has the whole key space without keys that start with a mark, and its own escaped keys.
-  const escaped = `${NAMESPACE_SEPARATOR}${NAMESPACE_SEPARATOR}`;
-  return [{ from: "", to: NAMESPACE_SEPARATOR }, prefixRange(escaped), { from: "\u0003" }];
-}
-
-/** All keys that start with `prefix`, which must not be empty. */
-function prefixRange(prefix: string): KeyRange {
-  return { from: prefix, to: successorOfPrefix(prefix) };
-}
-
-const LAST_CODE_POINT = 0x10ffff;
 const SURROGATES_FIRST = 0xd800;
 const SURROGATES_LAST = 0xdfff;
-
-/** The smallest text, by code points, that sorts after every text with this prefix. Undefined: there is none. */
-function successorOfPrefix(prefix: string): string | undefined {
-  const points = Array.from(prefix, (char) => char.codePointAt(0) ?? 0);
-  for (let last = points.pop(); last !== undefined; last = points.pop()) {
-    if (last === LAST_CODE_POINT) continue;
-    const next = last + 1 === SURROGATES_FIRST ? SURROGATES_LAST + 1 : last + 1;
-    return String.fromCodePoint(...points, next);
-  }
-  return undefined;
-}
 
 function startsWithMark(key: string): boolean {
   const first = key.charCodeAt(0);

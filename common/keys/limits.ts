@@ -119,3 +119,6 @@ export const CONDITION_VERSIONS_MAX = 64;
  * different values would disagree. eviction/budget.ts limits the size of all outcomes.
  */
 export const IDEMPOTENCY_RETENTION_MS = 24 * 60 * 60 * 1000;
+
+/** Maximum number of keys in one page of a scan. */
+export const SCAN_LIMIT_MAX = 1_000;

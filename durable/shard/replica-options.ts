@@ -41,6 +41,8 @@ export interface ShardReplicaOptions {
   readonly gathersWrites?: boolean | undefined;
   /** Limits for migrating slots to another shard. */
   readonly migration?: MigrationLimits | undefined;
+  /** Maximum work of one turn of a scan, in rows. Default: TURN_ROWS_MAX. */
+  readonly scanTurnRows?: number | undefined;
   readonly store?: StoreOptions | undefined;
   readonly storage?: StorageOptions | undefined;
   /** The deployment's settings. An absent number sets no limit. */

@@ -1,8 +1,8 @@
 // The last checkpoint: an LSM tree (lsm/tree.ts), and the state that was saved with it. The manifest (`checkpoint` in
 // the `meta` table) lists the live segments, so a partial write before a crash has no effect.
 
-import type { KeyRange } from "../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { type IndexRange, indexKeyOf } from "../../common/keys/listing.ts";
 import { invariant } from "../raft/invariant.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
 import {
@@ -16,6 +16,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   RecordName,
   RowPosition,
@@ -23,7 +24,7 @@ import type {
   StoreState,
 } from "../store/entry.ts";
 import { OutcomeQueues } from "../store/idempotency/outcome-queues.ts";
-import { entryBytes, idempotencyRecordBytes, metadataRecordBytes } from "../store/sizes.ts";
+import { entryBytes, headBytes, idempotencyRecordBytes, metadataRecordBytes } from "../store/sizes.ts";
 import { RangeHashes } from "../store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../store/store.ts";
 import { BlockTables } from "./block-tables.ts";
@@ -31,6 +32,9 @@ import {
   ENTRIES,
   entryFromRow,
   headFromRow,
+  INDEX,
+  indexRowFromRow,
+  indexRowKey,
   METADATA,
   metadataFromRow,
   RECORDS,
@@ -163,14 +167,17 @@ export class Checkpoint implements CheckpointReader {
     return records;
   }
 
-  heads(slot: number, { from, to }: KeyRange, limit: number): readonly EntryHead[] {
-    const end = to === undefined ? slotKey(ENTRIES, slot + 1, "") : slotKey(ENTRIES, slot, to);
-    return this.#heads(slotKey(ENTRIES, slot, from), end, limit);
+  heads(slot: number, from: string, limit: number): readonly EntryHead[] {
+    return this.#heads(slotKey(ENTRIES, slot, from), slotKey(ENTRIES, slot + 1, ""), limit);
   }
 
   headsAfter({ slot, key }: RowPosition, limit: number): readonly EntryHead[] {
     const from = slot < 0 ? START_OF_ENTRIES : successor(slotKey(ENTRIES, slot, key));
     return this.#heads(from, START_OF_RECORDS, limit);
+  }
+
+  *index({ from, to }: IndexRange, reverse: boolean): Generator<IndexRow, void> {
+    for (const row of this.#tree.range(indexRowKey(from), indexRowKey(to), reverse)) yield indexRowFromRow(row);
   }
 
   shardMetadata(): readonly MetadataRecord[] {
@@ -236,6 +243,7 @@ export class Checkpoint implements CheckpointReader {
    */
   exportChunk(from: Uint8Array = START_OF_ALL): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
     const [entries, idempotency, shardMetadata]: [Entry[], IdempotencyRecord[], MetadataRecord[]] = [[], [], []];
+    const index: EntryHead[] = [];
     let bytes = 0;
     let next: Uint8Array | undefined;
     for (const row of this.#tree.scan(from)) {
@@ -252,13 +260,19 @@ export class Checkpoint implements CheckpointReader {
         case ENTRIES:
           bytes += entryBytes(pushed(entries, entryFromRow(row)));
           break;
+        case INDEX: {
+          const { head } = indexRowFromRow(row);
+          if (head !== undefined) bytes += headBytes(pushed(index, head));
+          break;
+        }
         default: {
           const record = recordFromRow(row);
           if (!this.#isForgotten(record)) bytes += idempotencyRecordBytes(pushed(idempotency, record));
         }
       }
     }
-    return { bytes: encodeSnapshotChunk({ state: this.#saved.state, entries, idempotency, shardMetadata }), next };
+    const { state } = this.#saved;
+    return { bytes: encodeSnapshotChunk({ state, entries, idempotency, shardMetadata, index }), next };
   }
 
   /** Begins to receive a snapshot, and discards an unfinished earlier one. */
@@ -269,11 +283,12 @@ export class Checkpoint implements CheckpointReader {
 
   importChunk(bytes: Uint8Array): void {
     const { writer, ranges } = this.#importing();
-    const { state, entries, idempotency, shardMetadata } = decodeSnapshotChunk(bytes);
+    const { state, entries, idempotency, shardMetadata, index } = decodeSnapshotChunk(bytes);
     const rows = {
       upserts: entries,
       idempotencyUpserts: idempotency,
       metadataUpserts: shardMetadata,
+      index: index.map((head) => ({ indexKey: indexKeyOf(head.key), head })),
       removals: [],
       metadataRemovals: [],
     };

@@ -5,7 +5,7 @@
 // checkpoint on, and nothing else that grows with the data. If a read finds corruption, the instance aborts, and the
 // next one repairs the storage when it opens it (`#recover`).
 
-import type { KeyRange } from "../../common/keys/keyspace.ts";
+import type { IndexRange } from "../../common/keys/listing.ts";
 import { invariant } from "../raft/invariant.ts";
 import type { LogEntry } from "../raft/log/entry.ts";
 import type { HardState } from "../raft/log/log-reader.ts";
@@ -20,6 +20,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   RecordName,
   RowPosition,
@@ -185,12 +186,18 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return this.#checked(() => this.#checkpoint.records(slot, after, limit));
   }
 
-  heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[] {
-    return this.#checked(() => this.#checkpoint.heads(slot, range, limit));
+  heads(slot: number, from: string, limit: number): readonly EntryHead[] {
+    return this.#checked(() => this.#checkpoint.heads(slot, from, limit));
   }
 
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
     return this.#checked(() => this.#checkpoint.headsAfter(after, limit));
+  }
+
+  *index(range: IndexRange, reverse: boolean): Generator<IndexRow, void> {
+    const rows = this.#checkpoint.index(range, reverse);
+    const next = () => rows.next();
+    for (let row = this.#checked(next); !row.done; row = this.#checked(next)) yield row.value;
   }
 
   shardMetadata(): readonly MetadataRecord[] {

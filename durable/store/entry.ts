@@ -1,6 +1,6 @@
 // Pure. The data of the state machine, and the port through which it reads its last checkpoint.
 
-import type { KeyRange } from "../../common/keys/keyspace.ts";
+import type { IndexRange } from "../../common/keys/listing.ts";
 import type { Parts, SlotState } from "./mutation.ts";
 import type { Outcome } from "./outcomes.ts";
 import type { TransactionRecord } from "./transactions/records.ts";
@@ -198,6 +198,13 @@ export interface RowPosition {
   readonly key: string;
 }
 
+/** A row of the index of keys: see common/keys/listing.ts. */
+export interface IndexRow {
+  readonly indexKey: string;
+  /** Undefined: the key was removed. Scans count such rows towards their limit of work. */
+  readonly head: EntryHead | undefined;
+}
+
 /** Reads the state of the last checkpoint, synchronously: from SQLite in the object, from a map in tests. */
 export interface CheckpointReader {
   entry(slot: number, key: string): Entry | undefined;
@@ -206,10 +213,12 @@ export interface CheckpointReader {
   idempotency(slot: number, key: string, id: string): IdempotencyRecord | undefined;
   /** Names of at most `limit` records of one slot after `after`, in order. Their outcomes may be large. */
   records(slot: number, after: RecordName, limit: number): readonly RecordName[];
-  /** At most `limit` rows of one slot within `range`, in order of `compareKeys`. */
-  heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[];
+  /** At most `limit` rows of one slot from the key `from` on, in order of `compareKeys`. */
+  heads(slot: number, from: string, limit: number): readonly EntryHead[];
   /** At most `limit` rows of any slot after `after`, in order. */
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[];
+  /** The rows of the index within `range`, in order. The checkpoint must not change during the iteration. */
+  index(range: IndexRange, reverse: boolean): Iterable<IndexRow>;
   shardMetadata(): readonly MetadataRecord[];
 }
 
@@ -223,6 +232,8 @@ export interface CheckpointRows {
   readonly upserts: readonly Entry[];
   readonly removals: readonly RowPosition[];
   readonly idempotencyUpserts: readonly IdempotencyRecord[];
+  /** What the checkpoint's upserts and removals change in the index, in ascending order. */
+  readonly index: readonly IndexRow[];
 }
 
 /** All changes since the last checkpoint, and the state after them. */

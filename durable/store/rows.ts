@@ -1,100 +1,70 @@
-// Pure. Lists rows without their values, in the order of slots and keys. Merges the table's rows with those that are
-// not written yet.
+// Pure. The two orders of rows: by slot and key in the table, and by index key (common/keys/listing.ts) in listings.
 
-import { compareKeys, type KeyRange, rangesOf } from "../../common/keys/keyspace.ts";
-import type { CheckpointReader, Entry, EntryHead, RowPosition } from "./entry.ts";
-import type { Store } from "./store.ts";
-
-/**
- * Number of rows read with one statement. A larger page often reads unneeded rows, and a smaller one needs more
- * statements.
- */
-const FETCH_ROWS = 256;
+import { compareKeys, isSystemKey } from "../../common/keys/keyspace.ts";
+import { compareListed, type IndexRange, indexKeyOf } from "../../common/keys/listing.ts";
+import type { Entry, EntryHead, IndexRow, RowPosition } from "./entry.ts";
 
 /** A position before all rows. */
 export const BEFORE_ALL: RowPosition = { slot: -1, key: "" };
-
-export interface RowScan {
-  readonly store: Store;
-  readonly reader: CheckpointReader;
-  /** The slots whose rows are listed, in ascending order. */
-  readonly slots: readonly number[];
-  readonly namespace: string;
-  readonly prefix: string;
-  /** Only rows after this position are listed. */
-  readonly start: RowPosition;
-}
-
-/** Lists the rows of a scan in order, dead ones included. The store must not change during the iteration. */
-export function* scanRows(scan: RowScan): Generator<EntryHead> {
-  const unwritten = unwrittenRows(scan);
-  let at = 0;
-  for (const head of scan.prefix === "" ? wholeTable(scan) : prefixOfTable(scan)) {
-    for (let next = unwritten[at]; next !== undefined && compareRows(next, head) < 0; next = unwritten[at]) {
-      yield next;
-      at++;
-    }
-    if (!scan.store.isUnwritten(head.key)) yield head;
-  }
-  yield* unwritten.slice(at);
-}
 
 export function compareRows(left: RowPosition, right: RowPosition): number {
   return left.slot - right.slot || compareKeys(left.key, right.key);
 }
 
-function unwrittenRows({ store, slots, namespace, prefix, start }: RowScan): EntryHead[] {
-  const owned = new Set(slots);
-  const ranges = rangesOf(namespace, prefix);
-  const rows: EntryHead[] = [];
-  for (const entry of store.unwritten) {
-    if (!owned.has(entry.slot) || !isInRanges(entry.key, ranges) || compareRows(entry, start) <= 0) continue;
-    rows.push(headOf(entry));
-  }
-  return rows.sort(compareRows);
-}
-
-/** Reads the whole table and leaves out other namespaces. Needs few statements for many slots. */
-function* wholeTable({ reader, slots, namespace, start }: RowScan): Generator<EntryHead> {
-  const owned = new Set(slots);
-  const ranges = rangesOf(namespace, "");
-  let after: RowPosition | undefined = start;
-  while (after !== undefined) {
-    const heads: readonly EntryHead[] = reader.headsAfter(after, FETCH_ROWS);
-    for (const head of heads) if (owned.has(head.slot) && isInRanges(head.key, ranges)) yield head;
-    after = heads.length < FETCH_ROWS ? undefined : heads.at(-1);
-  }
-}
-
-/** Reads a range of the table for each slot, because rows are sorted by slot first. */
-function* prefixOfTable({ reader, slots, namespace, prefix, start }: RowScan): Generator<EntryHead> {
-  for (const slot of slots) {
-    if (slot < start.slot) continue;
-    for (const range of rangesOf(namespace, prefix)) {
-      let from: string | undefined = slot === start.slot ? later(range.from, keyAfter(start.key)) : range.from;
-      while (from !== undefined) {
-        const heads: readonly EntryHead[] = reader.heads(slot, { from, to: range.to }, FETCH_ROWS);
-        yield* heads;
-        const last: EntryHead | undefined = heads.length < FETCH_ROWS ? undefined : heads.at(-1);
-        from = last === undefined ? undefined : keyAfter(last.key);
-      }
-    }
-  }
-}
-
-/** The smallest key that sorts after `key`. */
-export function keyAfter(key: string): string {
-  return `${key}\u0000`;
-}
-
-function later(left: string, right: string): string {
-  return compareKeys(left, right) >= 0 ? left : right;
-}
-
-function isInRanges(key: string, ranges: readonly KeyRange[]): boolean {
-  return ranges.some(({ from, to }) => compareKeys(key, from) >= 0 && (to === undefined || compareKeys(key, to) < 0));
-}
-
 export function headOf({ value, ...rest }: Entry): EntryHead {
   return { ...rest, size: value.byteLength };
+}
+
+/** The index keys of the rows that have changed since the last checkpoint, in ascending order. */
+export class UnwrittenIndex {
+  #keys: string[] = [];
+
+  get keys(): readonly string[] {
+    return this.#keys;
+  }
+
+  /** Adds a stored key that is not in the index yet. */
+  add(stored: string): void {
+    if (isSystemKey(stored)) return;
+    const indexKey = indexKeyOf(stored);
+    this.#keys.splice(this.#countBefore(indexKey), 0, indexKey);
+  }
+
+  retain(isKept: (indexKey: string) => boolean): void {
+    this.#keys = this.#keys.filter(isKept);
+  }
+
+  *within({ from, to }: IndexRange, reverse: boolean): Generator<string, void> {
+    const [low, high] = [this.#countBefore(from), this.#countBefore(to)];
+    for (let at = low; at < high; at++) yield this.#keys[reverse ? low + high - 1 - at : at] ?? "";
+  }
+
+  #countBefore(indexKey: string): number {
+    let [low, high] = [0, this.#keys.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (compareKeys(this.#keys[middle] ?? "", indexKey) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** Merges the checkpoint's index with the unwritten keys, whose rows `rowOf` returns and which hide the checkpoint's. */
+export function* mergeIndex(
+  written: Iterable<IndexRow>,
+  unwritten: Iterator<string, void>,
+  rowOf: (indexKey: string) => IndexRow,
+  reverse: boolean,
+): Generator<IndexRow, void> {
+  let next = unwritten.next();
+  for (const row of written) {
+    let isHidden = false;
+    for (; !next.done && compareListed(next.value, row.indexKey, reverse) <= 0; next = unwritten.next()) {
+      isHidden = next.value === row.indexKey;
+      yield rowOf(next.value);
+    }
+    if (!isHidden) yield row;
+  }
+  for (; !next.done; next = unwritten.next()) yield rowOf(next.value);
 }

@@ -67,8 +67,13 @@ const RECORD_OVERHEAD_BYTES = 256;
 /** Memory for one UTF-16 unit of a string. V8 needs two bytes if the string has characters beyond Latin-1. */
 const BYTES_PER_UNIT = 2;
 
-export function entryBytes({ key, value, contentType, extras }: Entry): number {
-  const bytes = ENTRY_OVERHEAD_BYTES + value.byteLength + BYTES_PER_UNIT * (key.length + contentType.length);
+export function entryBytes(entry: Entry): number {
+  return headBytes(entry) + entry.value.byteLength;
+}
+
+/** Estimated memory of an entry without its value. */
+export function headBytes({ key, contentType, extras }: Omit<Entry, "value">): number {
+  const bytes = ENTRY_OVERHEAD_BYTES + BYTES_PER_UNIT * (key.length + contentType.length);
   if (extras === undefined) return bytes;
   const tags = extras.tags?.length ?? 0;
   return bytes + EXTRAS_OVERHEAD_BYTES + BYTES_PER_UNIT * (extrasLength(extras) + tags * BYTES_PER_UNIT);
@@ -98,6 +103,11 @@ export function shownBytes(entry: {
   readonly extras?: EntryExtras | undefined;
 }): number {
   return (entry.value?.byteLength ?? 0) + (entry.extras === undefined ? 0 : extrasLength(entry.extras));
+}
+
+/** Bytes that an item counts in a page of a scan. */
+export function listedBytes(item: Parameters<typeof shownBytes>[0] & { readonly key: string }): number {
+  return item.key.length + shownBytes(item);
 }
 
 /** Bytes of the values that an outcome returns, at any depth. */

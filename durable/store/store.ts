@@ -10,6 +10,7 @@
 import { LRUCache } from "lru-cache";
 import { storedKey } from "../../common/keys/keyspace.ts";
 import { ENTRY_READ_BYTES_MAX, IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
+import { type IndexRange, storedKeyOf } from "../../common/keys/listing.ts";
 import { hash32, hashBytes } from "../../routing/hash.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { invariant } from "../raft/invariant.ts";
@@ -26,6 +27,7 @@ import type {
   CheckpointReader,
   Entry,
   IdempotencyRecord,
+  IndexRow,
   RowPosition,
   StoredRow,
   StoreState,
@@ -33,6 +35,7 @@ import type {
 import { IdempotencyRecords } from "./idempotency/idempotency-records.ts";
 import { groupOfOwner, OutcomeQueues } from "./idempotency/outcome-queues.ts";
 import { isRetryable } from "./outcomes.ts";
+import { headOf, mergeIndex, UnwrittenIndex } from "./rows.ts";
 import { mayConcern, ShardMetadata } from "./shard-metadata.ts";
 import { bytesReturned, entryBytes, removalBytes, valueSize } from "./sizes.ts";
 import { RangeHashes } from "./slots/range-hashes.ts";
@@ -86,6 +89,8 @@ export class Store implements MoveWorkspace {
   #outcomeQueues!: OutcomeQueues;
   #outcomes!: IdempotencyRecords;
   #ranges!: RangeHashes;
+  /** The keys of `#upserts` and `#removals`, in the order of listings. */
+  #unwrittenIndex!: UnwrittenIndex;
   readonly #reader: CheckpointReader;
   readonly #cache: EntryCache;
   // These maps use the key alone. The slot is a function of the key, so a key never appears under two slots.
@@ -120,6 +125,7 @@ export class Store implements MoveWorkspace {
   restore(state: StoreState): void {
     for (const rows of [this.#cache, this.#upserts, this.#removals, this.#checksums]) rows.clear();
     this.#dirtyBytes = 0;
+    this.#unwrittenIndex = new UnwrittenIndex();
     this.#shardMetadata = new ShardMetadata(this.#reader.shardMetadata(), state);
     this.#usage = new UsageCounter(state);
     this.#ranges = new RangeHashes(state.ranges);
@@ -230,6 +236,17 @@ export class Store implements MoveWorkspace {
 
   // --- rows in order, for scans and garbage collection ---
 
+  /** The rows of the index within `range`, dead ones included. The store must not change during the iteration. */
+  index(range: IndexRange, reverse: boolean): Iterable<IndexRow> {
+    const unwritten = this.#unwrittenIndex.within(range, reverse);
+    return mergeIndex(this.#reader.index(range, reverse), unwritten, (key) => this.#unwrittenRow(key), reverse);
+  }
+
+  #unwrittenRow(indexKey: string): IndexRow {
+    const entry = this.#upserts.get(storedKeyOf(indexKey));
+    return { indexKey, head: entry && headOf(entry) };
+  }
+
   /** Entries written since the last checkpoint. */
   get unwritten(): Iterable<Entry> {
     return this.#upserts.values();
@@ -300,7 +317,7 @@ export class Store implements MoveWorkspace {
     // a moment, and get another owner.
     this.usage.added(entry, this.#owner);
     if (present !== undefined) this.#uncount(present);
-    this.#forgetUnwritten(entry.key);
+    this.#replaceUnwritten(entry.key);
     this.#upserts.set(entry.key, entry);
     this.#changedRows.push({ slot: entry.slot, key: entry.key });
     const checksum = rowChecksum(entry);
@@ -313,7 +330,7 @@ export class Store implements MoveWorkspace {
     const { slot, key } = present;
     this.#assertCurrent(key, present);
     this.#uncount(present);
-    this.#forgetUnwritten(key);
+    this.#replaceUnwritten(key);
     this.#removals.set(key, slot);
     this.#changedRows.push({ slot, key });
     this.#dirtyBytes += removalBytes(key);
@@ -337,6 +354,7 @@ export class Store implements MoveWorkspace {
       upserts: [...this.#upserts.values()],
       removals: Array.from(this.#removals, ([key, slot]) => ({ slot, key })),
       idempotencyUpserts: [...this.#outcomes.unwritten],
+      index: this.#unwrittenIndex.keys.map((indexKey) => this.#unwrittenRow(indexKey)),
       metadataUpserts: shardMetadata.upserts,
       metadataRemovals: shardMetadata.removals,
     };
@@ -359,6 +377,7 @@ export class Store implements MoveWorkspace {
       this.#forgetUnwritten(key);
       this.#cache.delete(key);
     }
+    this.#unwrittenIndex.retain((indexKey) => this.isUnwritten(storedKeyOf(indexKey)));
     invariant(
       (this.#upserts.size + this.#removals.size === 0) === (this.#dirtyBytes === 0),
       "dirty bytes match the unwritten rows",
@@ -474,6 +493,12 @@ export class Store implements MoveWorkspace {
   #uncount(present: StoredRow): void {
     this.usage.removed(present);
     this.#ranges.removed(present, this.#checksums.get(present.key));
+  }
+
+  /** Prepares the key for a new upsert or removal. */
+  #replaceUnwritten(key: string): void {
+    if (this.isUnwritten(key)) this.#forgetUnwritten(key);
+    else this.#unwrittenIndex.add(key);
   }
 
   #forgetUnwritten(key: string): void {

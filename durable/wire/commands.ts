@@ -1,5 +1,5 @@
 // Pure. The part of the store that belongs to the wire contract: the commands that an edge sends, their outcomes, and
-// the rules by which both sides check, size and order them. The edge imports nothing else of the store.
+// the rules by which both sides check and size them. The edge imports nothing else of the store.
 
 export { encodeBatch } from "../store/codec/codec.ts";
 export { isCount } from "../store/codec/framing.ts";
@@ -23,8 +23,7 @@ export { NUMBER_CHARS_MAX } from "../store/commands/increment.ts";
 export { isOperationSuccess, type OperationMutation, type OperationSuccess } from "../store/commands/registry.ts";
 export { commandOf, isSuccessOf, returnsValues, type SuccessOf } from "../store/commands/table.ts";
 export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/commands/transaction.ts";
-export type { EntryExtras, RowPosition } from "../store/entry.ts";
+export type { EntryExtras } from "../store/entry.ts";
 export { mutationBytes, mutationProblem } from "../store/mutations.ts";
 export { type Failure, isFailure } from "../store/outcomes.ts";
-export { compareRows } from "../store/rows.ts";
-export { bytesReturned, shownBytes } from "../store/sizes.ts";
+export { bytesReturned, listedBytes, shownBytes } from "../store/sizes.ts";

@@ -5,11 +5,12 @@
 // `v`, later releases only add fields, and a receiver ignores fields that it does not know.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { Listing } from "../../common/keys/listing.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { OperationMutation } from "../store/commands/registry.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
-import type { EntryExtras, RowPosition } from "../store/entry.ts";
+import type { EntryExtras } from "../store/entry.ts";
 import type { GetOperation, PurgeAttempt, PurgeScope, ShardPosition } from "../store/mutation.ts";
 import type { Outcome } from "../store/outcomes.ts";
 import type { ImportMutation, MoveMutation } from "../store/slots/slot-mutation.ts";
@@ -312,24 +313,18 @@ export type FillState =
 
 export type FillReply = FillOk | Refusal;
 
-/** Lists the keys of one shard that start with `prefix`, in the order of slots, then of keys. */
-export interface ScanRequest extends ShardHeader, Freshness {
-  /** Name of a namespace, or `ALL_NAMESPACES`. */
-  readonly namespace: string;
-  readonly prefix: string;
+/** Lists the keys of one shard, in order. */
+export interface ScanRequest extends ShardHeader, Freshness, Listing {
   /**
-   * The slots to list, as a bitmap (`slotBitmap`): those that the sender believes the shard to own, from the slot of
-   * `start` on. If the shard does not own them all, it replies `wrong_owner`. Absent: the shard's slots by the topology
-   * of `epoch`.
+   * The slots to list, as a bitmap (`slotBitmap`): those that the sender believes the shard to own. If the shard does
+   * not own them all, it replies `wrong_owner`.
    */
-  readonly slots?: Uint8Array | undefined;
-  /** Lists only keys after this position. Absent: from the first key. */
-  readonly start?: RowPosition | undefined;
+  readonly slots: Uint8Array;
   readonly limit: number;
   /** `count`: the reply has no items, and `count` covers all keys regardless of `limit`. */
   readonly what: "keys" | "values" | "count";
-  /** Limit for the bytes of all values in the reply, which has at least one item. Absent: the replica's own limit. */
-  readonly valueBytesMax?: number | undefined;
+  /** Limit for the `listedBytes` of all items, even if then none fits. Absent: the replica's own limit. */
+  readonly bytesMax?: number | undefined;
 }
 
 export interface ScanItem extends Omit<ReadEntry, "value"> {
@@ -344,8 +339,10 @@ export interface ScanOk {
   readonly items: readonly ScanItem[];
   /** Number of keys on this page. If the request asked only for the count, `items` is empty. */
   readonly count: number;
-  /** `start` of the next page. Absent: this was the last page. */
-  readonly next?: RowPosition | undefined;
+  /** `position` of the next page. Absent: this was the last page. */
+  readonly next?: string | undefined;
+  /** Size of the next item, if the page has ended because that item did not fit. */
+  readonly nextBytes?: number | undefined;
   readonly level: ConsistencyLevel;
   readonly clockMs: number;
   readonly from: Provenance;

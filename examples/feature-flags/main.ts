@@ -39,8 +39,6 @@ console.log(`rollout: ${(await halo.transaction(rollout)).succeeded}`);
 const second = await halo.transaction(rollout);
 if (!second.succeeded) console.log(`an administrator who was late sees: ${second.results[0]?.value?.percent} %`);
 
-const lines: string[] = [];
 for await (const { key, value } of halo.scan({ prefix: "{flags}", values: json<Flag>() })) {
-  lines.push(`${key.replace("{flags}", "")} ${value?.percent} %`);
+  console.log(`${key.replace("{flags}", "")} ${value?.percent} %`);
 }
-console.log(lines.sort().join("\n"));

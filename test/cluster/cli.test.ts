@@ -131,8 +131,11 @@ describe("halo", () => {
       const lines = (await halo(["scan", "scan/", "--json", "--limit", "1"])).stdout.trim().split("\n");
       const [first, more] = lines.map((line) => JSON.parse(line));
       const rest = await haloJson<{ key: string }>(["scan", "scan/", "--cursor", more.cursor]);
-      expect([first.key, rest.key].sort()).toEqual(["scan/\u001b[2J", "scan/b"]);
+      expect([first.key, rest.key]).toEqual(["scan/\u001b[2J", "scan/b"]);
       expect(await haloJson(["count", "scan/"])).toEqual({ count: 2 });
+      const range = ["scan/", "--start", "scan/a", "--end", "scan/c"];
+      expect((await halo(["scan", ...range, "--reverse", "--keys"])).stdout).toBe("scan/b\n");
+      expect(await haloJson(["count", ...range])).toEqual({ count: 1 });
     });
 
     test("are removed and purged", async () => {

@@ -4,9 +4,10 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
 import { CHUNK_ITEMS_MAX } from "../../durable/shard/migration/migration-limits.ts";
-import { SCAN_ROWS_MAX } from "../../durable/shard/reads/scan-path.ts";
+import { TURN_ROWS_MAX, TURNS_MAX } from "../../durable/shard/reads/scan-path.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 
+const SCAN_ROWS_MAX = TURNS_MAX * TURN_ROWS_MAX;
 /** Several chunks of one slot, and more rows in all than a page of a scan reads. */
 const VALUES = new Map<string, string>([
   ...Array.from({ length: 2 * CHUNK_ITEMS_MAX + 7 }, (_, at) => [`{hot}${at}`, `${at} `.repeat(at % 400)] as const),
@@ -34,7 +35,7 @@ async function expectValues(halo: Halo): Promise<void> {
     for await (const { key, value } of halo.scan({ prefix, values: text, pageSize: 1_000 })) {
       found.push(value === VALUES.get(key) ? key : `wrong value of ${key}`);
     }
-    expect(found.sort()).toEqual([...VALUES.keys()].filter((key) => key.startsWith(prefix)).sort());
+    expect(found).toEqual([...VALUES.keys()].filter((key) => key.startsWith(prefix)).sort());
   };
   await listed("");
   await listed("{hot}");

@@ -1,7 +1,8 @@
 // What a replica has stored: the content as plain data, and the writes on it as functions, so that one write can be applied
 // twice: at once to what the running instance sees, and later, when it is flushed, to what a crash leaves behind.
 
-import { compareKeys } from "../../common/keys/keyspace.ts";
+import { compareKeys, isSystemKey } from "../../common/keys/keyspace.ts";
+import { compareListed, type IndexRange, indexKeyOf, isInRange } from "../../common/keys/listing.ts";
 import { invariant } from "../../durable/raft/invariant.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { HardState } from "../../durable/raft/log/log-reader.ts";
@@ -16,10 +17,12 @@ import type {
   CheckpointRows,
   Entry,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   StoreState,
 } from "../../durable/store/entry.ts";
 import { OutcomeQueues } from "../../durable/store/idempotency/outcome-queues.ts";
+import { headOf } from "../../durable/store/rows.ts";
 import { RangeHashes } from "../../durable/store/slots/range-hashes.ts";
 import { EMPTY_STORE_STATE } from "../../durable/store/store.ts";
 import { hashBytes } from "../../routing/hash.ts";
@@ -80,6 +83,15 @@ export class Tables {
   /** In the order in which a table keeps them. */
   sortedEntries(): Entry[] {
     return [...this.entries.values()].sort((a, b) => a.slot - b.slot || compareKeys(a.key, b.key));
+  }
+
+  /** What the index of keys must have for these entries. */
+  index(range: IndexRange, reverse: boolean): readonly IndexRow[] {
+    return [...this.entries.values()]
+      .filter(({ key }) => !isSystemKey(key))
+      .map((entry) => ({ indexKey: indexKeyOf(entry.key), head: headOf(entry) }))
+      .filter(({ indexKey }) => isInRange(indexKey, range))
+      .sort((left, right) => compareListed(left.indexKey, right.indexKey, reverse));
   }
 
   /** Writes a checkpoint. `state`: the state after it, which says which outcomes are forgotten. */

@@ -320,19 +320,17 @@ export class Edge {
             ifRetired: ({ refusing }) => refusing.fill(request),
           }),
         ),
-      scan: (address, wanted) => {
-        const request = { ...wanted, valueBytesMax: this.#replyBytesMax(wanted.valueBytesMax) };
-        return this.#unlessOverloaded(hostOf(address), (host) =>
+      scan: (address, request) =>
+        this.#unlessOverloaded(hostOf(address), (host) =>
           rpc.call(caller, host, {
             label: `scan ${request.prefix}`,
             kind: "other",
             isRepeatable: true,
             run: (instance) => instance.atEpoch(request.epoch, () => instance.replica.scan(request)),
             ifRetired: ({ refusing }) => refusing.scan(request),
-            onReplyLeaves: (reply) => checkPageSize(reply, request.valueBytesMax, checks.reportOf("sizes")),
+            onReplyLeaves: (reply) => checkPageSize(reply, request.bytesMax ?? 0, checks.reportOf("sizes")),
           }),
-        );
-      },
+        ),
       purge: (address, request) =>
         this.#unlessOverloaded(hostOf(address), (host) =>
           rpc.call(caller, host, {

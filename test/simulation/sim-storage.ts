@@ -2,7 +2,8 @@
 // whoever flushes it. An instance that has been superseded or has died fails on every access, as on the platform; what the
 // production adapter keeps in memory (hard state, indexes) can still be read, there as here.
 
-import { compareKeys, type KeyRange } from "../../common/keys/keyspace.ts";
+import { compareKeys } from "../../common/keys/keyspace.ts";
+import type { IndexRange } from "../../common/keys/listing.ts";
 import { entryBytes, type LogEntry } from "../../durable/raft/log/entry.ts";
 import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import { type LogRecord, type Recovery, readRecord, recoveryOf } from "../../durable/raft/log/log-row.ts";
@@ -17,6 +18,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   RecordName,
   RowPosition,
@@ -162,10 +164,9 @@ export class SimStorage implements ReplicaStorage {
     return records.map(({ key, id }) => ({ key, id }));
   }
 
-  heads(slot: number, { from, to }: KeyRange, limit: number): readonly EntryHead[] {
+  heads(slot: number, from: string, limit: number): readonly EntryHead[] {
     this.assertNotFenced();
-    const isInside = ({ slot: at, key }: Entry) =>
-      at === slot && compareKeys(key, from) >= 0 && (to === undefined || compareKeys(key, to) < 0);
+    const isInside = ({ slot: at, key }: Entry) => at === slot && compareKeys(key, from) >= 0;
     return this.#headsOf(this.content.tables.sortedEntries().filter(isInside).slice(0, limit));
   }
 
@@ -173,6 +174,15 @@ export class SimStorage implements ReplicaStorage {
     this.assertNotFenced();
     const isAfter = (entry: Entry) => entry.slot > slot || (entry.slot === slot && compareKeys(entry.key, key) > 0);
     return this.#headsOf(this.content.tables.sortedEntries().filter(isAfter).slice(0, limit));
+  }
+
+  *index(range: IndexRange, reverse: boolean): Generator<IndexRow, void> {
+    this.assertNotFenced();
+    const { tables } = this.content;
+    for (const row of tables.index(range, reverse)) {
+      this.#checkedEntry(tables.entries.get(row.head?.key ?? ""));
+      yield row;
+    }
   }
 
   shardMetadata(): readonly MetadataRecord[] {
@@ -334,7 +344,7 @@ export class SimStorage implements ReplicaStorage {
       marksDone: marksDone + shardMetadata.length,
     };
     return {
-      bytes: encodeSnapshotChunk({ state: checkpointState, entries, idempotency, shardMetadata }),
+      bytes: encodeSnapshotChunk({ state: checkpointState, entries, idempotency, shardMetadata, index: [] }),
       next: entries.length + idempotency.length + shardMetadata.length === 0 ? undefined : next,
     };
   }

@@ -1,7 +1,8 @@
 // ReplicaStorage of an instance whose world runs the production adapter: SQLite answers, and the stand-in beside it, which the
 // checkers look into, must say the same. What one of them does and the other does not is a violation by itself.
 
-import { compareKeys, type KeyRange } from "../../common/keys/keyspace.ts";
+import { compareKeys } from "../../common/keys/keyspace.ts";
+import type { IndexRange } from "../../common/keys/listing.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import type { SnapshotMeta } from "../../durable/raft/message.ts";
@@ -13,6 +14,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   RecordName,
   RowPosition,
@@ -94,11 +96,16 @@ export class SqlMirror implements ReplicaStorage {
   records(slot: number, after: RecordName, limit: number): readonly RecordName[] {
     return this.#readRows("records", (storage) => storage.records(slot, after, limit));
   }
-  heads(slot: number, range: KeyRange, limit: number): readonly EntryHead[] {
-    return this.#readRows("heads", (storage) => storage.heads(slot, range, limit));
+  heads(slot: number, from: string, limit: number): readonly EntryHead[] {
+    return this.#readRows("heads", (storage) => storage.heads(slot, from, limit));
   }
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
     return this.#readRows("headsAfter", (storage) => storage.headsAfter(after, limit));
+  }
+  index(range: IndexRange, reverse: boolean): Iterable<IndexRow> {
+    // Only SQLite has tombstones.
+    this.#readRows("index", (storage) => [...storage.index(range, reverse)].filter(({ head }) => head !== undefined));
+    return this.#sql.index(range, reverse);
   }
   shardMetadata(): readonly MetadataRecord[] {
     return this.#readRows("shardMetadata", (storage) => sorted(storage.shardMetadata()));

@@ -11,15 +11,16 @@ import {
   HaloTransactionFailedError,
   json,
   op,
+  type ScanOptions,
   text,
 } from "../../client/index.ts";
 import type { Suite } from "./suite.ts";
 import { describeTransactions } from "./transaction-contract.ts";
 
-async function keysOf(halo: Halo, prefix = ""): Promise<string[]> {
+async function keysOf(halo: Halo, prefix = "", options: ScanOptions = {}): Promise<string[]> {
   const keys: string[] = [];
-  for await (const { key } of halo.scan({ prefix, pageSize: 2 })) keys.push(key);
-  return keys.sort();
+  for await (const { key } of halo.scan({ prefix, pageSize: 2, ...options })) keys.push(key);
+  return keys;
 }
 
 /** Declares each test of the contract. */
@@ -251,6 +252,17 @@ function describeMany({ test, expect, connect }: Suite): void {
     expect([await halo.count({ prefix: "p/" }), await halo.count()]).toEqual([3, 4]);
     const { items, cursor } = await halo.scanPage({ prefix: "q", values: text });
     expect([items.map(({ value }) => value), cursor]).toEqual([["value of q"], undefined]);
+  });
+
+  test("a scan is sorted by UTF-8 bytes, from start to before end, in either direction", async () => {
+    const { halo } = connect();
+    const keys = ["a", "a/b", "ab", "b", "\uffff", "\u{10000}"];
+    await halo.batch(keys.map((key) => op.set(key, "", text)));
+    expect(await keysOf(halo)).toEqual(keys);
+    const range = { start: "a/b", end: "\u{10000}" };
+    expect(await keysOf(halo, "", { ...range, reverse: true })).toEqual(["\uffff", "b", "ab", "a/b"]);
+    expect([await halo.count(range), await halo.count({ ...range, prefix: "a" })]).toEqual([4, 2]);
+    expect(await keysOf(halo, "", { start: "b", end: "a" })).toEqual([]);
   });
 
   test("a transaction does all operations of one branch, or none", async () => {

@@ -67,6 +67,8 @@ function createReplica(
     // The replica must not hold writes back to send them in larger batches: under a test's fake timers, they would
     // hang.
     gathersWrites: false,
+    // So would a scan that pauses between turns.
+    scanTurnRows: Number.POSITIVE_INFINITY,
     limits: { logCacheBytesMax: LOG_BYTES_MAX },
   };
   return new ShardReplica(options, {

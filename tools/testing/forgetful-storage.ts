@@ -57,6 +57,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     records: () => [],
     heads: () => [],
     headsAfter: () => [],
+    index: () => [],
     shardMetadata: () => [],
     condemn: unused,
     stageRows: unused,

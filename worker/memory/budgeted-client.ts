@@ -8,7 +8,7 @@
 
 import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { SHARE_BYTES_MAX } from "../../common/memory-budget.ts";
-import { bytesReturned, isReadOnly, returnsValues, shownBytes } from "../../durable/wire/commands.ts";
+import { bytesReturned, isReadOnly, listedBytes, returnsValues, shownBytes } from "../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../durable/wire/protocol.ts";
 import {
   type BatchAnswer,
@@ -83,7 +83,7 @@ async function reserving<Result>(
 async function scanWithin(client: ShardClient, memory: RequestMemory, query: ScanQuery) {
   const replyBytesMax = Math.max(CHUNK_BYTES, memory.spareBytes);
   const scan = () => client.scan({ ...query, replyBytesMax });
-  // Each shard returns at least one entry, so a page may exceed its limit. It is then kept only if it fits.
+  // The first item of a page may exceed the limit. The page is then kept only if it fits.
   return reserving(memory, replyBytesMax, scan, () => 0).then((page) => {
     const bytes = bytesOfPage(page);
     if (bytes > replyBytesMax && !memory.tryReserve("reply", bytes))
@@ -145,7 +145,7 @@ function bytesOfWrite(result: WriteResult): number {
 }
 
 function bytesOfPage(page: ScanPage | FinalRefusal): number {
-  return page.status === "ok" ? sum(page.items, (item) => item.key.length + shownBytes(item)) : 0;
+  return page.status === "ok" ? sum(page.items, listedBytes) : 0;
 }
 
 function bytesOfItem(item: BatchItem | FinalRefusal): number {

@@ -1,18 +1,17 @@
 // Operations that ask every shard: scans, counts and purges.
 
-import type { RowPosition } from "../../durable/wire/commands.ts";
 import type { ScanOk } from "../../durable/wire/protocol.ts";
 import type { TopologyView } from "../../routing/topology/topology-view.ts";
 import {
   type FinalRefusal,
   type Operations,
-  REPLY_VALUE_BYTES_MAX,
   type ScanPage,
   type ScanQuery,
   type ShardPurge,
   VIEWS_MAX,
 } from "./operations.ts";
-import { mergePages, TOPOLOGY_UNSTABLE } from "./shard-answers.ts";
+import { PageMerge } from "./page-merge.ts";
+import { TOPOLOGY_UNSTABLE } from "./shard-answers.ts";
 import type { ShardPurgeRequest, ShardRequests } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
@@ -23,21 +22,23 @@ export function scanShards(
   topology: TopologyHolder,
   query: ScanQuery,
 ): Promise<ScanPage | FinalRefusal> {
-  const { limit, withValues, sharedBytesMax, replyBytesMax = REPLY_VALUE_BYTES_MAX } = query;
+  const what = query.withValues ? "values" : "keys";
   const scan = async (view: TopologyView): Promise<ScanPage | FinalRefusal> => {
-    const shards = ownersIn(view);
-    const what = withValues ? "values" : "keys";
-    const valueBytesMax = Math.floor((sharedBytesMax ?? replyBytesMax) / shards.length);
-    const limitOfShard = sharedBytesMax === undefined ? limit : Math.ceil(limit / shards.length);
-    const pages = await Promise.all(
-      shards.map((shard) => requests.scan(shard, view, { ...query, limit: limitOfShard, what, valueBytesMax })),
-    );
-    const answered: ScanOk[] = [];
-    for (const page of pages) {
-      if (page.status !== "ok") return page;
-      answered.push(page);
+    const merge = new PageMerge(query);
+    for (let round = merge.firstRound(ownersIn(view)); round.length > 0; ) {
+      const replies = await Promise.all(
+        round.map(async ({ shard, ...part }) => {
+          return [shard, await requests.scan(shard, view, { ...query, ...part, what })] as const;
+        }),
+      );
+      const pages: [number, ScanOk][] = [];
+      for (const [shard, reply] of replies) {
+        if (reply.status !== "ok") return reply;
+        pages.push([shard, reply]);
+      }
+      round = merge.add(pages);
     }
-    return mergePages(answered, limit);
+    return merge.page;
   };
   return withOneView(topology, scan, ({ status }) => status === "ok");
 }
@@ -64,14 +65,19 @@ async function countShard(
   view: TopologyView,
   query: CountQuery,
 ): Promise<number | FinalRefusal> {
-  let start: RowPosition | undefined;
+  let position: string | undefined;
   let count = 0;
   do {
-    const page: ScanOk | FinalRefusal = await requests.scan(shard, view, { ...query, start, limit: 1, what: "count" });
+    const page: ScanOk | FinalRefusal = await requests.scan(shard, view, {
+      ...query,
+      position,
+      limit: 1,
+      what: "count",
+    });
     if (page.status !== "ok") return page;
     count += page.count;
-    start = page.next;
-  } while (start !== undefined);
+    position = page.next;
+  } while (position !== undefined);
   return count;
 }
 

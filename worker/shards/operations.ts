@@ -2,7 +2,8 @@
 // carries it out.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import type { GetOperation, KeyMutation, PurgeScope, RowPosition } from "../../durable/wire/commands.ts";
+import type { Listing } from "../../common/keys/listing.ts";
+import type { GetOperation, KeyMutation, PurgeScope } from "../../durable/wire/commands.ts";
 import type {
   BatchItem,
   BatchMutation,
@@ -70,25 +71,17 @@ export interface BatchAnswer {
 export interface ScanPage {
   readonly status: "ok";
   readonly items: readonly ScanItem[];
-  /** Where the next page starts; absent: this is the last page. */
-  readonly next?: RowPosition | undefined;
+  /** `position` of the next page; absent: this is the last page. Any other page may be short, or empty. */
+  readonly next?: string | undefined;
+  /** The replicas that answered, one for each call. */
   readonly from: readonly Provenance[];
   /** The weakest consistency level of the shards' answers. */
   readonly level: ConsistencyLevel | undefined;
 }
 
-export interface ScanQuery extends ShardCallOptions {
-  readonly namespace: string;
-  readonly prefix: string;
-  /** The row to start from. Absent: the first row. */
-  readonly start?: RowPosition | undefined;
+export interface ScanQuery extends ShardCallOptions, Listing {
   readonly limit: number;
   readonly withValues: boolean;
-  /**
-   * Divides `limit` and this many bytes of values among the shards. No shard then reads rows that do not fit into the
-   * page, but a page may end early. Absent: each shard reads a whole page.
-   */
-  readonly sharedBytesMax?: number | undefined;
 }
 
 export interface ShardPurge {
@@ -113,7 +106,7 @@ export interface Operations {
   fill(options: FillOptions): Promise<FillOk | FinalRefusal>;
   scan(query: ScanQuery): Promise<ScanPage | FinalRefusal>;
   /** Returns the number of entries. It is no snapshot, because each page of each shard is counted at its own time. */
-  count(query: Omit<ScanQuery, "start" | "limit" | "withValues">): Promise<number | FinalRefusal>;
+  count(query: Omit<ScanQuery, "reverse" | "position" | "limit" | "withValues">): Promise<number | FinalRefusal>;
   /**
    * Purges on every shard. `owner`: id of the token whose share of the shards' tables this uses. Absent: an
    * administrator. `id`: calls with the same id and scopes are one purge, which each shard applies once. Default: a new

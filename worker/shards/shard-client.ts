@@ -6,7 +6,6 @@
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET, RequestBudget } from "../../routing/balancing/request-budget.ts";
 import type { Region } from "../../routing/regions/region.ts";
-import { SLOT_COUNT } from "../../routing/slots.ts";
 import type { ShardView } from "../../routing/topology/topology-view.ts";
 import { CallCounts } from "../telemetry/edge-metrics.ts";
 import { batchByShard } from "./batch-by-shard.ts";
@@ -98,7 +97,7 @@ export interface ShardClientDeps {
 const EMPTY_COUNT = {
   namespace: "",
   prefix: "",
-  start: { slot: SLOT_COUNT, key: "" },
+  end: "",
   limit: 1,
   what: "count",
 } as const;

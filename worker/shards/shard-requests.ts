@@ -2,6 +2,7 @@
 
 import { defined } from "../../client/options/given.ts";
 import { namespaceOf } from "../../common/keys/keyspace.ts";
+import type { Listing } from "../../common/keys/listing.ts";
 import { commandOf, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
 import {
   type BatchItem,
@@ -53,8 +54,7 @@ export interface UnknownOutcome {
 
 export type ShardBatchResult = Exclude<BatchReply, Redirect> | FinalRefusal | UnknownOutcome;
 
-export type ShardScan = ShardCallOptions &
-  Pick<ScanRequest, "namespace" | "prefix" | "start" | "limit" | "what" | "valueBytesMax">;
+export type ShardScan = ShardCallOptions & Listing & Pick<ScanRequest, "limit" | "what" | "bytesMax">;
 
 export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
 
@@ -165,7 +165,7 @@ export class ShardRequests {
 
   scan(shard: number, view: TopologyView, query: ShardScan): Promise<ScanOk | FinalRefusal> {
     const { context, port } = this.#deps;
-    const { namespace, prefix, start, limit, what, valueBytesMax } = query;
+    const { namespace, prefix, start, end, reverse, position, limit, what, bytesMax } = query;
     return ShardCall.run<ScanOk | FinalRefusal>(context, {
       ...this.#readPlan(query, namespace),
       ...this.#target(shard, view),
@@ -173,14 +173,17 @@ export class ShardRequests {
       send: (address, epoch) =>
         port.scan(address, {
           ...header(address, epoch, query),
-          slots: slotSet(view.topology.slots, shard, start?.slot ?? 0),
+          slots: slotSet(view.topology.slots, shard),
           ...freshnessFor(query, address.shard),
           namespace,
           prefix,
           start,
+          end,
+          reverse,
+          position,
           limit,
           what,
-          valueBytesMax,
+          bytesMax,
         }),
     });
   }
@@ -274,9 +277,9 @@ function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number
 /**
  * Returns the slots from `first` on that the shard owns, as one bit each. The answer must cover exactly these slots.
  */
-function slotSet(owners: readonly number[], shard: number, first: number): Uint8Array {
+function slotSet(owners: readonly number[], shard: number): Uint8Array {
   const set = new Uint8Array(SLOT_COUNT / 8);
-  for (let slot = first; slot < SLOT_COUNT; slot++) {
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (owners[slot] === shard) set[slot >> 3] = (set[slot >> 3] ?? 0) | (1 << (slot & 7));
   }
   return set;

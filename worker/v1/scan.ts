@@ -1,8 +1,9 @@
-// GET /v1/scan lists the keys of a namespace that start with a prefix, a page at a time. GET /v1/count counts them.
+// GET /v1/scan lists keys in the order of their UTF-8 bytes, a page at a time. GET /v1/count counts them.
 
 import * as z from "zod/mini";
-import { parsed } from "../../common/http/problem.ts";
 import { userKey } from "../../common/keys/keyspace.ts";
+import { KEY_BYTES_MAX, SCAN_LIMIT_MAX } from "../../common/keys/limits.ts";
+import { utf8Length } from "../../common/keys/utf8-length.ts";
 import type { ScanItem } from "../../durable/wire/protocol.ts";
 import { jsonListReply, jsonReply, orThrow, refusalReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
@@ -14,13 +15,27 @@ import { fieldsOfEntry } from "./schemas/results.ts";
 import { named, queryFlag, queryNumber } from "./schemas/schema-parts.ts";
 import { type ApiScanItem, scanReplySchema } from "./schemas/schemas.ts";
 
-/** The most items in one page of a scan. */
-export const SCAN_LIMIT_MAX = 1_000;
 const SCAN_LIMIT_DEFAULT = 100;
-const prefixSchema = z.string().check(z.refine((text) => text.isWellFormed(), "expected well-formed Unicode text"));
-const countQuerySchema = z.strictObject({ prefix: z.optional(prefixSchema) });
+
+const keyText = (description: string) =>
+  z.optional(
+    z.string().check(
+      z.refine(
+        (text) => text.isWellFormed() && utf8Length(text) <= KEY_BYTES_MAX,
+        `expected well-formed Unicode text of at most ${KEY_BYTES_MAX} bytes`,
+      ),
+      z.describe(description),
+    ),
+  );
+const range = {
+  prefix: keyText("Only keys that start with this text."),
+  start: keyText("The lowest key, inclusive."),
+  end: keyText("The highest key, exclusive."),
+};
+const countQuerySchema = z.strictObject(range);
 const scanQuerySchema = z.strictObject({
-  prefix: z.optional(prefixSchema),
+  ...range,
+  reverse: z.optional(queryFlag),
   limit: z.optional(queryNumber(1, SCAN_LIMIT_MAX)),
   cursor: z.optional(z.string()),
   values: z.optional(queryFlag),
@@ -32,26 +47,27 @@ export const scanRoutes = [
     method: "GET",
     path: "/v1/scan",
     id: "scan",
-    summary: "Lists the keys that start with a prefix, one page at a time.",
+    summary: "Lists keys in UTF-8 byte order, one page at a time.",
     scope: "read",
     headers: MANY,
     query: scanQuerySchema,
     responses: {
-      200: { description: "The body contains one page of keys. The last page has no cursor.", body: scanReplySchema },
+      200: {
+        description: "The body contains one page of keys. Only the last page has no cursor; others may be short.",
+        body: scanReplySchema,
+      },
     },
     problems: [...SHARD_PROBLEMS, "malformed-cursor"],
     async handler(c) {
       const { deps } = c.var;
       const many = readMany(deps, c.req.raw.headers);
-      const { prefix = "", limit, cursor, values } = c.req.valid("query");
-      const { namespace, options } = many;
-      const scope: CursorScope = { cluster: deps.bookmarkTag, namespace, prefix };
-      const start = orThrow(cursor === undefined ? parsed(undefined) : decodeCursor(scope, cursor));
+      const { prefix = "", start, end, reverse, limit, cursor, values } = c.req.valid("query");
+      const listing = { namespace: many.namespace, prefix, start, end, reverse: reverse === "true" };
+      const scope: CursorScope = { cluster: deps.bookmarkTag, ...listing };
       const page = await deps.client.scan({
-        ...options,
-        namespace,
-        prefix,
-        start,
+        ...many.options,
+        ...listing,
+        position: orThrow(decodeCursor(scope, cursor)),
         limit: limit === undefined ? SCAN_LIMIT_DEFAULT : Number(limit),
         withValues: values === "true",
       });
@@ -69,7 +85,7 @@ export const scanRoutes = [
     method: "GET",
     path: "/v1/count",
     id: "count",
-    summary: "Counts the keys that start with a prefix.",
+    summary: "Counts the keys of a prefix or range.",
     scope: "read",
     headers: MANY,
     query: countQuerySchema,
@@ -78,9 +94,9 @@ export const scanRoutes = [
     async handler(c) {
       const { deps } = c.var;
       const many = readMany(deps, c.req.raw.headers);
-      const query = c.req.valid("query");
+      const { prefix = "", start, end } = c.req.valid("query");
       const { namespace, options } = many;
-      const count = await deps.client.count({ ...options, namespace, prefix: query.prefix ?? "" });
+      const count = await deps.client.count({ ...options, namespace, prefix, start, end });
       return typeof count === "number" ? jsonReply({ count }, {}) : refusalReply(count);
     },
   }),

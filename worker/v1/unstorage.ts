@@ -5,7 +5,7 @@ import { TTL_SECONDS_MAX } from "../../common/http/cache-control.ts";
 import { type Parsed, parsed, problem } from "../../common/http/problem.ts";
 import { encodeKey } from "../../common/keys/key-path.ts";
 import { userKey } from "../../common/keys/keyspace.ts";
-import type { RowPosition } from "../../durable/wire/commands.ts";
+import { SCAN_LIMIT_MAX } from "../../common/keys/limits.ts";
 import { keyOf } from "../http/key.ts";
 import { jsonReply, orThrow, problemReply, refusalReply } from "../router/replies.ts";
 import { type EdgeContext, route } from "../router/route.ts";
@@ -15,7 +15,6 @@ import type { KvDeps } from "./kv/kv-context.ts";
 import { deleteValue, handleWrite, putValue } from "./kv/kv-write.ts";
 import { readMany } from "./many.ts";
 import { handlePurge } from "./purge.ts";
-import { SCAN_LIMIT_MAX } from "./scan.ts";
 
 const UNSTORAGE_PATH = "/v1/unstorage/";
 /** The most keys in one list. There are no pages, because the driver expects all keys in one reply. */
@@ -138,13 +137,13 @@ async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise
   const many = readMany(deps, request.headers);
   const { namespace, options } = many;
   const keys: string[] = [];
-  let start: RowPosition | undefined;
+  let position: string | undefined;
   do {
     const page = await deps.client.scan({
       ...options,
       namespace,
       prefix,
-      start,
+      position,
       limit: SCAN_LIMIT_MAX,
       withValues: false,
     });
@@ -154,8 +153,8 @@ async function listKeys(deps: KvDeps, request: Request, prefix: string): Promise
       const detail = `more than ${LISTED_KEYS_MAX} keys begin with "${prefix}"; list a longer base, or use GET /v1/scan`;
       return problemReply(problem("too-many-keys", detail));
     }
-    start = page.next;
-  } while (start !== undefined);
+    position = page.next;
+  } while (position !== undefined);
   // Leaves out keys with a slash. unstorage cannot name them, because it writes every slash as a colon.
   return jsonReply(
     keys.filter((key) => !key.includes("/")),

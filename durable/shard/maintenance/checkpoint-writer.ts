@@ -9,7 +9,7 @@ import { compareKeys } from "../../../common/keys/keyspace.ts";
 import { compareRecords } from "../../storage/lsm/checkpoint-codec.ts";
 import type { CheckpointDelta, CheckpointRows, Entry, IdempotencyRecord, MetadataRecord } from "../../store/entry.ts";
 import { compareRows } from "../../store/rows.ts";
-import { entryBytes, idempotencyRecordBytes, metadataRecordBytes, removalBytes } from "../../store/sizes.ts";
+import { entryBytes, headBytes, idempotencyRecordBytes, metadataRecordBytes, removalBytes } from "../../store/sizes.ts";
 import type { ReplicaStorage } from "../ports.ts";
 import type { CheckpointLimits } from "./checkpoint-limits.ts";
 
@@ -52,7 +52,14 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
   const sliceFor = (weight: number) => {
     let slice = slices.at(-1);
     if (slice === undefined || rows >= sliceRows || bytes >= sliceBytes) {
-      slice = { metadataUpserts: [], metadataRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
+      slice = {
+        metadataUpserts: [],
+        metadataRemovals: [],
+        upserts: [],
+        removals: [],
+        idempotencyUpserts: [],
+        index: [],
+      };
       slices.push(slice);
       [rows, bytes] = [0, 0];
     }
@@ -73,5 +80,6 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
   for (const record of delta.idempotencyUpserts.toSorted((a, b) => compareRows(a, b) || byId(a, b))) {
     sliceFor(idempotencyRecordBytes(record)).idempotencyUpserts.push(record);
   }
+  for (const row of delta.index) sliceFor(row.head ? headBytes(row.head) : removalBytes(row.indexKey)).index.push(row);
   return slices;
 }

@@ -2,6 +2,7 @@
 // log is kept. Sends the whole state to a member that is too far behind. Platform-free.
 
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
+import { isSystemKey } from "../../../common/keys/keyspace.ts";
 import { invariant } from "../../raft/invariant.ts";
 import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
 import { wantsSnapshot } from "../../raft/replica.ts";
@@ -88,6 +89,8 @@ export class Checkpoints {
     const { blobBytes, pageBytes } = DEFAULT_TREE_LIMITS;
     let [blobs, bytes] = [0, dirtyKeys * CHANGE_BYTES];
     for (const { key, value } of unwritten) {
+      // The index has a second row for each key of a user.
+      if (!isSystemKey(key)) bytes += CHANGE_BYTES + key.length;
       if (value.byteLength >= blobBytes) blobs += 1;
       else bytes += key.length + value.byteLength;
     }

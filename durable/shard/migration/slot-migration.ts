@@ -7,11 +7,11 @@
 // Rows are sent as clients see them: a purged row is not sent, and a row that a purge has made stale is sent as stale.
 // So the target needs none of the source's purges. After a purge during the migration, all rows are checked again.
 
+import { keyAfter } from "../../../common/keys/listing.ts";
 import { invariant } from "../../raft/invariant.ts";
 import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord, RecordName } from "../../store/entry.ts";
-import { keyAfter } from "../../store/rows.ts";
 import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from "../../store/sizes.ts";
 import type { ImportMutation } from "../../store/slots/slot-mutation.ts";
 import type { Store } from "../../store/store.ts";
@@ -126,7 +126,7 @@ export class SlotMigration {
 
   #walkPurged(): void {
     if (this.#recheckKey === undefined) return;
-    const heads = this.#reader.heads(this.slot, { from: this.#recheckKey }, this.#limits.pageRows);
+    const heads = this.#reader.heads(this.slot, this.#recheckKey, this.#limits.pageRows);
     for (const head of heads) if (!this.#store.isUnwritten(head.key)) this.#recheck(head);
     this.#recheckKey = this.#nextPage(heads);
   }
@@ -138,7 +138,7 @@ export class SlotMigration {
   }
 
   #walkRows(chunk: ChunkBuilder, from: string): void {
-    const heads = this.#reader.heads(this.slot, { from }, this.#limits.pageRows);
+    const heads = this.#reader.heads(this.slot, from, this.#limits.pageRows);
     for (const { key } of heads) {
       if (chunk.isFull) return;
       this.#nextKey = keyAfter(key);
@@ -226,7 +226,7 @@ export class SlotMigration {
       if (shown !== undefined) yield shown;
     }
     for (let from: string | undefined = ""; from !== undefined; ) {
-      const heads = this.#reader.heads(this.slot, { from }, this.#limits.pageRows);
+      const heads = this.#reader.heads(this.slot, from, this.#limits.pageRows);
       for (const head of heads) {
         if (seen.has(head.key) || this.#store.isUnwritten(head.key)) continue;
         const shown = shardMetadata.survivor(head);

@@ -75,7 +75,7 @@ export async function takeOver(
     const chunk = decodeSnapshotChunk(part.bytes);
     const state = inNewIncarnation(chunk.state, incarnation);
     shardMetadata?.push(...chunk.shardMetadata);
-    const hasRows = chunk.entries.length + chunk.idempotency.length > 0;
+    const hasRows = chunk.entries.length + chunk.idempotency.length + chunk.index.length > 0;
     if (shardMetadata !== undefined && (hasRows || part.next === undefined)) {
       const epoch = Math.min(topology.epoch, ownershipEpochOf(incarnation));
       const adoption = { slots: slotsOfShard(topology, shard), epoch, revision: state.revision };
@@ -108,7 +108,8 @@ function inNewIncarnation(state: SnapshotChunk["state"], incarnation: number): S
 function importMetadata(storage: ReplicaStorage, state: SnapshotChunk["state"], all: readonly MetadataRecord[]): void {
   let shardMetadata: MetadataRecord[] = [];
   let bytes = 0;
-  const flush = () => storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], shardMetadata }));
+  const flush = () =>
+    storage.importChunk(encodeSnapshotChunk({ state, entries: [], idempotency: [], index: [], shardMetadata }));
   for (const record of all.toSorted(compareRecords)) {
     if (bytes > 0 && bytes + metadataRecordBytes(record) > SNAPSHOT_CHUNK_BYTES_TARGET) {
       flush();

@@ -1,30 +1,41 @@
-// Lists rows in pages, ordered by slot and then by the key's bytes. This order does not depend on which shard owns a
-// slot, so a position in it stays valid through every change of the topology. Platform-free.
+// Lists the keys of one shard in pages, from its index (common/keys/listing.ts). A long page takes several turns, and
+// each turn is a read of its own: other requests, checkpoints and moves of slots may come in between. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
-import { ALL_NAMESPACES } from "../../../common/keys/keyspace.ts";
+import { ALL_NAMESPACES, isSystemKey } from "../../../common/keys/keyspace.ts";
+import { SCAN_LIMIT_MAX } from "../../../common/keys/limits.ts";
+import { indexKeyOf, isInRange, positionBefore, rangeOf } from "../../../common/keys/listing.ts";
+import { pause } from "../../../common/time/in-time.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { aliveAt } from "../../store/commands/target.ts";
-import type { EntryHead, RowPosition } from "../../store/entry.ts";
+import type { EntryHead } from "../../store/entry.ts";
 import { scopeProblem } from "../../store/mutations.ts";
-import { BEFORE_ALL, scanRows } from "../../store/rows.ts";
-import { mayConcern } from "../../store/shard-metadata.ts";
-import { shownBytes } from "../../store/sizes.ts";
+import { listedBytes } from "../../store/sizes.ts";
 import { hasSlot, isSlotBitmap } from "../../store/slots/slots.ts";
 import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
-import type { Ports } from "../replica-options.ts";
+import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 import type { Answer } from "./answer.ts";
 import type { ReadPath } from "./read-path.ts";
 
-/** Maximum number of items in one page. */
-export const SCAN_LIMIT_MAX = 1_000;
-/** Maximum number of bytes of values in one page. A single larger value still makes a page. */
-export const SCAN_VALUE_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum number of rows read for one page, dead ones included. This limits how long a page keeps the object busy. */
-export const SCAN_ROWS_MAX = 10_000;
+/** Maximum size of one page, by `listedBytes`. The largest entry fits. */
+const PAGE_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * Maximum work of one turn, in small rows of the index. Deleted, expired and purged rows count too. The platform's clock
+ * stands still within a turn, so work is counted instead of time. A turn takes about 3 ms.
+ */
+export const TURN_ROWS_MAX = 384;
+/** Reading this many bytes is as much work as a row. */
+const BYTES_PER_ROW = 1_024;
+/** Finding a value in the table is as much work as this many rows. */
+const ROWS_PER_LOOKUP = 10;
+/** Maximum number of turns for one page. They end well before the edge stops waiting for the page. */
+export const TURNS_MAX = 32;
 
-interface ScanPathDeps extends Ports<"ownership" | "storage">, Services<"store" | "guard" | "clock" | "expiry"> {
+interface ScanPathDeps
+  extends Options<"scanTurnRows">,
+    Ports<"timers">,
+    Services<"store" | "guard" | "clock" | "expiry"> {
   readonly reads: Pick<ReadPath, "afterOpenEntries" | "serve" | "unlocked">;
 }
 
@@ -35,74 +46,92 @@ export class ScanPath {
     this.#deps = deps;
   }
 
-  scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
-    const refusal = this.#deps.guard.shardRefusal(request);
-    if (refusal !== undefined) return refusal;
+  async scan(request: ScanRequest): Promise<ScanReply> {
     const problem = problemOf(request);
     if (problem !== undefined) return { status: "invalid", reason: problem };
-    const { namespace, prefix } = request;
-    const isListed = (key: string) =>
-      namespace === ALL_NAMESPACES || mayConcern({ kind: "prefix", namespace, prefix }, key);
-    const answer: Answer<ScanReply> = this.#deps.reads.unlocked<ScanReply>(
-      { keys: isListed, mode: "stored" },
-      (level, nowMs) => {
-        // Compares the shard's slots with those that the caller expects, in the turn of the answer. If they differed,
-        // pages would miss or repeat rows.
-        const slots = this.#slotsOf(request);
-        if ("status" in slots) return slots;
-        return this.#page(request, slots, level, nowMs) ?? this.#deps.reads.afterOpenEntries(level, nowMs, answer);
-      },
-    );
-    return this.#deps.reads.serve(request, answer);
+    const bytesMax = Math.min(request.bytesMax ?? PAGE_BYTES_MAX, PAGE_BYTES_MAX);
+    const first = await this.#turn(request, bytesMax);
+    if (first.status !== "ok") return first;
+    let page = first;
+    for (let turns = 1; turns < TURNS_MAX && isInterrupted(page, request); turns++) {
+      await pause(0, this.#deps.ports.timers);
+      const { items, count, next, level } = page;
+      const bytes = items.reduce((sum, item) => sum + listedBytes(item), 0);
+      const more = await this.#turn(
+        { ...request, position: next, limit: request.limit - items.length },
+        bytesMax - bytes,
+      );
+      // Race: a slot or the leadership may have moved since the last turn. The page so far is still correct.
+      if (more.status !== "ok") break;
+      const met = more.level === level ? level : request.level;
+      page = { ...more, items: [...items, ...more.items], count: count + more.count, level: met };
+    }
+    return page;
   }
 
-  /** The slots to list, in order. A refusal if this shard does not own what the caller expects. */
-  #slotsOf(request: ScanRequest): readonly number[] | Refusal {
-    const { ownership } = this.#deps.ports;
-    const { start = BEFORE_ALL, slots: requested } = request;
-    if (requested === undefined && request.epoch !== ownership.epoch) return ownership.wrongOwner();
-    const slots: number[] = [];
-    for (let slot = Math.max(0, start.slot); slot < SLOT_COUNT; slot++) {
-      const refusal = this.#deps.guard.ownerRefusal(slot);
-      const isRequested = requested === undefined ? refusal === undefined : hasSlot(requested, slot);
-      if (!isRequested) continue;
+  #turn(request: ScanRequest, bytesMax: number): ScanReply | Promise<ScanReply> {
+    const { guard, reads } = this.#deps;
+    const refusal = guard.shardRefusal(request);
+    if (refusal !== undefined) return refusal;
+    const range = rangeOf(request);
+    const isListed = (key: string) => !isSystemKey(key) && isInRange(indexKeyOf(key), range);
+    const answer: Answer<ScanReply> = reads.unlocked<ScanReply>(
+      { keys: isListed, mode: "stored" },
+      (level, nowMs) =>
+        // Checks the slots in the turn of the answer. If one had left, the page would miss its keys.
+        this.#slotsRefusal(request.slots) ??
+        this.#read(request, bytesMax, level, nowMs) ??
+        reads.afterOpenEntries(level, nowMs, answer),
+    );
+    return reads.serve(request, answer);
+  }
+
+  #slotsRefusal(slots: Uint8Array): Refusal | undefined {
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const refusal = hasSlot(slots, slot) ? this.#deps.guard.ownerRefusal(slot) : undefined;
       if (refusal !== undefined) return refusal;
-      slots.push(slot);
     }
-    return slots;
+    return undefined;
   }
 
   /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
-  #page(request: ScanRequest, slots: readonly number[], level: ConsistencyLevel, nowMs: number): ScanOk | undefined {
-    const { expiry, ports, store } = this.#deps;
-    const { epoch, namespace, prefix, start = BEFORE_ALL, limit, what } = request;
-    const clockMs = this.#deps.clock.at(nowMs);
+  #read(request: ScanRequest, bytesMax: number, level: ConsistencyLevel, nowMs: number): ScanOk | undefined {
+    const { clock, expiry, guard, options, store } = this.#deps;
+    const { epoch, slots, reverse = false, limit, what } = request;
+    const time = { level, clockMs: clock.at(nowMs) };
     const items: ScanItem[] = [];
-    let seen: RowPosition = start;
-    let count = 0;
-    let rows = 0;
-    let valueBytes = 0;
-    const valueBytesMax = Math.min(request.valueBytesMax ?? SCAN_VALUE_BYTES_MAX, SCAN_VALUE_BYTES_MAX);
-    const finish = (next?: RowPosition): ScanOk => {
-      return { status: "ok", items, count, next, level, clockMs, from: this.#deps.guard.provenance(epoch) };
+    let [count, work, bytesLeft] = [0, 0, bytesMax];
+    const page = (nextKey?: string, nextBytes?: number): ScanOk => {
+      const next = nextKey && positionBefore(nextKey, reverse);
+      return { status: "ok", items, count, next, nextBytes, ...time, from: guard.provenance(epoch) };
     };
-    for (const head of scanRows({ store, reader: ports.storage, slots, namespace, prefix, start })) {
-      if (items.length >= limit || rows >= SCAN_ROWS_MAX) return finish(seen);
-      if (expiry.isRowUndecided(head, { level, clockMs })) return undefined;
-      const alive = aliveAt(store, head, clockMs);
-      if (alive !== undefined && what !== "count") {
-        const value =
-          what === "values" && head.extras?.parts === undefined ? store.find(head.slot, head.key)?.value : undefined;
-        valueBytes += head.key.length + shownBytes({ value, extras: alive.extras });
-        if (valueBytes > valueBytesMax && items.length > 0) return finish(seen);
-        items.push(itemOf(alive, value));
+    for (const { indexKey, head } of store.index(rangeOf(request), reverse)) {
+      if (work >= (options.scanTurnRows ?? TURN_ROWS_MAX)) return page(indexKey);
+      const headBytes = head === undefined ? indexKey.length : listedBytes(head);
+      work += 1 + headBytes / BYTES_PER_ROW;
+      // Skips rows of slots that have left or are arriving. Their owner lists them.
+      if (head === undefined || !hasSlot(slots, head.slot)) continue;
+      if (expiry.isRowUndecided(head, time)) return undefined;
+      const alive = aliveAt(store, head, time.clockMs);
+      if (alive === undefined) continue;
+      if (what !== "count") {
+        if (items.length === limit) return page(indexKey);
+        const hasValue = what === "values" && head.extras?.parts === undefined;
+        const bytes = headBytes + (hasValue ? head.size : 0);
+        if (bytes > bytesLeft) return page(indexKey, bytes);
+        bytesLeft -= bytes;
+        if (hasValue) work += ROWS_PER_LOOKUP + head.size / BYTES_PER_ROW;
+        items.push(itemOf(alive, hasValue ? store.find(head.slot, head.key)?.value : undefined));
       }
-      if (alive !== undefined) count++;
-      rows++;
-      seen = { slot: head.slot, key: head.key };
+      count++;
     }
-    return finish();
+    return page();
   }
+}
+
+/** Whether the page has ended only because its turn has. */
+function isInterrupted({ items, next, nextBytes }: ScanOk, { limit }: ScanRequest): boolean {
+  return next !== undefined && nextBytes === undefined && items.length < limit;
 }
 
 function itemOf(head: EntryHead, value: Uint8Array | undefined): ScanItem {
@@ -111,13 +140,12 @@ function itemOf(head: EntryHead, value: Uint8Array | undefined): ScanItem {
   return { slot, key, version, contentType, size, modifiedMs, expiresMs, extras, value };
 }
 
-function problemOf({ namespace, prefix, limit, start, slots }: ScanRequest): string | undefined {
-  if (slots !== undefined && !isSlotBitmap(slots)) return `slots: expected ${SLOT_COUNT} bits`;
+function problemOf({ namespace, prefix, start, end, position, limit, slots }: ScanRequest): string | undefined {
+  if (!isSlotBitmap(slots)) return `slots: expected ${SLOT_COUNT} bits`;
   if (!Number.isSafeInteger(limit) || limit < 1 || limit > SCAN_LIMIT_MAX) {
     return `limit: expected a whole number from 1 to ${SCAN_LIMIT_MAX}`;
   }
-  const isPosition = start === undefined || (Number.isSafeInteger(start.slot) && typeof start.key === "string");
-  if (!isPosition) return "start: expected a slot and a key";
+  if ([start, end, position].some((key = "") => typeof key !== "string")) return "start, end, position: expected text";
   if (namespace === ALL_NAMESPACES)
     return prefix === "" ? undefined : "prefix: must be empty for a scan of all namespaces";
   return scopeProblem({ kind: "prefix", namespace, prefix });

@@ -3,8 +3,13 @@
 //   0  kind              name                 metadata records, all of which are read at start-up
 //   1  slot (2 bytes)    key                  entries
 //   2  slot (2 bytes)    key  00  id          idempotency records
+//   fe namespace 01      key                  the index of keys: users' entries again, without their values
+//
+// Entries are sorted by slot, so that a slot moves as one range, and neighbouring rows are a random sample for eviction.
+// The index has all that a listing shows, so a page is one sequential read.
 
 import { compareKeys } from "../../../common/keys/keyspace.ts";
+import { storedKeyOf } from "../../../common/keys/listing.ts";
 import {
   decodeMetadataRecord,
   EXTRAS,
@@ -20,21 +25,24 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataName,
   MetadataRecord,
   StoredRow,
 } from "../../store/entry.ts";
 import { compareBytes, type Row } from "./row.ts";
+import { UNFILTERED } from "./segment.ts";
 import { readUtf8, toUtf8 } from "./utf8.ts";
 
 export const METADATA = 0;
 export const ENTRIES = 1;
 export const RECORDS = 2;
+export const INDEX = UNFILTERED;
 
 /** First byte of each encoded value. */
 const VALUE_CODEC_VERSION = 1;
 
-/** Minimum size of a value that gets its own block. Scans then read only the entry's other fields. */
+/** Minimum size of a value that gets its own block. Garbage collection then reads only the entry's other fields. */
 export const BODY_BYTES_MIN = 8 * 1024;
 
 /** Content types that take one byte. The index of a type is its number in stored rows, so only append to this list. */
@@ -52,10 +60,10 @@ const CONTENT_TYPES: readonly string[] = [
 
 const [COUNT, BYTES] = [count(), binary()];
 
-/** An entry as the value of a tree row. Slot and key are in the row's key. */
+/** An entry as the value of a tree row. Its key is in the row's key, and so is its slot, except in the index. */
 const STORED_ENTRY = layoutOf({
   version: COUNT,
-  /** The bytes, or their number if the value has its own block. */
+  /** The bytes, or their number if the value has its own block or the row is in the index. */
   value: unchecked,
   /** The content type, or its index in CONTENT_TYPES. */
   type: unchecked,
@@ -66,6 +74,8 @@ const STORED_ENTRY = layoutOf({
   extras: optional(EXTRAS),
   /** Present if the value has its own block, so that the entry can be replaced without reading it. */
   checksum: optional(COUNT),
+  /** Present in the index. */
+  slot: optional(COUNT),
 });
 
 const POSITION_BYTES = 3;
@@ -80,6 +90,10 @@ export function slotKey(table: typeof ENTRIES | typeof RECORDS, slot: number, ke
  */
 export function recordKey(slot: number, key: string, id: string): Uint8Array {
   return slotKey(RECORDS, slot, `${key.replaceAll("\u0000", "\u0000\u{10ffff}")}\u0000${id}`);
+}
+
+export function indexRowKey(indexKey: string): Uint8Array {
+  return toUtf8(indexKey, [INDEX]);
 }
 
 export function metadataKey({ kind, name }: MetadataName): Uint8Array {
@@ -103,32 +117,34 @@ export function slotOfRow({ key }: Row): number {
 
 /** Encodes the rows in the order of the tree. `bodyBytes`: as BODY_BYTES_MIN. */
 export function toTreeRows(rows: CheckpointRows, bodyBytes = BODY_BYTES_MIN): readonly Row[] {
-  const { upserts, removals, idempotencyUpserts, metadataUpserts, metadataRemovals } = rows;
+  const { upserts, removals, idempotencyUpserts, metadataUpserts, metadataRemovals, index } = rows;
   return [
     ...metadataUpserts.map((record) => ({ key: metadataKey(record), value: encodeMetadataRecord(record) })),
     ...metadataRemovals.map((metadataRecord) => ({ key: metadataKey(metadataRecord), value: undefined })),
     ...upserts.map((entry) => entryToRow(entry, bodyBytes)),
     ...removals.map(({ slot, key }) => ({ key: slotKey(ENTRIES, slot, key), value: undefined })),
     ...idempotencyUpserts.map(recordToRow),
+    ...index.map(({ indexKey, head }) => ({
+      key: indexRowKey(indexKey),
+      value: head && encodeEntry(head, head.size, undefined, head.slot),
+    })),
   ].sort((left, right) => compareBytes(left.key, right.key));
 }
 
 function entryToRow(entry: Entry, bodyBytes: number): Row {
-  const { slot, key, value, contentType, createdMs, modifiedMs } = entry;
-  const hasSeparateBody = value.byteLength >= bodyBytes;
+  const { value } = entry;
+  const key = slotKey(ENTRIES, entry.slot, entry.key);
+  if (value.byteLength < bodyBytes) return { key, value: encodeEntry(entry, value) };
+  return { key, value: encodeEntry(entry, value.byteLength, rowChecksum(entry)), body: () => value };
+}
+
+function encodeEntry(head: Omit<Entry, "value">, value: Uint8Array | number, checksum?: number, slot?: number) {
+  const { version, contentType, createdMs, expiresMs, extras } = head;
   const knownType = CONTENT_TYPES.indexOf(contentType);
-  const wire = STORED_ENTRY.toWire({
-    ...entry,
-    value: hasSeparateBody ? value.byteLength : value,
-    type: knownType === -1 ? contentType : knownType,
-    modifiedMs: modifiedMs === createdMs ? undefined : modifiedMs,
-    checksum: hasSeparateBody ? rowChecksum(entry) : undefined,
-  });
-  return {
-    key: slotKey(ENTRIES, slot, key),
-    value: encodeFrame(VALUE_CODEC_VERSION, wire),
-    body: hasSeparateBody ? () => value : undefined,
-  };
+  const type = knownType === -1 ? contentType : knownType;
+  const modifiedMs = head.modifiedMs === createdMs ? undefined : head.modifiedMs;
+  const wire = STORED_ENTRY.toWire({ version, value, type, createdMs, modifiedMs, expiresMs, extras, checksum, slot });
+  return encodeFrame(VALUE_CODEC_VERSION, wire);
 }
 
 /** Decodes an entry. The result shares no memory with the row. */
@@ -137,10 +153,15 @@ export function entryFromRow(row: Row): Entry {
   return { ...head, value: row.body?.() ?? BYTES.fromWire("value", value) };
 }
 
-/** Decodes an entry without its value. */
-export function headFromRow(row: Row): EntryHead {
-  const { head, value } = fieldsOf(row);
+/** Decodes an entry without its value. `key`: its stored key, for a row of the index. */
+export function headFromRow(row: Row, key?: string): EntryHead {
+  const { head, value } = fieldsOf(row, key);
   return { ...head, size: value instanceof Uint8Array ? value.byteLength : COUNT.fromWire("size", value) };
+}
+
+export function indexRowFromRow(row: Row): IndexRow {
+  const indexKey = readUtf8(row.key.subarray(1));
+  return { indexKey, head: row.value && headFromRow(row, storedKeyOf(indexKey)) };
 }
 
 /** Decodes an entry without reading a value that has a block of its own. */
@@ -150,12 +171,20 @@ export function storedRowFromRow(row: Row): StoredRow {
   return { ...head, size: COUNT.fromWire("size", value), checksum: COUNT.fromWire("checksum", checksum) };
 }
 
-function fieldsOf(row: Row) {
+function fieldsOf(row: Row, key = readUtf8(row.key.subarray(POSITION_BYTES))) {
   const stored = STORED_ENTRY.fromWire("entry", decodeFrame("entry", VALUE_CODEC_VERSION, row.value ?? NOTHING));
   const { version, value, type, createdMs, modifiedMs = createdMs, expiresMs, extras, checksum } = stored;
   const contentType = string.fromWire("contentType", typeof type === "number" ? CONTENT_TYPES[type] : type);
-  const key = readUtf8(row.key.subarray(POSITION_BYTES));
-  const head = { slot: slotOfRow(row), key, version, contentType, createdMs, modifiedMs, expiresMs, extras };
+  const head = {
+    slot: stored.slot ?? slotOfRow(row),
+    key,
+    version,
+    contentType,
+    createdMs,
+    modifiedMs,
+    expiresMs,
+    extras,
+  };
   return { head, value, checksum };
 }
 

@@ -31,14 +31,14 @@ export function successor(key: Uint8Array): Uint8Array {
 
 /**
  * Merges the rows of several runs, newest run first. Of the rows with the same key, only that of the newest run is
- * returned.
+ * returned. `reverse`: the keys of each run descend.
  */
-export function* mergeRows(runs: readonly Iterator<Row, void>[]): Generator<Row, void> {
-  /** The next row of each run, in descending order. */
+export function* mergeRows(runs: readonly Iterator<Row, void>[], reverse = false): Generator<Row, void> {
+  /** The next row of each run. The last one comes first. */
   const heads: Head[] = [];
   const advance = (run: number): void => {
     const row = runs[run]?.next().value;
-    if (row) insert(heads, { row, run });
+    if (row) insert(heads, { row, run }, reverse ? -1 : 1);
   };
   for (const run of runs.keys()) advance(run);
   let last: Row | undefined;
@@ -57,7 +57,9 @@ interface Head {
 }
 
 /** Searches from the end, because most rows come from one large run. */
-function insert(heads: Head[], head: Head): void {
-  const later = heads.findLastIndex((other) => (compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0);
+function insert(heads: Head[], head: Head, sign: number): void {
+  const later = heads.findLastIndex(
+    (other) => (sign * compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0,
+  );
   heads.splice(later + 1, 0, head);
 }

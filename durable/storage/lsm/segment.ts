@@ -51,6 +51,8 @@ export interface SegmentLimits {
 
 /** Key of the filter in the index. It sorts after all keys of rows. */
 export const FILTER_KEY = new Uint8Array([0xff]);
+/** Rows whose keys start with this byte are only scanned. Filters leave them out, so `Tree.get` may miss them. */
+export const UNFILTERED = 0xfe;
 const NOTHING = new Uint8Array(0);
 const PLACE_BYTES = 20;
 
@@ -104,6 +106,7 @@ class SegmentWriter {
   #block = { rows: [] as BlockRow[], bytes: 0 };
   #page = { number: 1, blocks: [] as Uint8Array[], bytes: 0 };
   #blobBytes = 0;
+  #rows = 0;
   #removals = 0;
 
   constructor(storage: BlockStorage, nextId: () => number, limits: SegmentLimits) {
@@ -126,7 +129,8 @@ class SegmentWriter {
     const row: BlockRow = { key, value: place ? withPlace(place, value) : value, hasSeparateBody: place !== undefined };
     this.#block.rows.push(row);
     this.#block.bytes += rowBytes(row);
-    this.#hashes.push(filterHash(key));
+    if (key[0] !== UNFILTERED) this.#hashes.push(filterHash(key));
+    this.#rows += 1;
     if (value === undefined) this.#removals += 1;
     if (this.#block.bytes >= this.#limits.blockBytes) this.#endBlock();
   }
@@ -135,7 +139,7 @@ class SegmentWriter {
     this.#endBlock();
     const index = this.#append(encodeBlock([...this.#index, { key: FILTER_KEY, value: filterOf(this.#hashes) }]));
     this.#endPage();
-    const counts = { bytes: this.bytes + this.#blobBytes, rows: this.#hashes.length, removals: this.#removals };
+    const counts = { bytes: this.bytes + this.#blobBytes, rows: this.#rows, removals: this.#removals };
     return { id: this.id, first: this.#index[0]?.key ?? NOTHING, index, blobs: this.blobs, ...counts };
   }
 

@@ -185,10 +185,16 @@ export class Tree {
    * meanwhile.
    */
   *scan(from: Uint8Array, to: Uint8Array = FILTER_KEY): Generator<Row, void> {
+    for (const row of this.range(from, to, false)) if (row.value !== undefined) yield row;
+  }
+
+  /** Like `scan`, but in either direction, and with tombstones, so that the caller can limit its work. */
+  *range(from: Uint8Array, to: Uint8Array, reverse: boolean): Generator<Row, void> {
     const runs = this.#runs.filter((run) => segmentsBefore(run, to) > 0);
-    for (const row of mergeRows(runs.map((run) => this.#rowsOf(run, from, true)))) {
-      if (compareBytes(row.key, to) >= 0) return;
-      if (row.value !== undefined) yield row;
+    const rows = runs.map((run) => (reverse ? this.#rowsBefore(run, to) : this.#rowsOf(run, from, true)));
+    for (const row of mergeRows(rows, reverse)) {
+      if (reverse ? compareBytes(row.key, from) < 0 : compareBytes(row.key, to) >= 0) return;
+      yield row;
     }
   }
 
@@ -343,6 +349,21 @@ export class Tree {
         const place = placeIn(index.row(number));
         const block = isCached ? this.#block(place) : new Block(this.#storage.read(place));
         for (let at = block.countBefore(start); at < block.count; at++) yield rowOf(block.row(at), this.#storage);
+      }
+    }
+  }
+
+  /** The run's live rows before the key `to`, in descending order, including tombstones. */
+  *#rowsBefore(run: Run, to: Uint8Array): Generator<Row, void> {
+    for (const segment of run.segments.slice(0, segmentsBefore(run, to)).reverse()) {
+      const index = this.#index(segment);
+      for (let number = index.countBefore(to) - 1; number >= 0; number--) {
+        const block = this.#block(placeIn(index.row(number)));
+        for (let at = block.countBefore(to) - 1; at >= 0; at--) {
+          const row = block.row(at);
+          if (run.from !== undefined && compareBytes(row.key, run.from) < 0) return;
+          yield rowOf(row, this.#storage);
+        }
       }
     }
   }

@@ -2,7 +2,7 @@
 // slot migrations use these encodings.
 
 import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
-import type { Entry, EntryExtras, IdempotencyRecord, MetadataRecord } from "../entry.ts";
+import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "../entry.ts";
 import { OUTCOME } from "../outcomes.ts";
 import { isSlotBitmap } from "../slots/slots.ts";
 import type { Attempt, Participant } from "../transactions/records.ts";
@@ -44,6 +44,18 @@ export const ENTRY = new Row<Entry>({
   key: string,
   version: count(),
   value: bytes(),
+  contentType: string,
+  createdMs: count(),
+  modifiedMs: count(),
+  expiresMs: optional(count()),
+  extras: optional(EXTRAS),
+});
+
+export const ENTRY_HEAD = new Row<EntryHead>({
+  slot: count(),
+  key: string,
+  version: count(),
+  size: count(),
   contentType: string,
   createdMs: count(),
   modifiedMs: count(),

@@ -1,8 +1,8 @@
 // Pure. Encodes a snapshot as a sequence of chunks. Each chunk has a part of the rows, and the counters of the state,
 // which are the same in all chunks. The sender's storage decides which rows are in a chunk.
 
-import type { Entry, IdempotencyRecord, MetadataRecord, OutcomeQueue, StoreState, Usage } from "../entry.ts";
-import { ENTRY, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-codec.ts";
+import type { Entry, EntryHead, IdempotencyRecord, MetadataRecord, OutcomeQueue, StoreState, Usage } from "../entry.ts";
+import { ENTRY, ENTRY_HEAD, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-codec.ts";
 import { count, type Field, listOf, malformed, optional, Row, string } from "./fields.ts";
 import { decodeFrame, encodeFrame, MalformedBytesError } from "./framing.ts";
 
@@ -30,6 +30,8 @@ export interface SnapshotChunk {
   readonly entries: readonly Entry[];
   readonly idempotency: readonly IdempotencyRecord[];
   readonly shardMetadata: readonly MetadataRecord[];
+  /** Rows of the index of keys. The receiver could not sort the entries by key without holding all of them. */
+  readonly index: readonly EntryHead[];
 }
 
 const numbers = listOf(count());
@@ -70,6 +72,7 @@ const CHUNK = new Row<SnapshotChunk>({
   entries: listOf(ENTRY),
   idempotency: listOf(IDEMPOTENCY_RECORD),
   shardMetadata: listOf(METADATA_RECORD),
+  index: listOf(ENTRY_HEAD),
 });
 
 /** Encodes a chunk. Throws RangeError if the chunk is larger than receivers accept. */

@@ -450,26 +450,28 @@ describe("fills and purges", () => {
 
 describe("scans", () => {
   const rows = [1, 2, 3].map((number) => ({ key: `k${number}`, slot: slotOf(`k${number}`) }));
-  const inOrder = [...rows].sort((a, b) => a.slot - b.slot);
   const item = (row: { readonly key: string; readonly slot: number }) =>
     ({ ...row, version: 1, contentType: "", size: 1, modifiedMs: 0 }) as const;
   const scan = (shown: readonly (typeof rows)[number][], level: "strong" | "eventual" = "strong") =>
     reportsOf((report) => {
       const commands = rows.map(({ key }) => operation(0, 1, put("v", { key }), stored(1)));
       const history = { commands, keys: rows.map(({ key }) => key), shardOf: () => 0, versionAt: () => 1 };
-      const page = { start: undefined, next: undefined, items: shown.map(item), invokedMs: 5, from: [from(9).from] };
+      const listing = { namespace: "", prefix: "" };
+      const page = { listing, next: undefined, items: shown.map(item), invokedMs: 5, from: [from(9).from] };
       checkScan({ client: 0, namespace: "", level, pages: [page], invokedMs: 5, returnedMs: 6 }, history, report);
     });
 
-  it("accept all that is there, in order", () => expect(scan(inOrder)).toEqual([]));
+  it("accept all that is there, in order", () => expect(scan(rows)).toEqual([]));
+
+  it("refuse another order", () => expect(scan(rows.toReversed())).toHaveLength(2));
 
   it("refuse one that is missing", () => {
-    expect(scan(inOrder.slice(1))).toHaveLength(2);
-    expect(scan(inOrder.slice(1), "eventual")).toHaveLength(1);
+    expect(scan(rows.slice(1))).toHaveLength(2);
+    expect(scan(rows.slice(1), "eventual")).toHaveLength(1);
   });
 
   it("refuse one that is shown twice", () => {
-    expect(scan(inOrder.flatMap((row) => [row, row]))).toHaveLength(3);
+    expect(scan(rows.flatMap((row) => [row, row]))).toHaveLength(3);
   });
 });
 

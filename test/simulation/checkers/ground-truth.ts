@@ -54,6 +54,7 @@ const NOTHING_STORED: CheckpointReader = {
   records: () => [],
   heads: () => [],
   headsAfter: () => [],
+  index: () => [],
   shardMetadata: () => [],
 };
 

@@ -1,8 +1,7 @@
 // A scan never misses a key that was there throughout and never shows one twice: page by page against the log, and as a whole
 // against what clients were told.
 
-import { compareRows } from "../../../durable/store/rows.ts";
-import { slotOf } from "../../../routing/slots.ts";
+import { compareListed, indexKeyOf, isInRange, positionAfter, rangeOf } from "../../../common/keys/listing.ts";
 import type { CommandOperation, ScanOfAll, ScanPart } from "../workload/history.ts";
 import type { Report } from "./report.ts";
 
@@ -18,7 +17,8 @@ export function checkScan(scan: ScanOfAll, history: ScanHistory, report: Report)
   const rows = scan.pages.flatMap(({ items }) => items);
   for (const [at, row] of rows.entries()) {
     const before = rows[at - 1];
-    if (before !== undefined && compareRows(before, row) >= 0) report(`a scan shows ${row.key} twice, or out of order`);
+    if (before !== undefined && compareListed(before.key, row.key, scan.pages[0]?.listing.reverse) >= 0)
+      report(`a scan shows ${row.key} twice, or out of order`);
   }
   for (const page of scan.pages) checkPage(page, history, report);
   if (scan.level !== "strong") return;
@@ -36,15 +36,19 @@ function wasThere(key: string, { invokedMs }: ScanOfAll, { commands }: ScanHisto
   return ofKey.some(({ told, returnedMs }) => told?.kind === "stored" && returnedMs < invokedMs);
 }
 
-function checkPage({ start, next, items, from }: ScanPart, history: ScanHistory, report: Report): void {
+function checkPage({ listing, next, items, from }: ScanPart, history: ScanHistory, report: Report): void {
   const shown = new Map(items.map(({ key, version }) => [key, version]));
+  const { reverse } = listing;
   for (const key of history.keys) {
-    const row = { slot: slotOf(key), key };
-    if (start !== undefined && compareRows(row, start) <= 0) continue;
-    if (next !== undefined && compareRows(row, next) > 0) continue;
-    const index = from.find(({ shard }) => shard === history.shardOf(key))?.index;
-    const expected = index === undefined ? undefined : history.versionAt(key, index);
-    if (shown.get(key) === expected) continue;
-    report(`a page shows ${key} as ${shown.get(key) ?? "missing"}, at ${index} the log has ${expected ?? "nothing"}`);
+    const indexKey = indexKeyOf(key);
+    if (!isInRange(indexKey, rangeOf(listing))) continue;
+    if (next !== undefined && compareListed(positionAfter(indexKey, reverse), next, reverse) > 0) continue;
+    // A shard may have been asked several times for one page.
+    const indexes = from.filter(({ shard }) => shard === history.shardOf(key)).map(({ index }) => index);
+    const expected = indexes.map((index) => history.versionAt(key, index));
+    if (expected.includes(shown.get(key))) continue;
+    report(
+      `a page shows ${key} as ${shown.get(key) ?? "missing"}, at ${indexes} the log has ${JSON.stringify(expected)}`,
+    );
   }
 }

@@ -47,7 +47,7 @@ export function checkReplySize(reply: BatchReply, bytesMax: number, report: Repo
 
 /** A page of one value may exceed `bytesMax`: otherwise the scan would never get past that value. */
 export function checkPageSize(reply: ScanReply, bytesMax: number, report: Report): void {
-  if (reply.status !== "ok" || reply.items.length <= 1) return;
+  if (reply.status !== "ok") return;
   const bytes = reply.items.reduce((sum, { value }) => sum + (value?.byteLength ?? 0), 0);
   if (bytes > bytesMax) report(`a page of a scan has ${bytes} bytes of values, expected at most ${bytesMax}`);
 }

@@ -1,8 +1,8 @@
 // What the workload of the data model did and was told: the material of the checkers that know one kind of object each.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
+import type { Listing } from "../../../common/keys/listing.ts";
 import type { GetOperation, KeyMutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
-import type { RowPosition } from "../../../durable/store/entry.ts";
 import type { Provenance, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
 import { textOf } from "../values.ts";
 
@@ -54,10 +54,10 @@ export interface ScanOfAll extends Timed {
   readonly pages: readonly ScanPart[];
 }
 
-/** One page: what is behind `start` up to `next`, as each shard's `from` has it. */
+/** One page: the keys of `listing` from its position up to `next`, as each shard's `from` has them. */
 export interface ScanPart {
-  readonly start: RowPosition | undefined;
-  readonly next: RowPosition | undefined;
+  readonly listing: Listing;
+  readonly next: string | undefined;
   readonly items: readonly ScanItem[];
   readonly from: readonly Provenance[];
   readonly invokedMs: number;

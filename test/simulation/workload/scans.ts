@@ -1,9 +1,8 @@
 // A namespace that is scanned page by page while some of its keys come and go and others stay.
 
 import { storedKey } from "../../../common/keys/keyspace.ts";
-import { SCAN_LIMIT_MAX } from "../../../durable/shard/reads/scan-path.ts";
+import { SCAN_LIMIT_MAX } from "../../../common/keys/limits.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
-import type { RowPosition } from "../../../durable/store/entry.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
@@ -39,18 +38,20 @@ export class Scans implements WorkloadObject {
     const { random, world, history, number: client } = actor;
     const level = actor.drawLevel();
     const limit = random.orBoundary(1 + random.below(4), [SCAN_LIMIT_MAX]);
-    const query = { namespace: SCAN_NAMESPACE, prefix: "", limit, withValues: random.chance(0.5) };
+    const query = { limit, withValues: random.chance(0.5), replyBytesMax: world.config.replyBytesMax };
+    const reverse = random.chance(0.5);
     const invokedMs = actor.nowMs;
     const pages: ScanPart[] = [];
-    let start: RowPosition | undefined;
+    let position: string | undefined;
     do {
       const askedMs = actor.nowMs;
-      const page = await actor.orGone(actor.client.scan({ ...query, level, boundMs: 200, start }));
+      const listing = { namespace: SCAN_NAMESPACE, prefix: "", reverse, position };
+      const page = await actor.orGone(actor.client.scan({ ...query, ...listing, level, boundMs: 200 }));
       world.note(`client${client}`, `scan ${level}`, page.status);
       if (page.status !== "ok" || pages.length >= PAGES_MAX) return;
-      pages.push({ start, next: page.next, items: page.items, from: page.from, invokedMs: askedMs });
-      start = page.next;
-    } while (start !== undefined);
+      pages.push({ listing, next: page.next, items: page.items, from: page.from, invokedMs: askedMs });
+      position = page.next;
+    } while (position !== undefined);
     world.coverage.count("scan done");
     history.scans.push({ client, namespace: SCAN_NAMESPACE, level, pages, invokedMs, returnedMs: actor.nowMs });
   }

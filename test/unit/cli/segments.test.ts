@@ -8,7 +8,7 @@ import { exportSegment, readExportPage } from "../../../worker/admin/backup/expo
 import { IMPORT_BLOCK_BYTES_MAX } from "../../../worker/admin/backup/format.ts";
 import { MemoryClient, NOW_MS } from "../worker/transfer/memory-client.ts";
 
-const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES };
+const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
 let text: string;
 
 beforeAll(async () => {
@@ -19,7 +19,7 @@ beforeAll(async () => {
   }
   const first = await readExportPage(client, SCOPE, undefined);
   if (first.status !== "ok") throw new Error(first.status);
-  const wish = { scope: SCOPE, cluster: "from-here", start: undefined, cursor: null };
+  const wish = { scope: SCOPE, cluster: "from-here", position: undefined, cursor: null };
   const chunks: Uint8Array<ArrayBuffer>[] = [];
   for await (const line of exportSegment({ client, now: () => NOW_MS }, wish, first)) chunks.push(new Uint8Array(line));
   text = await new Blob(chunks).text();

@@ -2,6 +2,7 @@
 // `fetch`, and failures by script. Its clock is `Date.now()`, so that fake timers move it.
 
 import type { Fetch } from "../../../client/transport.ts";
+import { compareKeys } from "../../../common/keys/keyspace.ts";
 
 interface Stored {
   value: Uint8Array<ArrayBuffer>;
@@ -367,18 +368,24 @@ export class FakeEdge {
 
   #scan(namespace: string, query: URLSearchParams, resource: string): Response {
     const start = `${namespace}\n${query.get("prefix") ?? ""}`;
-    const found = [...this.#keys.keys()].filter((key) => key.startsWith(start) && this.#live(key)).sort();
+    const [from, to] = [query.get("start") ?? "", query.get("end")].map(
+      (key) => key !== null && `${namespace}\n${key}`,
+    );
+    const isBetween = (key: string) => compareKeys(key, from || "") >= 0 && (!to || compareKeys(key, to) < 0);
+    const found = [...this.#keys.keys()].filter((key) => key.startsWith(start) && isBetween(key) && this.#live(key));
+    found.sort(compareKeys);
+    if (query.get("reverse") === "true") found.reverse();
     if (resource === "count") return json({ count: found.length });
     const limit = Number(query.get("limit") ?? 100);
-    const from = Number(query.get("cursor") ?? 0);
-    const items = found.slice(from, from + limit).flatMap((key) => {
+    const skip = Number(query.get("cursor") ?? 0);
+    const items = found.slice(skip, skip + limit).flatMap((key) => {
       const entry = this.#live(key);
       if (entry === undefined) return [];
       const { version, contentType, modifiedMs, value } = entry;
       const shown = query.get("values") === "true" ? { value: wire(value) } : {};
       return [{ key: key.split("\n")[1], version, size: value.length, contentType, modifiedMs, ...shown }];
     });
-    return json(from + limit < found.length ? { items, cursor: String(from + limit) } : { items });
+    return json(skip + limit < found.length ? { items, cursor: String(skip + limit) } : { items });
   }
 
   #purge(

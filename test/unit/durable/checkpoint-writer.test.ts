@@ -17,7 +17,14 @@ const SLOT = 3;
 const LIMITS = { ...DEFAULT_CHECKPOINT_LIMITS, sliceRows: 2 };
 const NAMES = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const MEMBERS = { voters: ["0.1"], learners: [] };
-const NO_ROWS = { metadataUpserts: [], metadataRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
+const NO_ROWS = {
+  metadataUpserts: [],
+  metadataRemovals: [],
+  upserts: [],
+  removals: [],
+  idempotencyUpserts: [],
+  index: [],
+};
 
 function open(content: DiskContent): SimStorage {
   return new SimStorage(
@@ -78,8 +85,8 @@ describe("a checkpoint in slices", () => {
       expect(next.content.staged).toEqual([]);
       if (isDone) break;
     }
-    // Six slices take six turns, and the last turn saves the checkpoint.
-    expect(found).toEqual([...new Array(6).fill("old"), "new"]);
+    // Nine slices, with those of the index, take nine turns, and the last turn saves the checkpoint.
+    expect(found).toEqual([...new Array(9).fill("old"), "new"]);
   });
 
   it("never changes what is read, whatever is applied between its turns, and wherever the replica ends", () => {
@@ -151,6 +158,12 @@ describe("slices", () => {
     const upserts = [entry("a", 500), entry("b", 1), entry("c", 5_000), entry("d", 1)];
     const rows = { ...NO_ROWS, upserts };
     expect(keysOf(slicesOf(rows, { sliceRows: 100, sliceBytes: 1_000 }))).toEqual([["a", "b"], ["c"], ["d"]]);
+  });
+
+  it("end with the index, whose rows count like the others", () => {
+    const index = ["a", "b", "c"].map((indexKey) => ({ indexKey, head: undefined }));
+    const slices = slicesOf({ ...NO_ROWS, upserts: [entry("a", 1)], index }, LIMITS);
+    expect(slices.map((slice) => slice.index.map(({ indexKey }) => indexKey))).toEqual([["a"], ["b", "c"]]);
   });
 
   it("do not exist for an empty checkpoint", () => {

@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { getOf, target, transactionOf } from "../../simulation/transactions/requests.ts";
+import { ALL_SLOTS } from "../../support/all-slots.ts";
 import { batches, type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 import { headerFor, put, Shards } from "./transactions/shards.ts";
 
@@ -27,7 +28,7 @@ const READS: Record<string, (host: Host) => Promise<boolean | string>> = {
     return reply.items.some((item) => item.kind === "entry" && item.entry !== undefined && !item.entry.stale);
   },
   async scan(host) {
-    const query = { namespace: "", prefix: KEY, limit: 10, what: "values", level: "strong" } as const;
+    const query = { namespace: "", prefix: KEY, slots: ALL_SLOTS, limit: 10, what: "values", level: "strong" } as const;
     const reply = await host.replica.scan({ ...headerFor(host), ...query });
     return reply.status === "ok" ? reply.items.some(({ extras }) => extras?.staleMs === undefined) : reply.status;
   },

@@ -2,8 +2,10 @@
 // slot's owner changes during the call.
 
 import { describe, expect, test } from "vitest";
+import { SCAN_LIMIT_MAX } from "../../../common/keys/limits.ts";
+import { indexKeyOf } from "../../../common/keys/listing.ts";
 import { KeyWatch, WATCHERS_MAX } from "../../../durable/shard/reads/key-watch.ts";
-import { SCAN_LIMIT_MAX } from "../../../durable/shard/reads/scan-path.ts";
+import { TURN_ROWS_MAX } from "../../../durable/shard/reads/scan-path.ts";
 import { BATCH_MUTATIONS_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { PurgeScope } from "../../../durable/store/command.ts";
 import {
@@ -18,6 +20,7 @@ import {
   type ScanRequest,
 } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { ALL_SLOTS } from "../../support/all-slots.ts";
 import { settle } from "../../support/manual-clock.ts";
 import { batches, type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -59,9 +62,10 @@ function found(reply: BatchReply): boolean[] {
   return reply.items.map((item) => item.kind === "entry" && item.entry !== undefined);
 }
 
+const SCAN = { namespace: "", prefix: "", slots: ALL_SLOTS, limit: 10, level: "strong", what: "keys" } as const;
+
 async function page(group: ShardGroup, host: Host, rest: Partial<ScanRequest> = {}): Promise<ScanOk> {
-  const request = { ...header(host), namespace: "", prefix: "", limit: 10, level: "strong", what: "keys" } as const;
-  const reply = await group.clock.until(host.replica.scan({ ...request, ...rest }));
+  const reply = await group.clock.until(host.replica.scan({ ...header(host), ...SCAN, ...rest }));
   if (reply.status !== "ok") throw new Error(`the scan was refused: ${JSON.stringify(reply)}`);
   return reply;
 }
@@ -355,7 +359,7 @@ describe("callers that wait for a key", () => {
 });
 
 describe("a scan", () => {
-  test("lists every key once, in the order of slots and keys, whatever the page size", async () => {
+  test("lists every key once, in the order of keys, whatever the page size", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     const keys = Array.from({ length: 57 }, (_, at) => `k${at}`);
@@ -366,14 +370,13 @@ describe("a scan", () => {
       ),
     );
     const seen: string[] = [];
-    let start: ScanRequest["start"];
+    let position: string | undefined;
     do {
-      const { items, next } = await page(group, leader, { start });
+      const { items, next } = await page(group, leader, { position });
       seen.push(...items.map(({ key }) => key));
-      start = next;
-    } while (start !== undefined);
-    expect(seen.toSorted()).toEqual(keys.toSorted());
-    expect(seen.map(slotOf)).toEqual(seen.map(slotOf).toSorted((left, right) => left - right));
+      position = next;
+    } while (position !== undefined);
+    expect(seen).toEqual(keys.toSorted());
     expect(await page(group, leader, { what: "count", limit: 1 })).toMatchObject({ count: 57, items: [] });
   });
 
@@ -383,20 +386,59 @@ describe("a scan", () => {
     const values = ["{s}a", "{s}b", "{s}c"].map((key) => set(key, "x".repeat(40)));
     await group.clock.until(batch(leader, [...values, set("{s}d", "x", { ttlMs: 1 })]));
     await group.clock.pass(10);
-    const first = await page(group, leader, { what: "values", valueBytesMax: 100 });
+    const first = await page(group, leader, { what: "values", bytesMax: 100 });
     expect(first.items.map(({ key }) => key)).toEqual(["{s}a", "{s}b"]);
-    const second = await page(group, leader, { what: "values", valueBytesMax: 100, start: first.next });
+    const second = await page(group, leader, { what: "values", bytesMax: 100, position: first.next });
     expect(second.items.map(({ key }) => key)).toEqual(["{s}c"]);
     expect(second.next).toBeUndefined();
+    const none = await page(group, leader, { what: "values", bytesMax: 43 });
+    expect(none).toMatchObject({ items: [], next: indexKeyOf("{s}a"), nextBytes: 44 });
   });
 
-  test("by another topology than the replica's is refused, because it would miss or repeat rows", async () => {
+  describe("over many dead rows", () => {
+    const name = (at: number) => `k${String(at).padStart(5, "0")}`;
+
+    /** A leader whose keys are: `a`, `rows` deleted or expired ones, and `z`. */
+    async function setUp(rows: number) {
+      const group = new ShardGroup();
+      const leader = await group.lead(0);
+      const dead = Array.from({ length: rows }, (_, at) => set(name(at), "", at % 2 === 0 ? { ttlMs: 1 } : {}));
+      const deletes = dead
+        .filter((_, at) => at % 2 === 1)
+        .map(({ slot, key }) => ({ kind: "delete", slot, key }) as const);
+      const all = [set("a", ""), set("z", ""), ...dead, ...deletes];
+      for (let at = 0; at < all.length; at += 1_000) await group.clock.until(batch(leader, all.slice(at, at + 1_000)));
+      await group.clock.pass(10);
+      return { group, leader };
+    }
+
+    test("takes several turns, between which other requests are answered", async () => {
+      const { group, leader } = await setUp(2 * TURN_ROWS_MAX);
+      let isDone = false;
+      const pending = Promise.resolve(leader.replica.scan({ ...header(leader), ...SCAN })).finally(() => {
+        isDone = true;
+      });
+      await settle();
+      expect([textIn(await leader.read("a")), isDone]).toEqual(["", false]);
+      const items = [{ key: "a" }, { key: "z" }];
+      expect(await group.clock.until(pending)).toMatchObject({ items, count: 2, next: undefined, level: "strong" });
+    });
+
+    test("ends with what it has if a slot leaves between two turns", async () => {
+      const { group, leader } = await setUp(2 * TURN_ROWS_MAX);
+      const pending = leader.replica.scan({ ...header(leader), ...SCAN });
+      await settle();
+      const { topology } = leader.ownership.view;
+      leader.ownership.install({ ...topology, epoch: 8, slots: topology.slots.with(slotOf("z"), 99) });
+      const next = expect.stringContaining("k00");
+      expect(await group.clock.until(pending)).toMatchObject({ status: "ok", items: [{ key: "a" }], next });
+    });
+  });
+
+  test("with too high a limit is invalid", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
-    const request = { ...header(leader), namespace: "", prefix: "", limit: 10, level: "strong", what: "keys" } as const;
-    expect(await group.clock.until(leader.replica.scan({ ...request, epoch: 7 }))).toMatchObject({
-      status: "wrong_owner",
-    });
+    const request = { ...header(leader), ...SCAN };
     expect(await group.clock.until(leader.replica.scan({ ...request, limit: SCAN_LIMIT_MAX + 1 }))).toMatchObject({
       status: "invalid",
     });
@@ -415,7 +457,7 @@ describe("a scan", () => {
     const slots = new Uint8Array(128);
     for (const key of keys.slice(1))
       slots[slotOf(key) >> 3] = (slots[slotOf(key) >> 3] ?? 0) | (1 << (slotOf(key) & 7));
-    const request = { ...header(leader), namespace: "", prefix: "", limit: 10, level: "strong", what: "keys" } as const;
+    const request = { ...header(leader), ...SCAN };
     const shown = await group.clock.until(leader.replica.scan({ ...request, epoch: 7, slots }));
     if (shown.status !== "ok") throw new Error(shown.status);
     expect(shown.items.map(({ key }) => key).sort()).toEqual(["{2}a", "{3}a"]);

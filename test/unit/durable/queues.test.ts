@@ -225,7 +225,13 @@ describe("ownership", () => {
 describe("snapshot streams", () => {
   const membership = { voters: ["a", "b"], learners: [] };
   const meta = { index: 9, term: 2, membership };
-  const bytes = encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], shardMetadata: [] });
+  const bytes = encodeSnapshotChunk({
+    state: EMPTY_STORE_STATE,
+    entries: [],
+    idempotency: [],
+    shardMetadata: [],
+    index: [],
+  });
 
   function part(number: number, fields: { readonly term?: number; readonly isLast?: boolean } = {}) {
     return {

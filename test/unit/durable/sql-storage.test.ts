@@ -274,8 +274,9 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   peek: (storage) => storage.peek(3, "k"),
   idempotency: (storage) => storage.idempotency(3, "k", "id"),
   records: (storage) => storage.records(3, { key: "", id: "" }, 9),
-  heads: (storage) => storage.heads(3, { from: "" }, 9),
+  heads: (storage) => storage.heads(3, "", 9),
   headsAfter: (storage) => storage.headsAfter({ slot: -1, key: "" }, 9),
+  index: (storage) => [...storage.index({ from: "", to: "z" }, false)],
   // Reads nothing if there are no marks, so this asks for the storage itself.
   shardMetadata: (storage) => [storage.shardMetadata(), storage.assertNotFenced()],
   appendLog: (storage) => storage.appendLog([entryOf(2, 2, { stampMs: 2_000, mutations: [] })], 1),

@@ -123,7 +123,7 @@ export class Node {
     this.act((core, nowMs) => {
       this.storage.beginImport();
       this.storage.importChunk(
-        encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], shardMetadata: [] }),
+        encodeSnapshotChunk({ state: EMPTY_STORE_STATE, entries: [], idempotency: [], shardMetadata: [], index: [] }),
       );
       this.storage.finishImport(meta);
       core.installSnapshot(meta, sender, nowMs);

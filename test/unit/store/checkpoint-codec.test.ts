@@ -17,7 +17,14 @@ import { compareBytes } from "../../../durable/storage/lsm/row.ts";
 import type { Entry, IdempotencyRecord } from "../../../durable/store/entry.ts";
 import { compareRows } from "../../../durable/store/rows.ts";
 
-const NO_ROWS = { metadataUpserts: [], metadataRemovals: [], upserts: [], removals: [], idempotencyUpserts: [] };
+const NO_ROWS = {
+  metadataUpserts: [],
+  metadataRemovals: [],
+  upserts: [],
+  removals: [],
+  idempotencyUpserts: [],
+  index: [],
+};
 
 const keys = fc.oneof(
   fc.string({ unit: "binary", maxLength: 8 }),

@@ -1,6 +1,7 @@
 // The tables of a shard as maps, in place of SQLite. Applies checkpoint deltas and serves the store's reads.
 
-import { compareKeys, type KeyRange } from "../../../common/keys/keyspace.ts";
+import { compareKeys } from "../../../common/keys/keyspace.ts";
+import type { IndexRange } from "../../../common/keys/listing.ts";
 import { rowChecksum } from "../../../durable/store/codec/row-checksum.ts";
 import {
   decodeSnapshotChunk,
@@ -13,6 +14,7 @@ import type {
   Entry,
   EntryHead,
   IdempotencyRecord,
+  IndexRow,
   MetadataRecord,
   RowPosition,
   StoredRow,
@@ -50,9 +52,8 @@ export class CheckpointTable implements CheckpointReader {
     return this.#tables.records(slot, after, limit);
   }
 
-  heads(slot: number, { from, to }: KeyRange, limit: number): readonly EntryHead[] {
-    const isInside = (entry: Entry) =>
-      entry.slot === slot && compareKeys(entry.key, from) >= 0 && (to === undefined || compareKeys(entry.key, to) < 0);
+  heads(slot: number, from: string, limit: number): readonly EntryHead[] {
+    const isInside = (entry: Entry) => entry.slot === slot && compareKeys(entry.key, from) >= 0;
     return this.#tables.sortedEntries().filter(isInside).slice(0, limit).map(headOf);
   }
 
@@ -60,6 +61,10 @@ export class CheckpointTable implements CheckpointReader {
     this.headReads += 1;
     const isAfter = (entry: Entry) => entry.slot > slot || (entry.slot === slot && compareKeys(entry.key, key) > 0);
     return this.#tables.sortedEntries().filter(isAfter).slice(0, limit).map(headOf);
+  }
+
+  index(range: IndexRange, reverse: boolean): readonly IndexRow[] {
+    return this.#tables.index(range, reverse);
   }
 
   shardMetadata(): readonly MetadataRecord[] {
@@ -86,7 +91,7 @@ export class CheckpointTable implements CheckpointReader {
   throughSnapshot(rows: number): CheckpointTable {
     const { entries, idempotency, shardMetadata } = this.#tables;
     const copy = new CheckpointTable();
-    const empty = { state: this.state, entries: [], idempotency: [], shardMetadata: [] };
+    const empty = { state: this.state, entries: [], idempotency: [], shardMetadata: [], index: [] };
     const chunks: SnapshotChunk[] = [
       ...slices(entries, rows).map((some) => ({ ...empty, entries: some })),
       ...slices(idempotency, rows).map((some) => ({ ...empty, idempotency: some })),

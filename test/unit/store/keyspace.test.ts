@@ -1,21 +1,21 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
+  ALL_NAMESPACES,
   compareKeys,
   isSystemKey,
   KEY_OVERHEAD_BYTES_MAX,
-  type KeyRange,
   NAMESPACE_CHARS_MAX,
   NAMESPACE_PATTERN,
   namespaceOf,
   parseKey,
   parsePartKey,
   partKey,
-  rangesOf,
   storedKey,
   systemKey,
   userKey,
 } from "../../../common/keys/keyspace.ts";
+import { indexKeyOf, isInRange, rangeOf, storedKeyOf } from "../../../common/keys/listing.ts";
 
 const namespaces = fc.constantFrom("", "n", "ns", "my.name_space-1");
 /** Marks and their neighbours, surrogates and their neighbours, and anything. */
@@ -43,10 +43,6 @@ const keys = texts.filter((text) => text !== "");
 
 function utf8(text: string): Uint8Array {
   return new TextEncoder().encode(text);
-}
-
-function isIn({ from, to }: KeyRange, key: string): boolean {
-  return compareKeys(key, from) >= 0 && (to === undefined || compareKeys(key, to) < 0);
 }
 
 describe("stored keys", () => {
@@ -134,41 +130,45 @@ describe("compareKeys", () => {
   });
 });
 
-describe("rangesOf", () => {
-  it("contains exactly the namespace's keys with the prefix, each in one range, in order", () => {
+describe("the range of a listing", () => {
+  const bounds = fc.record({ start: texts, end: texts }, { requiredKeys: [] });
+  const compare = (left: string, right: string) => Buffer.compare(Buffer.from(left), Buffer.from(right));
+
+  it("contains exactly the namespace's keys with the prefix, from start and before end", () => {
+    const listings = fc.record({ namespace: namespaces, prefix: texts, bounds });
     fc.assert(
-      fc.property(namespaces, texts, namespaces, keys, fc.boolean(), (namespace, prefix, other, rest, isInside) => {
+      fc.property(listings, namespaces, keys, fc.boolean(), ({ namespace, prefix, bounds }, other, rest, isInside) => {
         const key = isInside ? prefix + rest : rest;
         const stored = storedKey(isInside ? namespace : other, key);
-        const isMember = namespaceOf(stored) === namespace && key.startsWith(prefix);
-        const ranges = rangesOf(namespace, prefix);
-        expect(ranges.filter((range) => isIn(range, stored))).toHaveLength(isMember ? 1 : 0);
-        for (const [at, { to }] of ranges.slice(0, -1).entries()) {
-          expect(compareKeys(to ?? "", ranges[at + 1]?.from ?? "")).toBeLessThanOrEqual(0);
-        }
+        const { start = "", end } = bounds;
+        const isBetween = compare(key, start) >= 0 && (end === undefined || compare(key, end) < 0);
+        const isMember = namespaceOf(stored) === namespace && key.startsWith(prefix) && isBetween;
+        expect(isInRange(indexKeyOf(stored), rangeOf({ namespace, prefix, ...bounds }))).toBe(isMember);
+        expect(isInRange(indexKeyOf(stored), rangeOf({ namespace: ALL_NAMESPACES, prefix: "" }))).toBe(true);
+        expect(storedKeyOf(indexKeyOf(stored))).toBe(stored);
       }),
       { numRuns: 2_000 },
     );
   });
 
-  it("contains none of Halo's own keys", () => {
-    const own = [systemKey("lock", "", "a"), systemKey("limit", "ns", "a"), partKey("a", "u", 0)];
-    for (const key of own) {
-      for (const namespace of ["", "ns"]) {
-        for (const prefix of ["", "\u0001", "\u0002", "a"]) {
-          expect(rangesOf(namespace, prefix).some((range) => isIn(range, key))).toBe(false);
-        }
-      }
-    }
+  it("is never widened by a position, so a forged cursor cannot leave the prefix of its token", () => {
+    const positions = fc.tuple(namespaces, keys).map(([namespace, key]) => indexKeyOf(storedKey(namespace, key)));
+    fc.assert(
+      fc.property(namespaces, texts, positions, fc.boolean(), (namespace, prefix, position, reverse) => {
+        const [whole, rest] = [rangeOf({ namespace, prefix }), rangeOf({ namespace, prefix, position, reverse })];
+        expect(compareKeys(rest.from, whole.from)).toBeGreaterThanOrEqual(0);
+        expect(compareKeys(rest.to, whole.to)).toBeLessThanOrEqual(0);
+      }),
+    );
   });
 
-  it.each<[string, string | undefined]>([
-    ["a", "b"],
-    ["a\ud7ff", "a\ue000"],
-    ["a\uffff", "a\u{10000}"],
-    ["a\u{10ffff}", "b"],
-    ["\u{10ffff}\u{10ffff}", undefined],
-  ])("of the prefix %j ends at %j", (prefix, to) => {
-    expect(rangesOf("", prefix)).toEqual([{ from: prefix, to }]);
+  it.each([
+    ["a", "\u0001b"],
+    ["a\ud7ff", "\u0001a\ue000"],
+    ["a\uffff", "\u0001a\u{10000}"],
+    ["a\u{10ffff}", "\u0001b"],
+    ["\u{10ffff}\u{10ffff}", "\u0002"],
+  ])("with the prefix %j ends at %j", (prefix, to) => {
+    expect(rangeOf({ namespace: "", prefix })).toEqual({ from: `\u0001${prefix}`, to });
   });
 });

@@ -26,6 +26,7 @@ import {
 } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Outcome } from "../../../durable/store/command.ts";
 import type { Entry, IdempotencyRecord, MetadataRecord } from "../../../durable/store/entry.ts";
+import { headOf } from "../../../durable/store/rows.ts";
 import {
   bytesReturned,
   entryBytes,
@@ -116,7 +117,13 @@ describe("snapshot chunks", () => {
   it("are decoded as they were encoded", () => {
     fc.assert(
       fc.property(fc.array(entries, { maxLength: 5 }), fc.array(records, { maxLength: 5 }), (some, remembered) => {
-        const chunk = { state: STATE, entries: some, idempotency: remembered, shardMetadata: MARKS };
+        const chunk = {
+          state: STATE,
+          entries: some,
+          idempotency: remembered,
+          shardMetadata: MARKS,
+          index: some.map(headOf),
+        };
         expect(decodeSnapshotChunk(encodeSnapshotChunk(chunk))).toEqual(chunk);
       }),
     );
@@ -135,6 +142,7 @@ describe("snapshot chunks", () => {
       entries: [...entries, largest],
       idempotency,
       shardMetadata: [],
+      index: [],
     });
     expect(bytes.byteLength).toBeGreaterThan(VALUE_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_TARGET / 2);
     expect(bytes.byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
@@ -143,7 +151,7 @@ describe("snapshot chunks", () => {
   it("stay below the limit with the largest outcome at the end, or with metadata records of the longest names", () => {
     const idempotency = [...almostFull(WIDE_RECORD, idempotencyRecordBytes), { ...WIDE_RECORD, outcome: WIDE_OUTCOME }];
     expect(bytesReturned(WIDE_OUTCOME)).toBe(VALUE_BYTES_MAX);
-    const records = encodeSnapshotChunk({ state: WIDE_STATE, entries: [], idempotency, shardMetadata: [] });
+    const records = encodeSnapshotChunk({ state: WIDE_STATE, entries: [], idempotency, shardMetadata: [], index: [] });
     expect(records.byteLength).toBeGreaterThan(VALUE_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_TARGET / 2);
     const mark: MetadataRecord = {
       kind: "prefix",
@@ -157,6 +165,7 @@ describe("snapshot chunks", () => {
       entries: [],
       idempotency: [],
       shardMetadata: almostFull(mark, metadataRecordBytes),
+      index: [],
     });
     for (const { byteLength } of [records, shardMetadata])
       expect(byteLength).toBeLessThanOrEqual(SNAPSHOT_CHUNK_BYTES_MAX);
@@ -179,6 +188,7 @@ describe("snapshot chunks", () => {
       entries: [entry, entryOf("k", 0)],
       idempotency: [{ ...record, outcome: { kind: "not_found" } as const }],
       shardMetadata: MARKS,
+      index: [headOf(entry)],
     };
     const wire = [
       [9, 1_800_000_000_000, 3, 300, 1, [[1, 4, 1, [[9, 4]], "a"]], [["", 3, 300, 0]], 5, [0, 9]],
@@ -191,12 +201,13 @@ describe("snapshot chunks", () => {
         [0, "t", 1, 2, 3],
         [1, "k", 7, 8, 9],
       ],
+      [[1, "k", 1, 1, "", 1, 1, 5, [4]]],
     ];
     expect(encodeSnapshotChunk(chunk)).toEqual(Uint8Array.from([1, ...encode(wire)]));
   });
 
   it.each<[string, unknown]>([
-    ["the chunk", [[9, 1, 3, 300, 1, [], [], 0, []], [], [], [], "new"]],
+    ["the chunk", [[9, 1, 3, 300, 1, [], [], 0, []], [], [], [], [], "new"]],
     ["the state", [[9, 1, 3, 300, 1, [], [], 0, [], "new"], [], [], []]],
     ["a namespace's usage", [[9, 1, 3, 300, 1, [], [["", 3, 300, 0, "o", "new"]], 0, []], [], [], []]],
     ["an entry", [[9, 1, 3, 300, 1, [], [], 0, []], [[1, "k", 1, new Uint8Array(0), "", 1, 1, 5, [4], "new"]], [], []]],
@@ -211,6 +222,7 @@ describe("snapshot chunks", () => {
       entries: [entryOf("a", SNAPSHOT_CHUNK_BYTES_MAX)],
       idempotency: [],
       shardMetadata: [],
+      index: [],
     };
     expect(() => encodeSnapshotChunk(chunk)).toThrow(RangeError);
     expect(() => decodeSnapshotChunk(new Uint8Array(SNAPSHOT_CHUNK_BYTES_MAX + 1))).toThrow(MalformedBytesError);
@@ -222,6 +234,7 @@ describe("snapshot chunks", () => {
       entries: [entryOf("a", 10)],
       idempotency: [],
       shardMetadata: [],
+      index: [],
     });
     for (let length = 0; length < bytes.length; length += 1) {
       expect(() => decodeSnapshotChunk(bytes.subarray(0, length))).toThrow(MalformedBytesError);
@@ -232,7 +245,7 @@ describe("snapshot chunks", () => {
     const chunks = fc
       .tuple(fc.array(entries, { maxLength: 3 }), fc.array(records, { maxLength: 3 }))
       .map(([some, idempotency]) =>
-        encodeSnapshotChunk({ state: STATE, entries: some, idempotency, shardMetadata: [] }),
+        encodeSnapshotChunk({ state: STATE, entries: some, idempotency, shardMetadata: [], index: [] }),
       );
     const garbage = fc
       .uint8Array({ maxLength: 64 })
@@ -256,7 +269,7 @@ describe("snapshot chunks", () => {
   });
 
   it("are refused when their version is unknown", () => {
-    const bytes = encodeSnapshotChunk({ state: STATE, entries: [], idempotency: [], shardMetadata: [] });
+    const bytes = encodeSnapshotChunk({ state: STATE, entries: [], idempotency: [], shardMetadata: [], index: [] });
     bytes[0] = SNAPSHOT_CODEC_VERSION + 1;
     expect(() => decodeSnapshotChunk(bytes)).toThrow(UnknownCodecVersionError);
   });

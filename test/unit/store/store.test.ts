@@ -311,6 +311,7 @@ describe("checkpoints", () => {
       records: () => [],
       heads: () => [],
       headsAfter: () => [],
+      index: () => [],
       shardMetadata: () => [],
       entry(slot: number, key: string) {
         reads += 1;

@@ -165,12 +165,12 @@ describe("a part of a snapshot that ends with the largest row is accepted by rec
 
   it.each(ENTRIES)("%s", (_, entry) => {
     const entries = [...until(SNAPSHOT_CHUNK_BYTES_TARGET, entry, entryBytes), WIDEST];
-    expect(() => encodeSnapshotChunk({ state, entries, idempotency: [], shardMetadata: [] })).not.toThrow();
+    expect(() => encodeSnapshotChunk({ state, entries, idempotency: [], shardMetadata: [], index: [] })).not.toThrow();
   });
 
   it.each(RECORDS)("%s", (_, record) => {
     const idempotency = [...until(SNAPSHOT_CHUNK_BYTES_TARGET, record, idempotencyRecordBytes), LARGEST_RECORD];
-    expect(() => encodeSnapshotChunk({ state, entries: [], idempotency, shardMetadata: [] })).not.toThrow();
+    expect(() => encodeSnapshotChunk({ state, entries: [], idempotency, shardMetadata: [], index: [] })).not.toThrow();
   });
 });
 

@@ -84,6 +84,7 @@ describe("a replica whose storage is altered", () => {
         upserts: [entry],
         removals: [],
         idempotencyUpserts: [],
+        index: [],
       };
       replica.stageRows(rows);
       replica.saveCheckpoint(replica.checkpointState, replica.checkpointIndex);

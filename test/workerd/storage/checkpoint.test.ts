@@ -4,8 +4,9 @@ import { reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import fc from "fast-check";
 import { afterEach, describe, expect, test } from "vitest";
-import { partKey, rangesOf, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { rangeOf } from "../../../common/keys/listing.ts";
 import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Batch, Mutation } from "../../../durable/store/command.ts";
@@ -60,13 +61,14 @@ class Checkpointed {
 const FIRST = { slot: -1, key: "" };
 
 function contentOf(reader: CheckpointReader): unknown {
-  const ranges = ["", "ns"].flatMap((namespace) => ["", "a", "\u0001"].flatMap((text) => rangesOf(namespace, text)));
+  const ranges = ["", "ns"].flatMap((namespace) => ["", "a", "\u0001"].map((prefix) => rangeOf({ namespace, prefix })));
   const byName = (a: MetadataRecord, b: MetadataRecord) => (`${a.kind} ${a.name}` < `${b.kind} ${b.name}` ? -1 : 1);
   return {
     entries: KEYS.map((key) => reader.entry(slotOfTestKey(key), key)),
     records: KEYS.flatMap((key) => ["i", "j"].map((id) => reader.idempotency(slotOfTestKey(key), key, id))),
     heads: reader.headsAfter(FIRST, 1_000),
-    ranges: ranges.map((range) => reader.heads(slotOfTestKey(""), range, 1_000)),
+    ranges: ranges.map((range) => [...reader.index(range, false)].flatMap(({ head }) => head ?? [])),
+    slot: reader.heads(slotOfTestKey(""), "a", 1_000),
     shardMetadata: [...reader.shardMetadata()].sort(byName),
   };
 }
@@ -139,15 +141,15 @@ describe("the tables", () => {
       expect(paged).toEqual(sorted);
       for (const namespace of ["", "a", "ns"]) {
         for (const start of ["", "\u0000", "\u0001", "a", "k", "\ud7ff", "\u{10ffff}"]) {
-          const found = rangesOf(namespace, start).flatMap((range) => sql.replica.heads(SLOT, range, 100));
+          const found = [...sql.replica.index(rangeOf({ namespace, prefix: start }), false)];
           const expected = users.filter((key) => key.startsWith(start)).map((key) => storedKey(namespace, key));
-          expect(found.map(({ key }) => key)).toEqual(sorted.filter((key) => expected.includes(key)));
+          expect(found.map(({ head }) => head?.key)).toEqual(sorted.filter((key) => expected.includes(key)));
         }
       }
-      const [first, second] = sql.replica.heads(SLOT, { from: "a" }, 2);
+      const [first, second] = sql.replica.heads(SLOT, "a", 2);
       expect([first?.key, second?.key]).toEqual(["a", "a\u0000"]);
       expect([sql.store.sizeOf(SLOT, partKey("a", "u", 0)), sql.store.sizeOf(SLOT, "nothing")]).toEqual([3, undefined]);
-      expect(sql.replica.heads(SLOT + 1, { from: "" }, 9)).toEqual([]);
+      expect(sql.replica.heads(SLOT + 1, "", 9)).toEqual([]);
     });
   });
 

@@ -57,7 +57,10 @@ export function addValueCommands(program: Command, start: Start): void {
 
   program
     .command("scan [prefix]")
-    .description("list keys, unordered")
+    .description("list keys in order")
+    .option("--start <key>", "lowest key, inclusive")
+    .option("--end <key>", "highest key, exclusive")
+    .option("--reverse", "list in descending order")
     .option("--limit <count>", "maximum number of keys", (text) => parseInteger(text, { min: 1, max: LIMIT_MAX }))
     .option("--cursor <cursor>", "continue after an earlier scan")
     .option("--values", "print values too")
@@ -68,10 +71,12 @@ export function addValueCommands(program: Command, start: Start): void {
   program
     .command("count [prefix]")
     .description("count keys")
+    .option("--start <key>", "lowest key, inclusive")
+    .option("--end <key>", "highest key, exclusive")
     .action(
-      start(async (session, prefix: string | undefined) => {
+      start(async (session, prefix: string | undefined, range: RangeOptions) => {
         const halo = await session.halo();
-        const count = await halo.count({ prefix, signal: session.signal });
+        const count = await halo.count({ prefix, start: range.start, end: range.end, signal: session.signal });
         if (session.out.isJson) return session.out.json({ count });
         session.out.line(String(count));
       }),
@@ -238,7 +243,13 @@ async function del(session: Session, keys: readonly string[]): Promise<void> {
   out.line(`${removed.length} of ${keys.length} removed`);
 }
 
-interface ScanCommandOptions {
+interface RangeOptions {
+  readonly start?: string;
+  readonly end?: string;
+}
+
+interface ScanCommandOptions extends RangeOptions {
+  readonly reverse?: boolean;
   readonly limit?: number;
   readonly cursor?: string;
   readonly values?: boolean;
@@ -250,13 +261,12 @@ async function scan(session: Session, prefix: string | undefined, options: ScanC
   const halo = await session.halo();
   const { out, signal } = session;
   let left = options.limit ?? Number.POSITIVE_INFINITY;
+  const { start, end, reverse } = options;
   let { cursor } = options;
   do {
-    const pageSize = Math.min(left, PAGE_MAX);
+    const query = { prefix, start, end, reverse, cursor, pageSize: Math.min(left, PAGE_MAX), signal };
     const page =
-      options.values === true
-        ? await halo.scanPage({ prefix, cursor, pageSize, signal, values: bytes })
-        : await halo.scanPage({ prefix, cursor, pageSize, signal });
+      options.values === true ? await halo.scanPage({ ...query, values: bytes }) : await halo.scanPage(query);
     printItems(session, page.items, options);
     left -= page.items.length;
     cursor = page.cursor;

@@ -5,12 +5,13 @@
 // meanwhile may be there or not. No key is there twice, even if slots move.
 
 import { ALL_NAMESPACES, userKey } from "../../../common/keys/keyspace.ts";
-import type { RowPosition } from "../../../durable/wire/commands.ts";
+import { SCAN_LIMIT_MAX } from "../../../common/keys/limits.ts";
+import { indexKeyOf, positionAfter } from "../../../common/keys/listing.ts";
 import type { ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
 import { problemOfRefusal } from "../../router/replies.ts";
 import type { FinalRefusal, Operations, ScanPage } from "../../shards/operations.ts";
+import { type CursorScope, encodeCursor } from "../../v1/schemas/cursor.ts";
 import { toBase64 } from "../../v1/schemas/values.ts";
-import { type ExportScope, encodeExportCursor } from "./export-cursor.ts";
 import { BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, type ExportEntry, type ExportHeader } from "./format.ts";
 import { FORMAT_VERSION, SegmentDigest, sealed } from "./segment-lines.ts";
 
@@ -19,7 +20,6 @@ export const SEGMENT_BYTES_MAX = 48 * 1024 * 1024;
 export const SEGMENT_ENTRIES_MAX = 50_000;
 /** The most calls to objects in one request. On the free plan, the platform stops a request after 1,000 calls. */
 export const SEGMENT_CALLS_MAX = 900;
-export const PAGE_ENTRIES_MAX = 1_000;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 /** The most attempts to read a large value that is replaced during the read. */
 const VALUE_ATTEMPTS_MAX = 5;
@@ -30,26 +30,26 @@ export interface ExporterDeps {
 }
 
 export interface ExportOptions {
-  readonly scope: ExportScope;
+  readonly scope: CursorScope;
   readonly cluster: string;
-  readonly start: RowPosition | undefined;
+  readonly position: string | undefined;
   readonly cursor: string | null;
   readonly settings?: ExportHeader["settings"];
 }
 
 export function readExportPage(
   client: Pick<Operations, "scan">,
-  { namespace }: ExportScope,
-  start: RowPosition | undefined,
+  { namespace, prefix }: CursorScope,
+  position: string | undefined,
 ): Promise<ScanPage | FinalRefusal> {
   return client.scan({
     level: "strong",
     namespace,
-    prefix: "",
-    start,
-    limit: PAGE_ENTRIES_MAX,
+    prefix,
+    position,
+    limit: SCAN_LIMIT_MAX,
     withValues: true,
-    sharedBytesMax: PAGE_BYTES_MAX,
+    replyBytesMax: PAGE_BYTES_MAX,
   });
 }
 
@@ -97,7 +97,7 @@ const encoder = new TextEncoder();
 class SegmentWriter {
   calls = 0;
   /** All entries up to this position are in the segment. */
-  passed: RowPosition | undefined;
+  passed: string | undefined;
   readonly #deps: ExporterDeps;
   readonly #options: ExportOptions;
   readonly #digest = new SegmentDigest();
@@ -108,12 +108,12 @@ class SegmentWriter {
   constructor(deps: ExporterDeps, options: ExportOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.passed = options.start;
+    this.passed = options.position;
   }
 
   /**
-   * Whether the segment has reached a limit. SEGMENT_CALLS_MAX leaves room for one more page, which takes a call for
-   * each shard.
+   * Whether the segment has reached a limit. SEGMENT_CALLS_MAX leaves room for one more page, which takes about one
+   * call for each shard.
    */
   get isFull(): boolean {
     return this.#bytes >= SEGMENT_BYTES_MAX || this.#entries >= SEGMENT_ENTRIES_MAX || this.calls >= SEGMENT_CALLS_MAX;
@@ -156,14 +156,14 @@ class SegmentWriter {
       if (again === undefined || "status" in again) return reasonOf(again);
       found = again.kind === "entry" ? again.entry : undefined;
     }
-    this.passed = { slot, key };
+    this.passed = positionAfter(indexKeyOf(key));
     if (this.#blockEntries >= BLOCK_ENTRIES_MAX || this.#digest.bytes >= BLOCK_BYTES_MAX) yield await this.#check();
     return undefined;
   }
 
   async end(ending: string): Promise<Uint8Array> {
     const { scope, cursor } = this.#options;
-    const next = this.passed === undefined ? cursor : encodeExportCursor(scope, this.passed);
+    const next = this.passed === undefined ? cursor : encodeCursor(scope, this.passed);
     const end = {
       type: "end",
       entries: this.#entries,

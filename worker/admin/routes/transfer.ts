@@ -11,8 +11,8 @@ import { jsonReply, orThrow, problemReply, refusalReply, uncachedReply } from ".
 import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { requestIdOf } from "../../v1/kv/idempotency.ts";
+import { type CursorScope, decodeCursor } from "../../v1/schemas/cursor.ts";
 import { exportQuerySchema, type ImportReply, importQuerySchema, importReplySchema } from "../admin-schemas.ts";
-import { decodeExportCursor, type ExportScope } from "../backup/export-cursor.ts";
 import { exportSegment, readExportPage } from "../backup/exporter.ts";
 import { settingsSchema } from "../backup/format.ts";
 import { Importer } from "../backup/importer.ts";
@@ -45,10 +45,10 @@ export const backupRoutes = [
       const { deps } = c.var;
       const { cursor, namespace: requested } = c.req.valid("query");
       const namespace = orThrow(namespaceOf(requested));
-      const scope: ExportScope = { cluster: deps.bookmarkTag, namespace };
-      const start = orThrow(cursor === undefined ? parsed(undefined) : decodeExportCursor(scope, cursor));
+      const scope: CursorScope = { cluster: deps.bookmarkTag, namespace, prefix: "" };
+      const position = orThrow(decodeCursor(scope, cursor));
       if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
-      const first = await readExportPage(deps.unguarded, scope, start);
+      const first = await readExportPage(deps.unguarded, scope, position);
       if (first.status !== "ok") {
         deps.memory.settle("reply", 0);
         return refusalReply(first);
@@ -58,7 +58,7 @@ export const backupRoutes = [
       const { cluster } = deps;
       const lines = exportSegment(
         { client: deps.unguarded, now: deps.now },
-        { scope, cluster, start, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
+        { scope, cluster, position, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
         first,
       );
       const attachment = { "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"` };

@@ -2,7 +2,9 @@
 
 import { describe, expect, test } from "vitest";
 import { INTENT_TIMEOUT_MS, TRANSACTION_SHARDS_MAX } from "../../../../common/keys/limits.ts";
+import { slotBitmap } from "../../../../durable/store/slots/slots.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
+import { slotOf } from "../../../../routing/slots.ts";
 import type { NamespaceSettings } from "../../../../settings/namespace-settings.ts";
 import { getOf, target } from "../../../simulation/transactions/requests.ts";
 import { batches, restarted, textIn } from "../shard-group.ts";
@@ -226,7 +228,14 @@ describe("an intent", () => {
     const waiting = Promise.all([
       host.read(b, "session"),
       host.replica.fill({ ...header, ...target(b), leaseMs: 100, waitMs: 0, isEarly: false, holder: "h" }),
-      host.replica.scan({ ...header, namespace: "", prefix: "", limit: 9, what: "count" }),
+      host.replica.scan({
+        ...header,
+        namespace: "",
+        prefix: "",
+        slots: slotBitmap([slotOf(b)]),
+        limit: 9,
+        what: "count",
+      }),
       host.replica.batch({ ...header, operations: [getOf(b)] }),
     ]);
     await clock.pass(50);
@@ -274,6 +283,7 @@ describe("an intent", () => {
       level: "eventual",
       namespace: "",
       prefix: "",
+      slots: slotBitmap([slotOf(b)]),
       limit: 9,
       what: "keys",
     });

@@ -2,7 +2,7 @@
 // write.
 
 import { describe, expect, test } from "vitest";
-import { rangesOf } from "../../../../common/keys/keyspace.ts";
+import { rangeOf } from "../../../../common/keys/listing.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { ROOT } from "../../../../settings/principal.ts";
 import {
@@ -131,10 +131,9 @@ describe("the audit log", () => {
       ["", "\u0002"],
       ["", "\u0002audit"],
       ["audit", ""],
+      ["*", ""],
     ] as const) {
-      for (const range of rangesOf(namespace, prefix)) {
-        expect(key >= range.from && (range.to === undefined || key < range.to)).toBe(false);
-      }
+      expect([...client.store.index(rangeOf({ namespace, prefix }), false)]).toEqual([]);
     }
     client.store.apply({
       stampMs: client.nowMs,

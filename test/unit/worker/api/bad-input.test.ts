@@ -1,10 +1,11 @@
 // Bad input to the routes for data is refused with the right problem, and no replica is called.
 
 import { describe, expect, test } from "vitest";
+import { storedKey } from "../../../../common/keys/keyspace.ts";
 import { TRANSACTION_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
+import { indexKeyOf, positionAfter } from "../../../../common/keys/listing.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from "../../../../worker/http/json-shape.ts";
-import { targetIn } from "../../../../worker/http/key-target.ts";
 import { LOCK_TTL_MS_MAX } from "../../../../worker/v1/locks.ts";
 import { decodeCursor, encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { JSON_BODY_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "../../../../worker/v1/schemas/request-body.ts";
@@ -192,6 +193,9 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
   ["an unknown parameter", "GET", "/v1/scan?prefx=a", 400, "malformed-query", /prefx/],
   ["a parameter twice", "GET", "/v1/scan?prefix=a&prefix=b", 400, "malformed-query", /twice/],
   ["a prefix that is not UTF-8", "GET", "/v1/scan?prefix=%FF", 400, "malformed-query", /UTF-8/],
+  ["a bound that is too long", "GET", `/v1/scan?end=${"a".repeat(1_025)}`, 400, "malformed-query", /^end: .*1024/],
+  ["a direction that is no flag", "GET", "/v1/scan?reverse=1", 400, "malformed-query", /^reverse: /],
+  ["a count with a direction", "GET", "/v1/count?reverse=true", 400, "malformed-query", /reverse/],
   ["a limit of nothing", "GET", "/v1/scan?limit=0", 400, "malformed-query", /^limit: .*1 to 1000/],
   ["a limit that is too high", "GET", "/v1/scan?limit=1001", 400, "malformed-query", /^limit: /],
   ["a limit that is no number", "GET", "/v1/scan?limit=1e2", 400, "malformed-query", /^limit: /],
@@ -399,17 +403,24 @@ describe("a cursor", () => {
 
   test("is read back, whatever the key is", () => {
     for (const name of ["p", "p.q.r", "päß/\u{1f600}", "p\n", "p".repeat(1_024), "€".repeat(341)]) {
-      const position = targetIn("", name);
+      const position = positionAfter(indexKeyOf(name));
       expect(decodeCursor(scope, encodeCursor(scope, position))).toEqual({ ok: true, value: position });
     }
-    const tenant = { ...scope, namespace: "tenant" };
-    const position = targetIn("tenant", "p1");
+    const tenant = { ...scope, namespace: "t".repeat(64) };
+    const position = positionAfter(indexKeyOf(storedKey(tenant.namespace, "p".repeat(1_024))));
     expect(decodeCursor(tenant, encodeCursor(tenant, position))).toEqual({ ok: true, value: position });
   });
 
-  test("is of one cluster, namespace and prefix", () => {
-    const cursor = encodeCursor(scope, targetIn("", "p1"));
-    for (const other of [{ cluster: "d" }, { namespace: "tenant" }, { prefix: "p1" }]) {
+  test("is of one cluster, namespace, range and direction", () => {
+    const cursor = encodeCursor(scope, indexKeyOf("p1"));
+    for (const other of [
+      { cluster: "d" },
+      { namespace: "tenant" },
+      { prefix: "p1" },
+      { start: "p" },
+      { end: "" },
+      { reverse: true },
+    ]) {
       expect(decodeCursor({ ...scope, ...other }, cursor)).toMatchObject({ ok: false });
     }
   });

@@ -3,11 +3,11 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, test, vi } from "vitest";
 import { PROBLEMS } from "../../../../common/http/problem.ts";
+import { SCAN_LIMIT_MAX } from "../../../../common/keys/limits.ts";
 import { openApiDocument } from "../../../../worker/admin/openapi.ts";
 import { createApp } from "../../../../worker/app.ts";
 import { byCredentials } from "../../../../worker/middleware/credentials.ts";
 import { route } from "../../../../worker/router/route.ts";
-import { SCAN_LIMIT_MAX } from "../../../../worker/v1/scan.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
 import { ROUTES } from "../routes.ts";
 

@@ -1,6 +1,7 @@
 // What /v1/unstorage/ refuses. test/cluster/adapters.test.ts uses it with unstorage's own driver.
 
 import { expect, test } from "vitest";
+import { indexKeyOf } from "../../../../common/keys/listing.ts";
 import { bearer, scoped, tokensVariable } from "../access/tokens.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { from } from "../fake-world.ts";
@@ -28,8 +29,8 @@ test("a list of too many keys is refused, after a limited number of pages", asyn
   port.onScan = (_, { limit = 0 }) => {
     const slot = pages++;
     const row = { slot, version: 1, size: 1, contentType: "text/plain", modifiedMs: 1 };
-    const items = Array.from({ length: limit }, (_, at) => ({ ...row, key: `a:${slot}:${at}` }));
-    const next = { slot: slot + 1, key: "" };
+    const items = Array.from({ length: limit }, (_, at) => ({ ...row, key: `a:${slot + 10}:${at}` }));
+    const next = indexKeyOf(`a:${slot + 11}`);
     return { status: "ok", items, count: limit, next, level: "strong", clockMs: 1, from: from(0) };
   };
   const reply = await call("GET", "/v1/unstorage/a/:");

@@ -1,8 +1,8 @@
 // Operations on several keys at the edge: one call for each shard, even if slots move meanwhile.
 
 import { describe, expect, test } from "vitest";
-import { compareRows } from "../../../../durable/store/rows.ts";
-import type { BatchReply, BatchRequest, ScanItem, ScanReply } from "../../../../durable/wire/protocol.ts";
+import { compareListed, indexKeyOf, isInRange, rangeOf } from "../../../../common/keys/listing.ts";
+import type { BatchReply, BatchRequest, ScanItem, ScanReply, ScanRequest } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
@@ -235,15 +235,16 @@ describe("a scan", () => {
   const rows = Array.from({ length: 60 }, (_, at): ScanItem => {
     const key = `key-${at}`;
     return { slot: slotOf(key), key, version: at, contentType: "", size: 0, modifiedMs: 0 };
-  }).sort(compareRows);
+  }).sort((left, right) => compareListed(left.key, right.key));
 
   /** The answer of a replica whose shard owns the slots that `topology` gives it. */
-  function served(topology: Topology, shard: number, { start, limit, what }: Parameters<typeof scanOf>[0]): ScanReply {
+  function served(topology: Topology, shard: number, request: ScanRequest): ScanReply {
+    const { limit, what } = request;
     const own = rows.filter((row) => topology.slots[row.slot] === shard);
-    const after = own.filter((row) => start === undefined || compareRows(row, start) > 0);
+    const after = own.filter(({ key }) => isInRange(indexKeyOf(key), rangeOf(request)));
     const items = after.slice(0, what === "count" ? 7 : limit);
-    const last = items.at(-1);
-    const next = after.length > items.length && last !== undefined ? { slot: last.slot, key: last.key } : undefined;
+    const following = after[items.length];
+    const next = following && indexKeyOf(following.key);
     const by = from(0, "leader", 1, 1, shard);
     return {
       status: "ok",
@@ -255,29 +256,27 @@ describe("a scan", () => {
       from: by,
     };
   }
-  const scanOf = (request: { start?: { slot: number; key: string } | undefined; limit: number; what: string }) =>
-    request;
 
   test("merges the shards' pages: every key once, in order, and no next position on the last page", async () => {
     const { client, port } = setUp();
     port.onScan = ({ shard }, request) => served(FOUR, shard, request);
     const seen: ScanItem[] = [];
-    let start: { slot: number; key: string } | undefined;
+    let position: string | undefined;
     let pages = 0;
     do {
-      const page = await client.scan({ ...STRONG, namespace: "", prefix: "", start, limit: 7, withValues: false });
+      const page = await client.scan({ ...STRONG, namespace: "", prefix: "", position, limit: 7, withValues: false });
       if (page.status !== "ok") throw new Error(page.status);
       expect(page.items.length).toBeLessThanOrEqual(7);
       seen.push(...page.items);
-      start = page.next;
+      position = page.next;
       pages++;
-    } while (start !== undefined);
+    } while (position !== undefined);
     expect(seen).toEqual(rows);
     expect(pages).toBe(Math.ceil(rows.length / 7));
     expect(await client.count({ ...STRONG, namespace: "", prefix: "" })).toBe(rows.length);
   });
 
-  test("asks each shard for its own slots from the position on, and starts again if a slot has moved", async () => {
+  test("asks each shard for its own slots, and starts again if a slot has moved", async () => {
     const planned: Topology = { ...FOUR, epoch: 1 };
     const { client, port } = setUp(planned);
     const slot = rows[30]?.slot ?? 0;
@@ -291,16 +290,14 @@ describe("a scan", () => {
       if (missing !== undefined) return { status: "wrong_owner", topology: planned, moved };
       const shown = served(current, shard, request);
       if (shown.status !== "ok") return shown;
-      const start = request.start?.slot ?? 0;
-      expect(wanted.every((one) => one >= start)).toBe(true);
       return { ...shown, items: shown.items.filter((row) => wanted.includes(row.slot)) };
     };
     const query = { ...STRONG, namespace: "", prefix: "", limit: 20, withValues: false };
     const first = await client.scan(query);
     // The slot moves during the scan, before a topology records it.
     current = later;
-    const second = await client.scan({ ...query, start: first.status === "ok" ? first.next : undefined });
-    const third = await client.scan({ ...query, start: second.status === "ok" ? second.next : undefined });
+    const second = await client.scan({ ...query, position: first.status === "ok" ? first.next : undefined });
+    const third = await client.scan({ ...query, position: second.status === "ok" ? second.next : undefined });
     const seen = [first, second, third].flatMap((page) => (page.status === "ok" ? page.items : []));
     expect(seen).toEqual(rows);
   });

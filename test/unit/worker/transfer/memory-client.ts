@@ -1,9 +1,9 @@
 // A cluster in memory: one map behind the client's interface, for exports and imports.
 
-import { namespaceOf, partKey } from "../../../../common/keys/keyspace.ts";
+import { partKey } from "../../../../common/keys/keyspace.ts";
+import { compareListed, indexKeyOf, isInRange, positionAfter, rangeOf } from "../../../../common/keys/listing.ts";
 import type { KeyMutation, Outcome, PutMutation } from "../../../../durable/store/command.ts";
 import { timesFrom } from "../../../../durable/store/lifetime.ts";
-import { compareRows } from "../../../../durable/store/rows.ts";
 import type { BatchItem, ReadEntry, ScanItem } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import type { BatchOperation, FinalRefusal, Operations, WriteResult } from "../../../../worker/shards/operations.ts";
@@ -30,15 +30,14 @@ export class MemoryClient implements Client {
     this.#put({ kind: "put", slot: slotOf(mutation.key), ...mutation });
   }
 
-  scan: Client["scan"] = async ({ start, namespace }) => {
+  scan: Client["scan"] = async (query) => {
     const rows = [...this.entries]
       .map(([key, entry]): ScanItem => ({ slot: slotOf(key), key, ...entry }))
-      .filter((row) => namespace === "*" || namespaceOf(row.key) === namespace)
-      .filter((row) => start === undefined || compareRows(row, start) > 0)
-      .sort(compareRows);
+      .filter(({ key }) => isInRange(indexKeyOf(key), rangeOf(query)))
+      .sort((left, right) => compareListed(indexKeyOf(left.key), indexKeyOf(right.key)));
     const items = rows.slice(0, this.pageRows);
     const last = items.length < rows.length ? items.at(-1) : undefined;
-    const next = last === undefined ? undefined : { slot: last.slot, key: last.key };
+    const next = last && positionAfter(indexKeyOf(last.key));
     const refusal = items[0] === undefined ? undefined : this.refuse({ kind: "get", ...items[0] });
     return refusal ?? { status: "ok", items, next, from: new Array(this.shards).fill(from(0)), level: "strong" };
   };

@@ -4,16 +4,17 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ALL_NAMESPACES, storedKey } from "../../../../common/keys/keyspace.ts";
+import { indexKeyOf } from "../../../../common/keys/listing.ts";
 import type { ImportMode } from "../../../../worker/admin/admin-schemas.ts";
-import { decodeExportCursor, encodeExportCursor } from "../../../../worker/admin/backup/export-cursor.ts";
 import { exportSegment, readExportPage, SEGMENT_CALLS_MAX } from "../../../../worker/admin/backup/exporter.ts";
 import { FileReader } from "../../../../worker/admin/backup/file-reader.ts";
 import { Importer, WRITE_ATTEMPTS_MAX } from "../../../../worker/admin/backup/importer.ts";
 import { checkKey } from "../../../../worker/http/key.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
+import { decodeCursor, encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { MemoryClient, NOW_MS } from "./memory-client.ts";
 
-const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES };
+const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
 const bytes = (text: string) => new TextEncoder().encode(text);
 const now = () => NOW_MS;
 /** Timers that fire at once. Tests count the pauses. */
@@ -34,13 +35,13 @@ function filled(count = 8): MemoryClient {
 }
 
 async function segment(client: MemoryClient, cursor: string | null = null, scope = SCOPE): Promise<string> {
-  const decoded = cursor === null ? undefined : decodeExportCursor(scope, cursor);
+  const decoded = cursor === null ? undefined : decodeCursor(scope, cursor);
   if (decoded?.ok === false) throw new Error(decoded.problem.detail);
-  const start = decoded?.value;
-  const first = await readExportPage(client, scope, start);
+  const position = decoded?.value;
+  const first = await readExportPage(client, scope, position);
   if (first.status !== "ok") throw new Error(first.status);
   let text = "";
-  for await (const line of exportSegment({ client, now }, { scope, cluster: "c", start, cursor }, first)) {
+  for await (const line of exportSegment({ client, now }, { scope, cluster: "c", position, cursor }, first)) {
     text += new TextDecoder().decode(line);
   }
   return text;
@@ -274,16 +275,16 @@ describe("segments", () => {
   });
 
   test("have cursors that another export does not take", () => {
-    const cursor = encodeExportCursor(SCOPE, { slot: 1, key: storedKey("shop", "a.b") });
-    expect(decodeExportCursor(SCOPE, cursor)).toMatchObject({ ok: true, value: targetIn("shop", "a.b") });
+    const cursor = encodeCursor(SCOPE, indexKeyOf(storedKey("shop", "a.b")));
+    expect(decodeCursor(SCOPE, cursor)).toMatchObject({ ok: true, value: "shop\u0001a.b" });
     for (const other of [
       { ...SCOPE, cluster: "other" },
       { ...SCOPE, namespace: "shop" },
     ]) {
-      expect(decodeExportCursor(other, cursor)).toMatchObject({ ok: false });
+      expect(decodeCursor(other, cursor)).toMatchObject({ ok: false });
     }
     for (const text of ["", "AAAA", `${cursor}A`, cursor.slice(1), "x".repeat(9_000), "%%%"]) {
-      expect(decodeExportCursor(SCOPE, text)).toMatchObject({ ok: false, problem: { slug: "malformed-cursor" } });
+      expect(decodeCursor(SCOPE, text)).toMatchObject({ ok: false, problem: { slug: "malformed-cursor" } });
     }
   });
 });

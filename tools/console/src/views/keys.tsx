@@ -42,6 +42,8 @@ export function KeysView() {
       const page = await scan(found.namespace, found.prefix, found.cursor);
       setFound({ ...found, items: [...found.items, ...page.items], cursor: page.cursor });
     });
+  // A page that met only deleted keys is empty, and has a cursor.
+  const isEmpty = found?.items.length === 0 && (found.cursor === undefined || found.total === 0);
   const chosenItem = found?.items.find(({ key }) => key === chosen);
   return (
     <>
@@ -78,9 +80,9 @@ export function KeysView() {
       <Problem text={problem} />
       <div class={`columns ${chosen === undefined ? "" : "key-columns"}`}>
         <Panel title="Keys" note={found === undefined ? undefined : noteOf(found)} className="wide">
-          {found === undefined && <Empty>Search to list the keys of a namespace. Results are unordered.</Empty>}
-          {found !== undefined && found.items.length === 0 && <Empty>No keys match this prefix.</Empty>}
-          {found !== undefined && found.items.length > 0 && (
+          {found === undefined && <Empty>Search to list the keys of a namespace.</Empty>}
+          {isEmpty && <Empty>No keys match this prefix.</Empty>}
+          {found !== undefined && !isEmpty && (
             <>
               <KeyTable items={found.items} chosen={chosen} onChoose={setChosen} />
               {found.cursor !== undefined && (

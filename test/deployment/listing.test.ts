@@ -1,0 +1,45 @@
+// Listings against a sorted model, while slots move to another shard and back.
+
+import { expect, test } from "vitest";
+import { text } from "../../client/index.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+
+const KEYS = Array.from({ length: 600 }, (_, at) => `key ${String(at).padStart(3, "0")}`);
+const VARIABLES = { HALO_REPLICAS: "1", HALO_STANDBY: "off", HALO_WEIGHTS: "4,4" };
+
+test("every page continues where the last one ended, and every count is exact, while slots move", async () => {
+  await withCluster(VARIABLES, async ({ halo, operator, time }) => {
+    await halo.setMany(
+      KEYS.map((key) => [key, key]),
+      text,
+    );
+    await operator.untilHibernated();
+    const model = new Set(KEYS);
+    let cursor: string | undefined;
+    let [pages, reverse, last] = [0, false, ""];
+    const checkPage = async () => {
+      // Deletes a key or brings one back, so that former owners hold rows that are out of date.
+      const key = KEYS[(pages++ * 7_919) % 97] ?? "";
+      if (model.delete(key)) await halo.delete(key);
+      else await halo.set(key, key, text).then(() => model.add(key));
+      const page = await halo.scanPage({ cursor, reverse, pageSize: 150, values: text });
+      const all = reverse ? [...model].sort().reverse() : [...model].sort();
+      const rest = all.filter((key) => cursor === undefined || (reverse ? key < last : key > last));
+      expect(page.items.map(({ value }) => value)).toEqual(rest.slice(0, 150));
+      expect(page.cursor === undefined).toBe(rest.length <= 150);
+      expect(await halo.count()).toBe(model.size);
+      [cursor, last] = [page.cursor, page.items.at(-1)?.key ?? ""];
+      if (cursor === undefined) reverse = !reverse;
+    };
+    const slots = (await operator.slots()).flatMap((owner, slot) => (owner === 0 && slot < 320 ? slot : []));
+    for (const to of [1, 0]) {
+      const before = pages;
+      await operator.publish({ kind: "move_slots", to, slots });
+      while ((await operator.admin.topology()).topology.moves !== undefined) {
+        await checkPage();
+        await time.pass(50);
+      }
+      expect(pages - before).toBeGreaterThan(8);
+    }
+  });
+});
