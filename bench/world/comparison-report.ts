@@ -10,12 +10,18 @@ const STORE_TITLES: Readonly<Record<Store, string>> = {
 };
 const COLOURS = ["#3b6ea5", "#8fb3d9", "#9aa5b1"];
 
-function rowsOf({ latency, drawn }: Comparison): readonly [title: string, stores: Record<Store, Latency>][] {
+function rowsOf({
+  latency,
+  drawn,
+}: Pick<Comparison, "latency" | "drawn">): readonly [title: string, stores: Record<Store, Latency>][] {
   return [...Object.entries(latency), ["drawn", drawn.steady]];
 }
 
 export function comparisonTables(comparison: Comparison): string {
-  const { faults, contended, idle_hour } = comparison;
+  return [latencyTable, faultTable, loadText, placementTable].map((section) => section(comparison)).join("\n\n");
+}
+
+export function latencyTable(comparison: Pick<Comparison, "latency" | "drawn">): string {
   const times = ({ p50_ms, p99_ms }: Latency["get"]) => `${Math.round(p50_ms)}/${Math.round(p99_ms)}`;
   const latencies = rowsOf(comparison).map(([title, stores]) => [
     title,
@@ -24,17 +30,44 @@ export function comparisonTables(comparison: Comparison): string {
       return `${times(get)}, ${times(put)}, $${dollars_per_million.toFixed(2)}`;
     }),
   ]);
+  return markdown(["GET, PUT (p50/p99 ms), price per million", ...Object.values(STORE_TITLES)], latencies);
+}
+
+export function faultTable({ faults }: Pick<Comparison, "faults">): string {
   const failures = Object.entries(faults).map(([fault, stores]) => [
     fault,
     ...Object.values(stores).map((one) => `${(one.failed_share * 100).toFixed(1)}%, ${Math.round(one.slowest_put_ms)}`),
   ]);
+  return markdown(["failed requests, slowest PUT (ms)", STORE_TITLES.halo, STORE_TITLES.plain_object], failures);
+}
+
+export function loadText({ contended, idle_hour }: Pick<Comparison, "contended" | "idle_hour">): string {
   const [commits, peak, other] = Object.values(contended).map(Math.round);
-  return [
-    markdown(["GET, PUT (p50/p99 ms), price per million", ...Object.values(STORE_TITLES)], latencies),
-    markdown(["failed requests, slowest PUT (ms)", STORE_TITLES.halo, STORE_TITLES.plain_object], failures),
+  return (
     `Transactions on 3 of 12 keys in 4 shards peak at ${peak} commits a second. At twice that load, ${commits} commit, and the p99 of\n` +
-      `other PUTs is ${other} ms. An idle hour has ${idle_hour.calls} calls and ${idle_hour.rows} rows.`,
-  ].join("\n\n");
+    `other PUTs is ${other} ms. An idle hour has ${idle_hour.calls} calls and ${idle_hour.rows} rows.`
+  );
+}
+
+export function placementTable({ placement }: Pick<Comparison, "placement">): string {
+  const figures = [
+    ["get", "p50_ms"],
+    ["get", "p99_ms"],
+    ["put", "p50_ms"],
+  ] as const;
+  const ratios = Object.entries(placement.latency).map(([traffic, { halo, placed, plain_object }]) => [
+    traffic,
+    ...figures.map(([kind, figure]) =>
+      [halo, placed].map((store) => (store[kind][figure] / plain_object[kind][figure]).toFixed(2)).join(" → "),
+    ),
+  ]);
+  const percent = (share: number) => `${(share * 100).toFixed(1)}%`;
+  const { without_majority: lost, placed_data_centre_fault: fault } = placement;
+  return (
+    `${markdown(["÷ plain object, drawn; before → after `place`", "GET p50", "GET p99", "PUT p50"], ratios)}\n\n` +
+    `Without the largest data centre, ${percent(lost.halo)} of shards have no majority. After \`place\`, ${percent(lost.placed)} have none, and\n` +
+    `${percent(fault.failed_share)} of requests fail.`
+  );
 }
 
 function markdown(head: readonly string[], rows: readonly (readonly string[])[]): string {

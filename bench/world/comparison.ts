@@ -1,18 +1,24 @@
 // Halo beside one plain Durable Object, from a Worker in the home region: latency and price at four rates of traffic, requests
 // under faults, contended transactions and an idle hour. Halo has one shard, except where stated, and its standby.
 
+import { Platform } from "../../test/simulation/platform.ts";
+import { SeededRandom } from "../../test/simulation/random.ts";
 import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { spreadKeys } from "../../test/simulation/transactions/workload.ts";
+import { dataCentreOfMajority } from "../../tools/cli/place/choice.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
 import { dollars, type Usage } from "../trickle/bill.ts";
 import { HaloSubject } from "./halo-subject.ts";
 import { PLATFORM } from "./map.ts";
+import { placeVoters } from "./placed.ts";
 import { DEADLINE_MS, PlainObject } from "./plain-object.ts";
 import { healthy } from "./planet.ts";
-import { FAULTS, type Fault, HOME, type Subject, type Timing } from "./subject.ts";
+import { FAULTS, type Fault, HOME, LOST_DATA_CENTRE, type Subject, type Timing } from "./subject.ts";
 
 export const STORES = ["halo", "one_voter", "plain_object"] as const;
 export type Store = (typeof STORES)[number];
+/** `placed`: Halo after `halo-cache place`. */
+type Measured = Store | "placed";
 
 /** Requests at random times with these rates, or GETs and PUTs in turn with a fixed pause. */
 type Traffic = { readonly gets: number; readonly puts: number } | { readonly everySeconds: number };
@@ -27,6 +33,8 @@ export const TRAFFIC = {
 const SAMPLES = 500;
 /** Clusters over which the samples with drawn data centres are spread. */
 const DRAWN_CLUSTERS = 50;
+/** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
+const DRAWN_SHARDS = 2_000;
 const PRICED_PUTS = 40;
 const KEYS = 5;
 const DEFAULT_SHARDS = 4;
@@ -58,21 +66,68 @@ export interface Latency {
   readonly dollars_per_million: number;
 }
 
+const TRAFFIC_NAMES = Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[];
+
 export type Comparison = Awaited<ReturnType<typeof compare>>;
 
 export async function compare() {
+  return {
+    ...(await compareLatency()),
+    ...(await compareFaults()),
+    ...(await compareLoad()),
+    ...(await comparePlacement()),
+  };
+}
+
+export async function compareLatency() {
   const byStore = (traffic: Traffic, isDrawn: boolean) => each(STORES, (store) => latencyOf(store, traffic, isDrawn));
   return {
-    latency: await each(Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[], (name) => byStore(TRAFFIC[name], false)),
+    latency: await each(TRAFFIC_NAMES, (name) => byStore(TRAFFIC[name], false)),
     drawn: { steady: await byStore(TRAFFIC.steady, true) },
-    faults: await each(FAULTS, (fault) => each(["halo", "plain_object"] as const, (store) => underFault(store, fault))),
-    contended: await contended(),
-    idle_hour: await idleHour(),
   };
+}
+
+export async function compareFaults() {
+  const stores = ["halo", "plain_object"] as const;
+  return { faults: await each(FAULTS, (fault) => each(stores, (store) => underFault(store, fault))) };
+}
+
+export async function compareLoad() {
+  return { contended: await contended(), idle_hour: await idleHour() };
+}
+
+/** With drawn data centres, before and after `halo-cache place`. */
+export async function comparePlacement() {
+  const stores = ["halo", "placed", "plain_object"] as const;
+  return {
+    placement: {
+      latency: await each(TRAFFIC_NAMES, (name) =>
+        each(stores, (store) => timesOf(store, TRAFFIC[name], true, SAMPLES)),
+      ),
+      without_majority: { halo: shareWithoutMajority(false), placed: shareWithoutMajority(true) },
+      placed_data_centre_fault: await underFault("placed", "data_centre", DRAWN_CLUSTERS),
+    },
+  };
+}
+
+/** The share of shards of three voters that lose their majority with the largest data centre. */
+export function shareWithoutMajority(isPlaced: boolean, shards = DRAWN_SHARDS): number {
+  const platform = new Platform(PLATFORM, new SeededRandom("placement"));
+  const lost = Array.from({ length: shards }, (_, shard) => {
+    const voters = [0, 1, 2].map((replica) => `${shard}.${replica}`);
+    if (isPlaced) placeVoters(platform, voters);
+    return Number(dataCentreOfMajority(voters.map((name) => platform.dataCentreOf(name))) === LOST_DATA_CENTRE);
+  });
+  return sum(lost) / shards;
 }
 
 /** `isDrawn`: data centres come from the platform's distribution. Otherwise any two places are a round trip apart. */
 export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean, samples = SAMPLES): Promise<Latency> {
+  const times = await timesOf(store, traffic, isDrawn, samples);
+  return { ...times, dollars_per_million: await priceOf(store, traffic, isDrawn, Math.min(samples, PRICED_PUTS)) };
+}
+
+async function timesOf(store: Measured, traffic: Traffic, isDrawn: boolean, samples: number) {
   const clusters = isDrawn ? DRAWN_CLUSTERS : 1;
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
   for (let seed = 0; seed < clusters; seed++) {
@@ -84,8 +139,7 @@ export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean
   const failed = [...gets, ...puts].filter(({ isOk }) => !isOk).length;
   if (failed > 0) throw new Error(`${failed} requests to ${store} have failed without a fault`);
   const shares = (timings: readonly Timing[]) => ({ p50_ms: msAt(timings, 0.5), p99_ms: msAt(timings, 0.99) });
-  const dollars_per_million = await priceOf(store, traffic, isDrawn, Math.min(samples, PRICED_PUTS));
-  return { get: shares(gets), put: shares(puts), dollars_per_million };
+  return { get: shares(gets), put: shares(puts) };
 }
 
 /** Rows are counted on SQLite, which takes several times as long as its stand-in. So this run is shorter, on one cluster. */
@@ -120,7 +174,7 @@ async function serve(subject: Subject, traffic: Traffic, putCount: number) {
 }
 
 /** `slowest_put_ms`: in any cluster. A PUT that fails counts with the time until it failed. */
-export async function underFault(store: Store, fault: Fault, clusters = FAULT_RUNS[fault].clusters) {
+export async function underFault(store: Measured, fault: Fault, clusters = FAULT_RUNS[fault].clusters) {
   const { seconds, ...perSecond } = FAULT_RUNS[fault];
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
   for (let seed = 0; seed < clusters; seed++) {
@@ -206,9 +260,14 @@ function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
   };
 }
 
-function create(store: Store, config: SwarmConfig): Subject {
+function create(store: Measured, config: SwarmConfig): Subject {
   if (store === "plain_object") return new PlainObject({ ...config, storesInSqlite: false });
-  return new HaloSubject(store === "halo" ? config : { ...config, cluster: { ...config.cluster, replicas: 1 } });
+  if (store === "one_voter") return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } });
+  const halo = new HaloSubject(config);
+  // Until the first request, a world has only the voters of its one shard.
+  const voters = halo.world.hosts.map(({ name }) => name);
+  if (store === "placed") placeVoters(halo.world.platform, voters);
+  return halo;
 }
 
 async function measured<S extends Subject, T>(subject: S, measure: (subject: S) => Promise<T>): Promise<T> {

@@ -8,16 +8,23 @@ import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
-import { judge } from "../harness/targets.ts";
-import { compare } from "./comparison.ts";
-import { comparisonPlot, comparisonTables } from "./comparison-report.ts";
+import { judge, type Verdict } from "../harness/targets.ts";
+import { compare, compareFaults, compareLatency, compareLoad, comparePlacement } from "./comparison.ts";
+import {
+  comparisonPlot,
+  comparisonTables,
+  faultTable,
+  latencyTable,
+  loadText,
+  placementTable,
+} from "./comparison-report.ts";
 import { OBJECT_REGIONS, PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
 import * as load from "./scenarios.ts";
 import { measureStartUpCpuMs } from "./start-up.ts";
 import { LOST_DATA_CENTRE } from "./subject.ts";
-import { type Figures, findingsOf, TARGETS } from "./targets.ts";
+import { type Figures, findingsOf, PLACEMENT_TARGETS, placementFindings, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
 const VOTER_REGIONS: Option<Voters> = {
@@ -35,9 +42,53 @@ const VOTER_REGIONS: Option<Voters> = {
 
 const PLOT = new URL("../../docs/understand/plain-object.svg", import.meta.url);
 
-const OPTIONS = { voters: VOTER_REGIONS, json: JSON_FILE, record: RECORD };
+/** What a part of the benchmark prints, adds to the JSON, and says about its targets. */
+interface Section {
+  readonly text: string;
+  readonly json: object;
+  readonly verdicts: readonly Verdict[];
+}
 
-export const world = command("world", OPTIONS, async ({ voters, json, record }) => {
+const SECTIONS = {
+  regions: measureRegions,
+  latency: async () => section(await compareLatency(), latencyTable),
+  faults: async () => section(await compareFaults(), faultTable),
+  load: async () => section(await compareLoad(), loadText),
+  placement: async () => {
+    const json = await comparePlacement();
+    return section(json, placementTable, judge(PLACEMENT_TARGETS, placementFindings(json)));
+  },
+} satisfies Record<string, (voters: Voters) => Promise<Section>>;
+
+const ONLY: Option<keyof typeof SECTIONS | undefined> = {
+  help: `run one section: ${Object.keys(SECTIONS).join(", ")}`,
+  placeholder: "SECTION",
+  fallback: undefined,
+  read(given) {
+    if (Object.hasOwn(SECTIONS, given)) return given as keyof typeof SECTIONS;
+    throw new UsageError(`Expected one of ${Object.keys(SECTIONS).join(", ")}.`);
+  },
+};
+
+const OPTIONS = { voters: VOTER_REGIONS, only: ONLY, json: JSON_FILE, record: RECORD };
+
+export const world = command("world", OPTIONS, async ({ voters, only, json, record }) => {
+  if (record && only !== undefined) throw new UsageError("--record needs all sections: leave out --only.");
+  const first = await SECTIONS[only ?? "regions"](voters);
+  console.log(first.text);
+  const sections = only === undefined ? [first, await compareAll(record)] : [first];
+  for (const { text } of sections.slice(1)) console.log(`\n${text}`);
+  const verdicts = sections.flatMap((each) => each.verdicts);
+  const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
+  writeJson(json, Object.assign({ targets }, ...sections.map((each) => each.json)));
+  return report("world", verdicts, record);
+});
+
+function section<T extends object>(json: T, textOf: (json: T) => string, verdicts: readonly Verdict[] = []): Section {
+  return { json, text: textOf(json), verdicts };
+}
+
+async function measureRegions(voters: Voters): Promise<Section> {
   const [home] = voters;
   const figures: Figures = {
     home,
@@ -46,28 +97,25 @@ export const world = command("world", OPTIONS, async ({ voters, json, record }) 
     elections: await load.countElections(voters),
     writeGapsMs: await load.measureWriteGaps(voters),
   };
-  const verdicts = judge(TARGETS, findingsOf(figures));
-  console.log(`${assumptions(voters)}\n\n${tableOf(figures)}\n\n${peersTable(home)}`);
+  const { elections, regions, costs, traffic, writeGapsMs } = figures;
+  return {
+    text: `${assumptions(voters)}\n\n${tableOf(figures)}\n\n${peersTable(home)}`,
+    json: { home, voters, elections, regions, costs, traffic, write_gap_ms: rounded(spread(writeGapsMs)) },
+    verdicts: judge(TARGETS, findingsOf(figures)),
+  };
+}
+
+/** All sections of the comparison, which the plot needs together. */
+async function compareAll(record: boolean): Promise<Section> {
   const comparison = await compare();
   const startUpCpuMs = await measureStartUpCpuMs();
-  console.log(`\n${comparisonTables(comparison)}\n\n${comparisonNotes(startUpCpuMs)}`);
   if (record) writeFileSync(PLOT, comparisonPlot(comparison));
-  const { elections, regions, costs, traffic, writeGapsMs } = figures;
-  const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
-  writeJson(json, {
-    home,
-    voters,
-    elections,
-    regions,
-    costs,
-    traffic,
-    write_gap_ms: rounded(spread(writeGapsMs)),
-    targets,
-    ...comparison,
-    startup_cpu_ms: startUpCpuMs,
-  });
-  return report("world", verdicts, record);
-});
+  return {
+    text: `${comparisonTables(comparison)}\n\n${comparisonNotes(startUpCpuMs)}`,
+    json: { ...comparison, startup_cpu_ms: startUpCpuMs },
+    verdicts: judge(PLACEMENT_TARGETS, placementFindings(comparison)),
+  };
+}
 
 function assumptions(voters: Voters): string {
   const leads = new Set(voters).size > 1 ? "; each of these regions leads for a third of the time" : "";

@@ -2,7 +2,8 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { round, spread } from "../harness/statistics.ts";
-import { type Finding, type Findings, type Target, target } from "../harness/targets.ts";
+import { type Finding, type Findings, found, type Target, target } from "../harness/targets.ts";
+import type { Comparison } from "./comparison.ts";
 import { PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { HOUR_JITTER_MS, type Latencies, type Traffic } from "./scenarios.ts";
 import type { Kind } from "./user.ts";
@@ -40,6 +41,15 @@ export const TARGETS: readonly Target[] = [
   target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),
   target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),
 ];
+
+export const PLACEMENT_TARGETS: readonly Target[] = [
+  target("placed_without_majority", "data centre lost after `place`: % of shards down", { most: 3 }, ""),
+];
+
+export function placementFindings({ placement }: Pick<Comparison, "placement">): Findings {
+  const { halo, placed } = placement.without_majority;
+  return { placed_without_majority: found(round(100 * placed), `before: ${round(100 * halo)}`) };
+}
 
 export function findingsOf(figures: Figures): Findings {
   const { home, firstReads, replicaRegions, traffic } = figures;

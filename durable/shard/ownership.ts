@@ -123,7 +123,10 @@ export function replicaOf(member: string | undefined): number | undefined {
   return member === undefined ? undefined : Number.parseInt(member, 10);
 }
 
-/** The epoch in which the member was added. Edges with an older topology do not know it. */
+/**
+ * The epoch in which the member was added. Edges with an older topology do not know it. For a former candidate, the result
+ * is above every epoch, so edges are sent the new topology rather too early than too late.
+ */
 export function placedIn(member: string): number {
   return Number.parseInt(member.slice(member.indexOf(".") + 1), 10) - FIRST_GENERATION;
 }

@@ -6,6 +6,7 @@
 import { regionsOfNew } from "../regions/home.ts";
 import { type Jurisdiction, outsideProblem } from "../regions/jurisdiction.ts";
 import { REGIONS, type Region } from "../regions/region.ts";
+import { isCandidateFor } from "./candidate.ts";
 import { REPLICA_COUNTS } from "./cluster-config.ts";
 import { isEpochAvailable } from "./incarnation.ts";
 import { retiredSuccessorProblem } from "./retired-shards.ts";
@@ -43,6 +44,8 @@ export type ReplicaChange =
       readonly shard: number;
       readonly replica: number;
       readonly region: Region;
+      /** The generation of a candidate in the replica's own region. Absent: an object that does not exist yet. */
+      readonly candidate?: number | undefined;
     };
 
 /** The document of the next epoch, or why there is none. */
@@ -66,7 +69,7 @@ function addedShard(
   const shard = nextShardNumber(topology);
   const epoch = topology.epoch + 1;
   const asked = { kind: "set_replicas", replicas, regions } as const;
-  const placed = changedReplicas({ shard, weight, replicas: [] }, asked, generationIn(epoch), topology.shards);
+  const placed = changedReplicas({ shard, weight, replicas: [] }, asked, epoch, topology.shards);
   return "problem" in placed ? placed : { shard, weight, replicas: placed, since: epoch, createdIn: epoch };
 }
 
@@ -75,7 +78,7 @@ function withChangedReplicas(topology: Topology, change: ReplicaChange): ChangeR
   const shards: ShardPlacement[] = [];
   for (const placement of topology.shards) {
     const isMeant = change.shard === undefined || change.shard === placement.shard;
-    const replicas = isMeant ? changedReplicas(placement, change, generationIn(epoch)) : placement.replicas;
+    const replicas = isMeant ? changedReplicas(placement, change, epoch) : placement.replicas;
     if ("problem" in replicas) return replicas;
     shards.push(withReplicas(placement, replicas, epoch));
   }
@@ -89,26 +92,36 @@ function withChangedReplicas(topology: Topology, change: ReplicaChange): ChangeR
 function changedReplicas(
   placement: ShardPlacement,
   change: ReplicaChange,
-  generation: number,
+  epoch: number,
   like: readonly ShardPlacement[] = [placement],
 ): readonly ReplicaPlacement[] | ChangeRefusal {
   const unknown = regionsOf(change).find((region) => !REGIONS.includes(region));
   if (unknown !== undefined)
     return refused("unknown_region", `${unknown} is not a region; expected one of ${REGIONS.join(", ")}`);
   return change.kind === "replace_replica"
-    ? replacedReplica(placement, change, generation)
-    : resizedReplicas(placement, change, generation, like);
+    ? replacedReplica(placement, change, epoch)
+    : resizedReplicas(placement, change, generationIn(epoch), like);
 }
 
 function replacedReplica(
   { shard, replicas }: ShardPlacement,
-  { replica, region }: Extract<ReplicaChange, { kind: "replace_replica" }>,
-  generation: number,
+  { replica, region, candidate }: Extract<ReplicaChange, { kind: "replace_replica" }>,
+  epoch: number,
 ): readonly ReplicaPlacement[] | ChangeRefusal {
   if (!replicas.some((placed) => placed.replica === replica)) {
     return refused("invalid", `replica: shard ${shard} has no replica ${replica}`);
   }
-  return replicas.map((placed) => (placed.replica === replica ? { replica, region, generation } : placed));
+  const successor = { replica, region, generation: candidate ?? generationIn(epoch) };
+  if (candidate !== undefined && !isCandidateAmong(replicas, successor, epoch)) {
+    return refused("invalid", "candidate: expected one in the replica's region, created since its last replacement");
+  }
+  return replicas.map((placed) => (placed.replica === replica ? successor : placed));
+}
+
+/** Whether `placed` is a candidate that may replace one of `replicas` in `epoch`. */
+function isCandidateAmong(replicas: readonly ReplicaPlacement[], placed: ReplicaPlacement, epoch: number): boolean {
+  const replaced = replicas.find(({ replica, region }) => replica === placed.replica && region === placed.region);
+  return replaced !== undefined && isCandidateFor(replaced, placed.generation, epoch - 1);
 }
 
 function resizedReplicas(
@@ -208,7 +221,8 @@ function newcomerProblem(placement: ShardPlacement, epoch: number, leastNumber: 
 function placementProblem(before: ShardPlacement, after: ShardPlacement, epoch: number): string | undefined {
   for (const [index, placed] of after.replicas.entries()) {
     const known = before.replicas.find((old) => isSameReplica(old, placed));
-    if (known === undefined && placed.generation !== generationIn(epoch)) {
+    const isNew = placed.generation === generationIn(epoch) || isCandidateAmong(before.replicas, placed, epoch);
+    if (known === undefined && !isNew) {
       return `replicas.${index}.generation: expected ${generationIn(epoch)}, that of a replica placed in epoch ${epoch}`;
     }
     if (known !== undefined && known.region !== placed.region) {

@@ -36,7 +36,7 @@ export const SHARD_NUMBER_MAX = 65_534;
 const replicaSchema = z.object({
   replica: z.int().check(z.minimum(0), z.maximum(FIRST_READ_REPLICA - 1)),
   region: z.enum(REGIONS),
-  generation: z.int().check(z.minimum(1), z.maximum(999_999_999)),
+  generation: z.int().check(z.minimum(1), z.maximum(9_999_999_999)),
 });
 
 const shardSchema = z.object({

@@ -12,7 +12,7 @@ export interface ReplicaPlacement {
   readonly region: Region;
   /**
    * Number of the replica's object. An object never moves. To place the replica elsewhere, a new object with a later
-   * generation replaces it.
+   * generation, or a candidate (candidate.ts), replaces it.
    */
   readonly generation: number;
 }

@@ -68,11 +68,13 @@ async function measureUnder(platform: Profile): Promise<Partial<Profile>> {
 
 test("under the profile `paid`, it passes and recovers the imposed figures within 30 %", { timeout }, async () => {
   const paid = profileNamed("paid");
-  const environment = await start({ platform: paid, shards: 2, replicas: 3 });
+  const environment = await start({ platform: paid, shards: 2, replicas: 3, vars: { HALO_CLUSTER: "place-2" } });
   const args = ["selftest", "--quick", "--probe", "--json"];
   const { status, stdout, stderr } = await runHalo(args, { environment, timeoutMs: timeout });
   expect(status, stdout + stderr).toBe(0);
-  const { profile, replicas }: Report = JSON.parse(stdout);
+  const { profile, replicas, sharedMajority }: Report = JSON.parse(stdout);
+  // The model derives data centres from the names of objects, so they are the same in every run.
+  expect(sharedMajority).toMatch(/a majority of the voters runs in one data centre: shards? 0.* in IAD/);
   expect(parseProfile(profile)).toMatchObject(profile);
   expect(profile).toMatchObject({ callDepthMax: 16, openCallsMax: null });
   // The probe may be inconclusive, but never wrong.

@@ -51,6 +51,11 @@ export class Platform {
     return dataCentre;
   }
 
+  /** Overrides the drawn data centre of a machine. */
+  place(machine: string, dataCentre: string): void {
+    this.#dataCentres.set(machine, dataCentre);
+  }
+
   /** Moves a machine to another data centre, if the region has one. */
   relocate(machine: string): void {
     if (this.profile === undefined) return;

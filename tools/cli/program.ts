@@ -7,7 +7,7 @@ import { addBackgroundCommands } from "./commands/background.ts";
 import { addBench } from "./commands/bench.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addDoctor } from "./commands/doctor.ts";
-import { addHomeCommands } from "./commands/home.ts";
+import { addHomeCommands, addPlace } from "./commands/home.ts";
 import { addInit } from "./commands/init.ts";
 import { addInsightCommands } from "./commands/insight.ts";
 import { addKeyCommands } from "./commands/keys.ts";
@@ -32,6 +32,7 @@ const COMMANDS: readonly Add[] = [
   addShardCommands,
   addReplicaCommands,
   addHomeCommands,
+  addPlace,
   addRecover,
   addKeyCommands,
   addInsightCommands,

@@ -1,6 +1,7 @@
 // Pure. What several commands derive from a view of the cluster.
 
 import type { ClusterView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { dataCentreOfMajority } from "./place/choice.ts";
 
 export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {
   return pairs.reduce((sum, { slots }) => sum + slots, 0);
@@ -40,4 +41,18 @@ export function lateStandbys(shards: readonly Pick<ShardView, "shard" | "standby
   return shards.flatMap(({ shard, standby }) =>
     standby !== undefined && standby.behindMs > standby.behindMsMax ? [{ shard, ...standby }] : [],
   );
+}
+
+export const COLO_ADVICE = "deploy with HALO_COLO_URL set to https://cloudflare.com/cdn-cgi/trace";
+
+/** Says which shards have a majority of their voters in one data centre. Undefined: none is known to. */
+export function sharedMajorityText(shards: ClusterView["shards"]): string | undefined {
+  const found = shards.flatMap(({ shard, replicas }) => {
+    const dataCentre = dataCentreOfMajority(replicas.map(({ colo }) => colo));
+    return dataCentre === undefined ? [] : [{ shard, dataCentre }];
+  });
+  const places = [...new Set(found.map(({ dataCentre }) => dataCentre))].map(
+    (name) => `${shardNames(found.filter(({ dataCentre }) => dataCentre === name))} in ${name}`,
+  );
+  return found.length === 0 ? undefined : `a majority of the voters runs in one data centre: ${places.join("; ")}`;
 }

@@ -45,7 +45,14 @@ export const topologyChangeSchema = named(
         replicas,
         regions: z.optional(z.array(region).check(z.maxLength(16))),
       }),
-      change("replace_replica", { shard: shardNumber, replica: z.int().check(z.minimum(0)), region }),
+      change("replace_replica", {
+        shard: shardNumber,
+        replica: z.int().check(z.minimum(0)),
+        region,
+        candidate: z
+          .optional(z.int())
+          .check(z.describe("The generation of the object that `halo-cache place` has chosen.")),
+      }),
     ])
     .check(z.describe("A change to the topology. It is refused unless `epoch` is the current epoch.")),
 );

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { judge } from "../../../bench/harness/targets.ts";
-import { latencyOf as compared, TRAFFIC, underFault } from "../../../bench/world/comparison.ts";
+import { latencyOf as compared, shareWithoutMajority, TRAFFIC, underFault } from "../../../bench/world/comparison.ts";
 import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../../bench/world/map.ts";
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
@@ -95,6 +95,13 @@ describe("the comparison", () => {
     const putMs = async (store: "halo" | "one_voter") => (await compared(store, TRAFFIC.steady, false, 15)).put.p50_ms;
     expect((await putMs("one_voter")) / 24).toBeCloseTo(1, 0.5);
     expect((await putMs("halo")) / 36).toBeCloseTo(1, 0.5);
+  });
+
+  it("loses the majority of 38 % of shards with the largest data centre, and of at most 3 % after `place`", async () => {
+    expect(shareWithoutMajority(false)).toBeCloseTo(0.38, 1);
+    expect(shareWithoutMajority(true, 300)).toBeLessThanOrEqual(0.03);
+    expect((await underFault("halo", "data_centre", 6)).failed_share).toBeGreaterThan(0);
+    expect((await underFault("placed", "data_centre", 6)).failed_share).toBe(0);
   });
 
   it("fails the plain object's requests while its storage stalls", async () => {

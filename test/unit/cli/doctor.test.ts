@@ -131,14 +131,14 @@ describe("what is wrong", () => {
     });
   }
 
-  test("two replicas in one data centre are reported if they were placed in different regions", () => {
+  test("a majority in one data centre is reported, even if it was placed in different regions", () => {
     const spread = ["weur", "eeur", "enam"];
     const replicas = spread.map((region, replica) =>
       replicaView({ replica, region, colo: replica === 2 ? "IAD" : "FRA" }),
     );
     expect(check("placement", { shards: [shardView({ replicas }), shardView({ shard: 1 })] })).toMatchObject({
       verdict: "warn",
-      text: expect.stringContaining("in one data centre"),
+      text: expect.stringContaining("in one data centre: shard 0 in FRA"),
     });
   });
 

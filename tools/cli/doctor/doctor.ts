@@ -97,10 +97,12 @@ async function checkDeployment(session: Session, configured: Configured, options
   checks.push(checkUrl(target));
   try {
     const admin = await session.admin();
+    // Replicas look up their data centre when they are first asked, so only a later view has it.
+    await admin.cluster({ signal: session.signal });
+    const { health } = await admin.read("/v1/status", healthSchema, { signal: session.signal });
     const askedMs = Date.now();
     const view = await admin.cluster({ signal: session.signal });
     const answeredMs = Date.now();
-    const { health } = await admin.read("/v1/status", healthSchema, { signal: session.signal });
     checks.push(
       pass("reachable", `${target.url} answered in ${answeredMs - askedMs} ms`),
       pass("token", "accepted, with access to the admin API"),

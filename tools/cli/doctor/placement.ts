@@ -5,7 +5,7 @@ import { homeOf, isSpread } from "../../../routing/regions/home.ts";
 import type { Settings } from "../../../settings/read.ts";
 import type { ClusterView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { sharingIsolate } from "../../../worker/health-check/separation.ts";
-import { shardNames } from "../view.ts";
+import { COLO_ADVICE, shardNames, sharedMajorityText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 
 export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT" | "HALO_REGIONS"> &
@@ -63,24 +63,13 @@ export function checkPlacement({ shards }: ClusterView): Check {
       "the health check replaces them; if this persists, run `npx halo-cache replica replace <shard> <replica> --region <near>`",
     );
   }
-  const near = shards.filter(
-    ({ replicas }) => isSpread([{ replicas }]) && hasTwice(replicas.flatMap(({ colo }) => colo ?? [])),
-  );
-  if (near.length > 0) {
-    const text = `replicas of ${shardNames(near)} run in one data centre: location hints are best effort`;
-    return warn(
-      name,
-      text,
-      "`npx halo-cache replica replace <shard> <replica>` creates a new object, which may be placed elsewhere",
-    );
-  }
-  return pass(name, "no two voters of a shard are known to share an isolate");
+  const shared = sharedMajorityText(shards);
+  if (shared !== undefined) return warn(name, shared, "`npx halo-cache place` moves them apart");
+  const isUnknown = shards.some(({ replicas }) => replicas.length > 1 && replicas.some(({ colo }) => colo === null));
+  if (isUnknown) return pass(name, `no voters are known to share an isolate; to check data centres, ${COLO_ADVICE}`);
+  return pass(name, "no voters of a shard share an isolate, and no majority shares a data centre");
 }
 
 function isolatesOf(replicas: ShardView["replicas"]): ReadonlyMap<string, { readonly isolate?: string | undefined }> {
   return new Map(replicas.map(({ name, isolate }) => [name, { isolate: isolate ?? undefined }]));
-}
-
-function hasTwice(texts: readonly string[]): boolean {
-  return new Set(texts).size < texts.length;
 }

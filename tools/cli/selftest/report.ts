@@ -4,6 +4,7 @@ import { PROBE_CHAIN_MAX, PROBE_OPEN_CALLS } from "../../../worker/admin/probe-s
 import type { Latency, Profile } from "../../platform/profiles.ts";
 import { printable } from "../terminal/escape.ts";
 import type { Output } from "../terminal/output.ts";
+import { COLO_ADVICE } from "../view.ts";
 import type { Link } from "./estimates.ts";
 import type { Request, Timing } from "./latency.ts";
 import type { Outcome } from "./outcome.ts";
@@ -36,6 +37,8 @@ export interface Report {
   /** `warm`: medians. `idle`: the first request after the cluster was left alone. */
   readonly latency: Readonly<Record<"warm" | "idle", Partial<Record<Request, Timing>>>>;
   readonly replicas: readonly { readonly name: string; readonly region: string; readonly colo: string | null }[];
+  /** Names the shards that would stop with one data centre. Absent: none is known. */
+  readonly sharedMajority?: string | undefined;
   /** The round trips between the replicas of the first shards. */
   readonly roundTrips: readonly Link[];
   /** The measured figures, for `parseProfile`. What was not measured is absent. */
@@ -71,7 +74,7 @@ function printLatency(out: Output, { latency: { warm, idle } }: Report): void {
   out.table([{ title: "LATENCY MS" }, ...titles.map((title) => ({ title, align: "right" as const }))], rows);
 }
 
-function printReplicas(out: Output, { replicas, roundTrips }: Report): void {
+function printReplicas(out: Output, { replicas, roundTrips, sharedMajority }: Report): void {
   if (replicas.length === 0) return;
   const linksOf = (name: string) =>
     roundTrips
@@ -84,8 +87,10 @@ function printReplicas(out: Output, { replicas, roundTrips }: Report): void {
     replicas.map(({ name, region, colo }) => [name, region, colo ?? "unknown", linksOf(name)]),
   );
   if (replicas.every(({ colo }) => colo === null)) {
-    out.line("To see the data centres, deploy with HALO_COLO_URL set to https://cloudflare.com/cdn-cgi/trace.");
+    out.line(`To see the data centres, ${COLO_ADVICE}.`);
   }
+  if (sharedMajority !== undefined)
+    out.line(`${out.paint("yellow")("Warning:")} ${printable(sharedMajority)}. Run \`npx halo-cache place\`.`);
 }
 
 function printProfile(out: Output, profile: Report["profile"]): void {

@@ -6,6 +6,7 @@ import { describeOperations } from "../../contract/client-contract.ts";
 import { describeTransactions } from "../../contract/transaction-contract.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { plural } from "../shared/plural.ts";
+import { sharedMajorityText } from "../view.ts";
 import {
   checkAccess,
   checkLostReply,
@@ -67,7 +68,7 @@ class Selftest {
   readonly #skipped: string[] = [];
   readonly #latency: Report["latency"] = { warm: {}, idle: {} };
   readonly #profile: Report["profile"] = {};
-  #placement: Pick<Report, "replicas" | "roundTrips"> = { replicas: [], roundTrips: [] };
+  #placement: Pick<Report, "replicas" | "roundTrips" | "sharedMajority"> = { replicas: [], roundTrips: [] };
 
   constructor(deployment: Deployment, options: RunOptions) {
     this.#deployment = deployment;
@@ -155,8 +156,9 @@ class Selftest {
     const admin = this.#work.admin();
     const roundTrips = await this.#platform.replicaLinks(await admin.cluster());
     // Replicas look up their data centre when they are first asked, so only a later view has it.
-    const replicas = replicasOf(await admin.cluster()).map(({ name, region, colo }) => ({ name, region, colo }));
-    this.#placement = { replicas, roundTrips };
+    const view = await admin.cluster();
+    const replicas = replicasOf(view).map(({ name, region, colo }) => ({ name, region, colo }));
+    this.#placement = { replicas, roundTrips, sharedMajority: sharedMajorityText(view.shards) };
   }
 
   /** Times the starts of the scratch objects when they have been idle for `fromMs` to `untilMs`. */

@@ -1,0 +1,33 @@
+// Pure. Candidates: objects that `halo-cache place` creates to see where they run, before one of them replaces a replica.
+// An object's name contains its generation, and an ordinary generation is not known before the change is published. So
+// candidates have generations of their own, above all ordinary ones.
+//
+// Invariant: a shard never lists the same replica number and generation twice. Each generation has an earliest epoch in
+// which it can be listed, and that epoch rises with every object that a replica number gets.
+
+import { FIRST_GENERATION, type ReplicaPlacement } from "./topology.ts";
+
+/** The most candidates for one replica in one epoch. */
+export const CANDIDATES_MAX = 16;
+
+const FIRST_CANDIDATE = 1_000_000_000;
+
+/** `epoch`: that of the topology when the candidate is created. `number`: from 0 to below CANDIDATES_MAX. */
+export function candidateGeneration(epoch: number, number: number): number {
+  return FIRST_CANDIDATE + epoch * CANDIDATES_MAX + number;
+}
+
+/** Whether the object with this generation may replace `replica` in the topology that follows `epoch`. */
+export function isCandidateFor(
+  replica: Pick<ReplicaPlacement, "generation">,
+  generation: number,
+  epoch: number,
+): boolean {
+  const earliest = earliestEpochOf(generation);
+  return generation >= FIRST_CANDIDATE && earliest > earliestEpochOf(replica.generation) && earliest <= epoch + 1;
+}
+
+function earliestEpochOf(generation: number): number {
+  if (generation < FIRST_CANDIDATE) return generation - FIRST_GENERATION;
+  return Math.floor((generation - FIRST_CANDIDATE) / CANDIDATES_MAX) + 1;
+}

@@ -1,0 +1,79 @@
+// Pure. Chooses the data centres of a shard's voters. `halo-cache place` and `npm run bench -- world` both use it.
+
+import { quorumSize } from "../../../routing/topology/quorum.ts";
+
+/** The default number of candidates for each voter. With the published distribution, nearly every shard finds its best set. */
+export const CANDIDATES_DEFAULT = 8;
+
+/** The gain in latency that is worth copying a shard to a new object. Smaller gains are within the error of measurement. */
+const REPLACEMENT_MS = 2;
+
+export interface Located {
+  readonly dataCentre: string;
+}
+
+/** The round trip in milliseconds between two objects, by their data centres, which may be the same. */
+export type RoundTripMs = (from: string, to: string) => number;
+
+/**
+ * Returns one object for each voter. `options`: for each voter, its present object and then its candidates. The first
+ * voter is the preferred leader.
+ *
+ * The result has the fewest voters in one data centre, then the most data centres, then the lowest latency. The latency
+ * of the preferred leader counts as much as the mean of all voters, any of which may lead after a failover.
+ */
+export function choosePlacement<T extends Located>(
+  options: readonly (readonly T[])[],
+  roundTripMs: RoundTripMs,
+): readonly T[] {
+  // Objects of one data centre are equivalent. The first is the present one, if that runs there.
+  const distinct = options.map((objects) =>
+    objects.filter((object) => object === objects.find(({ dataCentre }) => dataCentre === object.dataCentre)),
+  );
+  let best: { readonly voters: readonly T[]; readonly cost: readonly number[] } | undefined;
+  for (const voters of combinations(distinct)) {
+    const dataCentres = voters.map(({ dataCentre }) => dataCentre);
+    const sizes = [...new Set(dataCentres)].map((one) => countOf(one, dataCentres));
+    const latencies = quorumRoundTripsMs(voters, roundTripMs);
+    const meanMs = latencies.reduce((sum, ms) => sum + ms, 0) / voters.length;
+    const replacements = voters.filter((voter, at) => voter !== options[at]?.[0]).length;
+    const cost = [Math.max(...sizes), -sizes.length, (latencies[0] ?? 0) + meanMs + replacements * REPLACEMENT_MS];
+    if (best === undefined || isLower(cost, best.cost)) best = { voters, cost };
+  }
+  if (best === undefined) throw new Error("every voter has its present object");
+  return best.voters;
+}
+
+/** For each voter, the round trip to its nearest majority. A write waits that long if this voter leads. */
+export function quorumRoundTripsMs(voters: readonly Located[], roundTripMs: RoundTripMs): readonly number[] {
+  return voters.map((from, own) => {
+    const times = voters.map((to, at) => (at === own ? 0 : roundTripMs(from.dataCentre, to.dataCentre)));
+    return times.sort((one, other) => one - other)[quorumSize(voters.length) - 1] ?? 0;
+  });
+}
+
+/**
+ * The data centre whose loss would leave a shard of several voters without a majority. Undefined if none is known.
+ * `dataCentres`: that of each voter, or null if it is unknown.
+ */
+export function dataCentreOfMajority(dataCentres: readonly (string | null)[]): string | undefined {
+  if (dataCentres.length === 1) return undefined;
+  const isMajority = (one: string | null) => countOf(one, dataCentres) >= quorumSize(dataCentres.length);
+  return dataCentres.find(isMajority) ?? undefined;
+}
+
+function countOf<T>(one: T, all: readonly T[]): number {
+  return all.filter((other) => other === one).length;
+}
+
+/** Changes later voters first, so that a tie leaves the preferred leader where it is. */
+function* combinations<T>([first, ...others]: readonly (readonly T[])[]): Generator<readonly T[]> {
+  if (first === undefined) return yield [];
+  for (const one of first) for (const rest of combinations(others)) yield [one, ...rest];
+}
+
+/** Compares lexicographically. */
+function isLower(one: readonly number[], other: readonly number[]): boolean {
+  const difference = one.map((value, at) => value - (other[at] ?? 0)).find((each) => each !== 0);
+  return difference !== undefined && difference < 0;
+}
