@@ -3,9 +3,12 @@
 // Better Auth refreshes a session by reading it and writing it back. Race: the user signs out in between, and the write
 // restores the session. So deleting a session leaves a tombstone, which no later write of that session replaces. Other
 // keys get none, because Better Auth uses them again after deleting them.
+//
+// A full database refuses all writes but deletes, and Better Auth reports a failed sign-out as a success. So neither of
+// the two writes of a sign-out may stop it: the shorter list of the user's sessions, and the tombstone.
 
 import { fromUtf8 } from "../codec.ts";
-import { bytes, type Halo, type Lifetime, op, text } from "../index.ts";
+import { bytes, type Halo, HaloFullError, type Lifetime, op, text } from "../index.ts";
 import { hitCounter } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf } from "./lifetime.ts";
@@ -24,6 +27,8 @@ export interface HaloAuthStorage {
 }
 
 const STORE = "better-auth";
+/** The prefix of the key under which Better Auth lists the sessions of a user. */
+const SESSION_LIST = "active-sessions-";
 /** The value of a deleted session. It is not UTF-8, so it equals no text. */
 const TOMBSTONE = Uint8Array.of(0xff);
 /** How long a tombstone stays: far longer than the request that may still write the session. */
@@ -52,14 +57,24 @@ export function haloStorage(halo: Halo): HaloAuthStorage {
       if (isSession(name, value)) {
         const compare = [{ key, ifValue: TOMBSTONE }];
         await client.transaction({ compare, onSuccess: [], onFailure: [op.set(key, value, text, lifetime)] });
-      } else await client.set(key, value, text, lifetime);
+        return;
+      }
+      await client.set(key, value, text, lifetime).catch(async (error) => {
+        // Better Auth skips the listed sessions that no longer exist, so the longer list may stay.
+        const mayStay = error instanceof HaloFullError && name.startsWith(SESSION_LIST);
+        if (!mayStay || !isSublist(value, textOf(await client.get(key, bytes)))) throw error;
+      });
     },
     async delete(name) {
       const key = await keyOf(name);
       const value = textOf(await client.get(key, bytes));
       if (value === null) return;
-      if (isSession(name, value)) await client.set(key, TOMBSTONE, bytes, { ttlSeconds: TOMBSTONE_SECONDS });
-      else await client.delete(key);
+      if (!isSession(name, value)) return void (await client.delete(key));
+      await client.set(key, TOMBSTONE, bytes, { ttlSeconds: TOMBSTONE_SECONDS }).catch(async (error) => {
+        // While the database is full, it refuses a racing refresh too.
+        if (!(error instanceof HaloFullError)) throw error;
+        await client.delete(key);
+      });
     },
     async consume(name, { window, max }) {
       const counter = hitCounter(halo, STORE, { limit: max, windowMs: window * 1_000 });
@@ -81,4 +96,9 @@ function isSession(name: string, value: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Whether the JSON array `stored` has every item of the JSON array `list`. */
+function isSublist(list: string, stored: string | null): boolean {
+  return stored !== null && JSON.parse(list).every((item: unknown) => stored.includes(JSON.stringify(item)));
 }

@@ -82,7 +82,10 @@ export class HaloStore {
 
   /** Another isolate that has refused this caller continues to do so until the retry time. */
   async resetKey(key: string): Promise<void> {
-    await this.#counter.reset(await this.#keyOf(key));
+    const hashed = await this.#keyOf(key);
+    await this.#counter.reset(hashed);
+    // Refusals that were never decremented would otherwise cancel the refunds of later requests.
+    this.#refused.delete(hashed);
   }
 
   get #counter(): HitCounter {

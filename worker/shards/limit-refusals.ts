@@ -21,6 +21,8 @@ interface Refusal {
   /** When the request was sent, on this isolate's clock. The shard decided later, so the refusal never lasts too long. */
   readonly sentMs: number;
   readonly forMs: number;
+  /** The value of `resets` when the request was sent. */
+  readonly resetsBefore: number;
 }
 
 export function withLimitRefusals(client: ShardClient, now: () => number): ShardClient {
@@ -51,9 +53,9 @@ export function withLimitRefusals(client: ShardClient, now: () => number): Shard
     const result = await client.write(mutation, options);
     if (result.status !== "ok" || result.outcome.kind !== "limited" || result.outcome.isAllowed) return result;
     // Race: a reset has ended while this refusal was on its way. The refusal may be older than the reset.
-    const last = entries.peek(key);
-    if (purged <= resetsBefore && (typeof last !== "number" || last <= resetsBefore))
-      entries.set(key, { result, cost, sentMs, forMs: result.outcome.resetMs - result.clockMs });
+    const last = entries.peek(key) ?? 0;
+    if (Math.max(purged, typeof last === "number" ? last : last.resetsBefore) <= resetsBefore)
+      entries.set(key, { result, cost, sentMs, resetsBefore, forMs: result.outcome.resetMs - result.clockMs });
     return result;
   }
 

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { HaloStore, REFUSED_CALLERS_MAX } from "../../../client/adapters/hono-rate-limiter.ts";
-import { Halo, HaloUnavailableError } from "../../../client/index.ts";
+import { Halo, HaloFullError, HaloUnavailableError } from "../../../client/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { isEvictableNamespace, NO_NAMESPACES } from "../../../settings/namespace-settings.ts";
 import { createTestHalo, type TestHalo } from "../../../tools/testing/index.ts";
@@ -81,6 +81,21 @@ describe("Better Auth's storage", () => {
     expect([await storage.get("t"), await storage.get("other")]).toEqual([null, SESSION]);
   });
 
+  test("signs out while the database is full, but refuses to drop a new session from the user's list", async () => {
+    const listOf = (...tokens: string[]) => JSON.stringify(tokens.map((token) => ({ token, expiresAt: 1 })));
+    await haloStorage(halo).set("t", SESSION, 60);
+    await haloStorage(halo).set("active-sessions-ada", listOf("t", "phone"), 60);
+    const body = new TextEncoder().encode(JSON.stringify({ type: "/problems/storage-full", status: 507 }));
+    const full = { status: 507, headers: { "content-type": "application/problem+json" }, body };
+    const request = async (one: HaloRequest) => (one.method === "PUT" ? full : await memory.binding.request(one));
+    const storage = haloStorage(new Halo({ binding: { request } }));
+    await expect(storage.set("active-sessions-ada", listOf("phone", "new"), 60)).rejects.toThrow(HaloFullError);
+    // The calls of Better Auth's `deleteSession`, in its order.
+    await storage.set("active-sessions-ada", listOf("phone"), 60);
+    await storage.delete("t");
+    expect(await storage.get("t")).toBeNull();
+  });
+
   test("takes a value and counts a request once if the reply is lost", async () => {
     const storage = haloStorage(halo);
     await storage.set("code", "1234", 60);
@@ -144,11 +159,14 @@ describe("the store of hono-rate-limiter", () => {
     expect(await store.get("ada")).toMatchObject({ totalHits: 1 });
   });
 
-  test("refunds again in the window after a refusal that was never decremented", async () => {
+  test.each([
+    ["in the next window", () => pass(60_000)],
+    ["after a reset", (store: HaloStore) => store.resetKey("ada")],
+  ])("refunds again %s, although a refusal was never decremented", async (_, free) => {
     const store = storeOf({ limit: 1, skipFailedRequests: true });
     await store.increment("ada");
     await store.increment("ada");
-    pass(60_000);
+    await free(store);
     await store.increment("ada");
     await store.decrement("ada");
     expect(await store.get("ada")).toBeUndefined();
