@@ -47,7 +47,7 @@ import {
 } from "./lsm/checkpoint-codec.ts";
 import { successor } from "./lsm/row.ts";
 import type { RunWriter, Segment } from "./lsm/segment.ts";
-import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeLimits } from "./lsm/tree.ts";
+import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeContent, type TreeLimits } from "./lsm/tree.ts";
 import type { MetaTable } from "./meta-table.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import type { SqlPort } from "./sql-port.ts";
@@ -80,6 +80,8 @@ interface StoredCheckpoint extends Saved {
     readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
     readonly from?: string | undefined;
   }[];
+  /** See `Tree.correction`. It is above 1 if keys and metadata are most of the data, because the index repeats them. */
+  readonly correction?: number | undefined;
 }
 
 /**
@@ -126,11 +128,12 @@ export class Checkpoint implements CheckpointReader {
     if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
     this.#outcomes = new OutcomeQueues(this.#saved.state.outcomes);
     const { entries, outcomes } = SPACE_AMPLIFICATION;
-    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, {
+    const content: TreeContent = {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
       bytesMax: () =>
         (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
-    });
+    };
+    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, content, stored?.correction);
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
   }
 
@@ -327,7 +330,8 @@ export class Checkpoint implements CheckpointReader {
 
   /** Writes the manifest: the live segments, and the state that they contain. */
   #store(saved: Saved): void {
-    const stored: StoredCheckpoint = { ...saved, runs: this.#tree.runs.map(storedRunOf) };
+    const { runs, correction } = this.#tree;
+    const stored: StoredCheckpoint = { ...saved, runs: runs.map(storedRunOf), correction };
     this.#meta.set("checkpoint", stored);
     this.#saved = saved;
     this.#outcomes = new OutcomeQueues(saved.state.outcomes);

@@ -29,8 +29,13 @@ export const TURN_ROWS_MAX = 384;
 const BYTES_PER_ROW = 1_024;
 /** Finding a value in the table is as much work as this many rows. */
 const ROWS_PER_LOOKUP = 10;
-/** Maximum number of turns for one page. They end well before the edge stops waiting for the page. */
+/** Maximum number of turns for one page. */
 export const TURNS_MAX = 32;
+/**
+ * No turn begins after this time, because each may wait for a lock or a majority. The edge waits a second longer for a
+ * page than for a read. Then it discards the page, and its next attempt would be as slow.
+ */
+const PAGE_MS_MAX = 500;
 
 interface ScanPathDeps
   extends Options<"scanTurnRows">,
@@ -50,11 +55,13 @@ export class ScanPath {
     const problem = problemOf(request);
     if (problem !== undefined) return { status: "invalid", reason: problem };
     const bytesMax = Math.min(request.bytesMax ?? PAGE_BYTES_MAX, PAGE_BYTES_MAX);
+    const { timers } = this.#deps.ports;
+    const endMs = timers.now() + PAGE_MS_MAX;
     const first = await this.#turn(request, bytesMax);
     if (first.status !== "ok") return first;
     let page = first;
-    for (let turns = 1; turns < TURNS_MAX && isInterrupted(page, request); turns++) {
-      await pause(0, this.#deps.ports.timers);
+    for (let turns = 1; turns < TURNS_MAX && isInterrupted(page, request) && timers.now() < endMs; turns++) {
+      await pause(0, timers);
       const { items, count, next, level } = page;
       const bytes = items.reduce((sum, item) => sum + listedBytes(item), 0);
       const more = await this.#turn(

@@ -126,18 +126,15 @@ export class Tree {
   readonly #unused = new Set<number>();
   /** 0: this instance has only read so far. */
   #nextId = 0;
-  /**
-   * Factor on the owner's size limit. Above 1 if the last merge of all runs could not meet the limit, because rows are
-   * larger than the owner assumes. Otherwise such a tree would be compacted forever.
-   */
-  #correction = 1;
+  #correction: number;
 
-  /** Opens a tree. `runs`: the stored list, newest first. */
+  /** Opens a tree with its stored `runs`, newest first, and its stored `correction`. */
   constructor(
     storage: BlockStorage,
     runs: readonly Run[],
     limits: TreeLimits = DEFAULT_TREE_LIMITS,
     content: TreeContent = UNKNOWN_CONTENT,
+    correction = 1,
   ) {
     this.#storage = storage;
     this.#limits = limits;
@@ -145,10 +142,19 @@ export class Tree {
     this.#blocks = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation });
     this.#indexes = limits.indexes ?? indexCache(limits.indexCacheBytes);
     this.#runs = runs;
+    this.#correction = correction;
   }
 
   get runs(): readonly Run[] {
     return this.#runs;
+  }
+
+  /**
+   * Factor on the owner's size limit. Above 1 if the last merge of all runs could not meet the limit, because rows are
+   * larger than the owner assumes. It must be stored with `runs`, or every instance would rewrite such a tree.
+   */
+  get correction(): number {
+    return this.#correction;
   }
 
   /**

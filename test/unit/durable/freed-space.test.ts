@@ -63,3 +63,15 @@ test("merging ends although the tree holds more than its rows account for", () =
     ),
   ).toBeGreaterThan(20_000);
 });
+
+test("a restart does not rewrite a tree whose index of long keys is as large as its entries", () => {
+  const before = new SqlReplica();
+  const keys = range(100).map((number) => `${number}`.padEnd(500));
+  bytesAfter(
+    before,
+    keys.map((key) => put(key, "1")),
+  );
+  const replica = new SqlReplica(before.disk);
+  bytesAfter(replica, [put("k", "1")]);
+  expect(replica.storage.rowsWritten).toBeLessThan(keys.length / 2);
+});

@@ -424,6 +424,15 @@ describe("a scan", () => {
       expect(await group.clock.until(pending)).toMatchObject({ items, count: 2, next: undefined, level: "strong" });
     });
 
+    test("ends with what it has if its turns are slow, before the edge gives up and starts over", async () => {
+      const { group, leader } = await setUp(2 * TURN_ROWS_MAX);
+      const pending = leader.replica.scan({ ...header(leader), ...SCAN });
+      await settle();
+      leader.clockOffsetMs += 600;
+      const next = expect.stringContaining("k00");
+      expect(await group.clock.until(pending)).toMatchObject({ status: "ok", items: [{ key: "a" }], next });
+    });
+
     test("ends with what it has if a slot leaves between two turns", async () => {
       const { group, leader } = await setUp(2 * TURN_ROWS_MAX);
       const pending = leader.replica.scan({ ...header(leader), ...SCAN });
