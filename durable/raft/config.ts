@@ -1,6 +1,7 @@
 // Pure. The timing and the limits of one replica. Durations are in milliseconds of the replica's own clock. The clocks
 // of a group may show different times, but must run at nearly the same rate (CLOCK_DRIFT_MAX).
 
+import { LatencyEstimator } from "../../routing/health/latency-estimator.ts";
 import { DEFAULT_TIMING, type ReplicaTiming } from "../../settings/timing.ts";
 import { invariant } from "./invariant.ts";
 
@@ -65,10 +66,13 @@ export function timingFor({
 }
 
 /**
- * Round trip from which on a group counts as far apart. It is the shortest recent round trip between the leader and the
- * nearest majority.
+ * Round trip from which on a group counts as far apart: a renewal in the last third of a near lease would come too
+ * late. Round trips within one region are shorter.
  */
-export const FAR_ROUND_TRIP_MS = 20;
+export const FAR_ROUND_TRIP_MS = 60;
+
+/** How much later one follower may get a heartbeat than another. */
+export const HEARTBEAT_SKEW_MS = 20;
 
 /**
  * How long before the end of its lease grant a follower asks for pre-votes if it suspects the leader. This is a
@@ -88,8 +92,22 @@ export const LEADER_ANSWER_MS_MIN = 50;
 /** Maximum random delay of each campaign. It separates followers that disagree about whose turn it is. */
 export const CAMPAIGN_JITTER_MS = 8;
 
-/** How long a follower may take to answer before the leader asks the others too. It may have to start first. */
-export const ANSWER_DUE_MS = 30;
+/** The shortest time for which a leader waits for a follower, however fast it usually answers. */
+export const ANSWER_DUE_MS_MIN = 30;
+
+/** A delay that only lets the host finish what the current event has started, such as sending a reply. */
+export const NEXT_EVENT_MS = 1;
+
+/** Assumed time of a durable write, and of the start of a hibernated object (tools/platform/profiles.ts). */
+const ASSUMED_WRITE_MS = 12;
+
+/**
+ * Estimates how long a member takes to store an entry or a vote and to answer. A woken object has no measurement. Until
+ * the first one, the estimate is the round trip between the regions, the member's start and its write.
+ */
+export function answerEstimator({ roundTripMsMax }: ReplicationConfig): LatencyEstimator {
+  return new LatencyEstimator(ANSWER_DUE_MS_MIN, roundTripMsMax + 2 * ASSUMED_WRITE_MS);
+}
 
 /** Whether the leader may skip followers and serve requests while quiescent. Distant replicas need a lease for fast reads. */
 export function isNearGroup({ config }: { readonly config: ReplicationConfig }): boolean {
@@ -105,10 +123,7 @@ export function checkConfig(config: ReplicationConfig): void {
   const { heartbeatMs, leaseMs, nearLeaseMs, electionMinMs, electionMaxMs } = config;
   invariant(heartbeatMs > 0 && heartbeatMs * 2 <= leaseMs, "leaseMs must be at least twice heartbeatMs");
   invariant(heartbeatMs * 2 <= nearLeaseMs, "nearLeaseMs must be at least twice heartbeatMs");
-  invariant(
-    nearLeaseMs <= leaseMs,
-    "nearLeaseMs must be at most leaseMs: a restarted replica waits only leaseMs before it votes",
-  );
+  invariant(nearLeaseMs <= leaseMs, "nearLeaseMs must be at most leaseMs: it is the shorter of the two");
   invariant(leaseMs <= electionMinMs, "electionMinMs must be at least leaseMs: no campaign while a lease may live");
   invariant(electionMinMs < electionMaxMs, "electionMaxMs must be above electionMinMs");
 }

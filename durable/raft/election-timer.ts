@@ -2,7 +2,7 @@
 // without a reason. If the leader is suspected, the followers campaign one after the other. If no leader is known, they
 // campaign after a random time.
 
-import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, FAR_ROUND_TRIP_MS, PRE_VOTE_LEAD } from "./config.ts";
+import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, HEARTBEAT_SKEW_MS, PRE_VOTE_LEAD } from "./config.ts";
 import type { ReplicaState } from "./replica-state.ts";
 
 /**
@@ -14,7 +14,7 @@ export function resetElectionTimer(replica: ReplicaState): void {
   if (replica.suspectsLeader) {
     // The earliest time to ask for pre-votes. Until then, the other followers do not miss the leader yet, and would
     // refuse.
-    const missedMs = replica.heardMs + 2 * config.heartbeatMs + FAR_ROUND_TRIP_MS;
+    const missedMs = replica.heardMs + 2 * config.heartbeatMs + HEARTBEAT_SKEW_MS;
     const askMs = Math.min(
       Math.max(replica.leaseGrantedUntilMs - config.leaseMs * PRE_VOTE_LEAD, missedMs),
       replica.leaseGrantedUntilMs,
@@ -32,10 +32,10 @@ export function resetElectionTimer(replica: ReplicaState): void {
 }
 
 /**
- * Delay before this replica campaigns, so that followers take turns. The first voter in the list that is not the last
- * leader waits 0 ms.
+ * Delay before this replica campaigns, so that followers take turns. The first voter in the list that could win
+ * waits 0 ms.
  */
-export function campaignTurnMs({ id, lastLeader, membership }: ReplicaState): number {
-  const rivals = membership.voters.filter((voter) => voter !== lastLeader);
+export function campaignTurnMs({ id, lastLeader, membership, shorterLogs }: ReplicaState): number {
+  const rivals = membership.voters.filter((voter) => voter !== lastLeader && !shorterLogs.has(voter));
   return Math.max(0, rivals.indexOf(id)) * CAMPAIGN_STAGGER_MS;
 }

@@ -2,7 +2,7 @@
 // voter refuses while a lease that it granted may still be in force (dissertation, section 6.4.1).
 
 import { othersNeeded, voteResult } from "../../routing/topology/quorum.ts";
-import { ANSWER_DUE_MS, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
+import { answerEstimator, CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
 import { campaignTurnMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { isMember } from "./membership/membership.ts";
@@ -32,8 +32,10 @@ export function suspect(replica: ReplicaState, leader: string, isMissing: boolea
 export function electionTimedOut(replica: ReplicaState): void {
   if (replica.role === "candidate" && replica.ballot.votersLeft.length > 0) {
     // The voter that was asked alone is late.
-    askForVotes(replica, replica.ballot.votersLeft);
-    replica.ballot.votersLeft = [];
+    const { ballot, membership } = replica;
+    ballot.lateVoters = membership.voters.filter((id) => !ballot.votes.has(id) && !ballot.votersLeft.includes(id));
+    askForVotes(replica, ballot.votersLeft);
+    ballot.votersLeft = [];
     replica.electionDeadlineMs = retryMs(replica);
     return;
   }
@@ -80,9 +82,11 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
   replica.quiescent = false;
   replica.electionDeadlineMs = retryMs(replica);
   const { lastIndex, lastTerm } = replica.log;
+  // For a write, the follower votes whose turn it is to store the next entry. Otherwise the one votes that has the last
+  // entry, because its vote proves that entry committed.
   const others =
     kind === "quiescent"
-      ? voterOrder(replica.id, replica.membership.voters, lastIndex)
+      ? voterOrder(replica.id, replica.membership.voters, lastIndex + Number(replica.expectsWrite))
       : replica.membership.voters.filter((voter) => voter !== replica.id);
   if (kind === "pre_vote") {
     for (const to of others) {
@@ -92,7 +96,8 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
     // Each vote costs a row, so a quiescent election asks no more voters than it needs.
     const asked = kind === "quiescent" ? othersNeeded(replica) : others.length;
     replica.ballot.votersLeft = others.slice(asked);
-    if (replica.ballot.votersLeft.length > 0) replica.electionDeadlineMs = replica.nowMs + ANSWER_DUE_MS;
+    if (replica.ballot.votersLeft.length > 0)
+      replica.electionDeadlineMs = replica.nowMs + answerEstimator(replica.config).timeoutMs(replica.nowMs);
     askForVotes(replica, others.slice(0, asked));
   }
   replica.outbox.requireFenceCheck();
@@ -153,7 +158,7 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   const isNeeded = !isUpToDate && !isStranger && winnerDueMs === 0;
   // A quiescent leader wakes too, because the candidate lacks entries: it was out of reach when the group quiesced.
   if (isNeeded && replica.quiescent) wake(replica);
-  if (isNeeded) maybeCampaignInstead(replica);
+  if (isNeeded) maybeCampaignInstead(replica, message.from);
   // Race: this leader was quiescent throughout a later term, and would refuse for ever. The replies to its appends depose it.
   if (leads && replica.quiescent && !isStranger && message.term > replica.term + 1) wake(replica);
   if (granted) maybeYield(replica, message, grantedMs);
@@ -230,10 +235,10 @@ export function handleVoteReply(replica: ReplicaState, message: VoteReplyMessage
   }
   if (replica.role !== "candidate") return;
   if (message.granted && message.term !== replica.term) return;
-  const { lastIndex, lastTerm } = replica.log;
-  // Log matching (Raft, section 5.3): two logs whose last entries have the same index and term are equal.
-  if (message.lastIndex === lastIndex && message.lastTerm === lastTerm) {
-    replica.ballot.sameLogs.set(message.from, message.hasEndOfItsTerm === true);
+  const { lastIndex, lastTerm } = message;
+  // Log matching (Raft, section 5.3): two logs that have an entry with the same index and term are equal up to it.
+  if (lastIndex !== undefined && replica.log.term(lastIndex) === lastTerm) {
+    replica.ballot.prefixes.set(message.from, { lastIndex, hasEndOfItsTerm: message.hasEndOfItsTerm === true });
   }
   if (message.granted) replica.ballot.leasesReleased &&= message.leasesReleased === true;
   recordVote(replica, message.from, message.granted, message.grantRemainingMs);
@@ -251,13 +256,21 @@ function hasMissedHeartbeats(replica: ReplicaState): boolean {
  * Campaigns in place of a candidate whose log is shorter, if this replica misses the leader too. Race: the dying
  * leader's last append reached only this follower. The append came after a report of the leader's death, so the
  * follower trusts the leader again. The other followers cannot win. Without this rule, they would have to wait until
- * this follower gets another report.
+ * this follower gets another report. Since followers take turns, the one with the shorter log asks first in half of all
+ * failovers, so this replica also takes over that candidate's turn.
  */
-function maybeCampaignInstead(replica: ReplicaState): void {
-  const { quiescent, isVoter, role, suspectsLeader } = replica;
-  if (role !== "follower" || quiescent || !isVoter || suspectsLeader || !hasMissedHeartbeats(replica)) return;
+function maybeCampaignInstead(replica: ReplicaState, candidate: string): void {
+  const { electionDeadlineMs, quiescent, isVoter, role, suspectsLeader } = replica;
+  replica.shorterLogs.add(candidate);
+  if (role !== "follower" || quiescent || !isVoter) return;
+  // Race: this replica waits for a candidate that got its pre-vote or its vote.
+  const isWaiting =
+    replica.yielded.untilMs > replica.nowMs || (replica.leader === undefined && replica.winnerDueMs > replica.heardMs);
+  if (suspectsLeader ? isWaiting : !hasMissedHeartbeats(replica)) return;
   replica.suspectsLeader = true;
   resetElectionTimer(replica);
+  // The candidate asks repeatedly. That must not postpone this replica's campaign.
+  replica.electionDeadlineMs = Math.min(replica.electionDeadlineMs, electionDeadlineMs);
 }
 
 /**

@@ -57,6 +57,7 @@ function followLeader(replica: ReplicaState, message: AppendMessage): void {
   replica.suspectsLeader = false;
   replica.missesLeader = false;
   replica.yielded.term = undefined;
+  replica.shorterLogs.clear();
 }
 
 interface Accepted {
@@ -105,9 +106,8 @@ function grantLease(replica: ReplicaState, askedMs: number): void {
   replica.quiescent = false;
   replica.leasesReleased = false;
   replica.heardMs = replica.nowMs;
-  const { leaseMs: usualMs, electionMinMs } = replica.config;
-  const leaseMs = Math.min(askedMs, electionMinMs);
-  if (leaseMs > usualMs) replica.grantsLongLeases = true;
+  const leaseMs = Math.min(askedMs, replica.config.electionMinMs);
+  replica.noteLease(replica.nowMs + leaseMs);
   // A new grant never shortens an earlier, longer one, because the leader may rely on the longer one.
   replica.leaseGrantedUntilMs = Math.max(replica.leaseGrantedUntilMs, replica.nowMs + leaseMs);
   replica.lastActivityMs = replica.nowMs;
@@ -126,7 +126,7 @@ function quiesce(replica: ReplicaState, message: AppendMessage): void {
   replica.electionDeadlineMs = Number.POSITIVE_INFINITY;
   if (message.echoInstance !== replica.instance) return;
   replica.leasesReleased = true;
-  replica.grantsLongLeases = false;
+  replica.longestLeaseMs = undefined;
   replica.leaseGrantedUntilMs = Number.NEGATIVE_INFINITY;
 }
 

@@ -2,7 +2,7 @@
 
 import { quorumSize, quorumValue } from "../../routing/topology/quorum.ts";
 import { CLOCK_DRIFT_MAX } from "../../settings/timing.ts";
-import { ANSWER_DUE_MS, FAR_ROUND_TRIP_MS, type ReplicationConfig } from "./config.ts";
+import { FAR_ROUND_TRIP_MS, isNearGroup, type ReplicationConfig } from "./config.ts";
 import type { ReplicatedLog } from "./log/log.ts";
 import { isMember, type Membership } from "./membership/membership.ts";
 import { Progress } from "./progress.ts";
@@ -62,6 +62,8 @@ export class LeaderState {
    * accesses its storage in the same turn.
    */
   selfGrantMs = Number.NEGATIVE_INFINITY;
+  /** Length of that lease. */
+  selfLeaseMs = 0;
   /**
    * When the term began or the group last woke. The leader steps down if no majority answers for some time, and that
    * time starts here at the earliest.
@@ -92,13 +94,20 @@ export class LeaderState {
   /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
   quiescentRound: QuiescentRound | undefined;
 
-  /** `sameLogs`: members whose logs ended like this one when they voted. They need no probe. */
-  constructor(replica: LeadingReplica, tenure: Tenure, sameLogs: Iterable<string>) {
+  /** Until then, the leader waits for a client's write that opens its term. Undefined: it does not wait. */
+  openingUntilMs: number | undefined;
+  /**
+   * When the leader stores its commit index, after such a write in a quiescent group. Infinite: once the write is
+   * committed. Undefined: it need not. The write's row cannot say that the entry before it is committed, so otherwise
+   * each start would find one more entry undecided.
+   */
+  storeCommitMs: number | undefined;
+
+  constructor(replica: LeadingReplica, tenure: Tenure) {
     this.tenure = tenure;
     this.readableFrom = tenure.startIndex;
     this.quorumFloorMs = replica.nowMs;
     this.syncMembers(replica);
-    for (const id of sameLogs) this.progress.get(id)?.follows();
   }
 
   status(replica: LeadingReplica, nowMs: number): LeaderStatus {
@@ -132,7 +141,7 @@ export class LeaderState {
     const { voters, learners } = replica.membership;
     for (const id of [...voters, ...learners]) {
       if (id !== replica.id && !this.progress.has(id))
-        this.progress.set(id, new Progress(id, replica.log.lastIndex + 1));
+        this.progress.set(id, new Progress(id, replica.log.lastIndex + 1, replica.config));
     }
     for (const id of this.progress.keys()) if (!isMember(replica.membership, id)) this.progress.delete(id);
   }
@@ -153,7 +162,7 @@ export class LeaderState {
     const { electionMinMs, leaseMs, nearLeaseMs } = replica.config;
     const roundTripMs = this.roundTripMs(replica);
     if (roundTripMs < FAR_ROUND_TRIP_MS) return nearLeaseMs;
-    if (!Number.isFinite(roundTripMs)) return leaseMs;
+    if (!Number.isFinite(roundTripMs)) return isNearGroup(replica) ? nearLeaseMs : leaseMs;
     return Math.min(Math.max(leaseMs, roundTripMs + nearLeaseMs), electionMinMs);
   }
 
@@ -172,7 +181,7 @@ export class LeaderState {
     if (replica.isReadOnly) return 0;
     const untilMs = quorumValue(replica.membership.voters, (id) =>
       id === replica.id
-        ? this.grantedUntilMs(this.selfGrantMs, replica.config.leaseMs)
+        ? this.grantedUntilMs(this.selfGrantMs, this.selfLeaseMs)
         : (this.progress.get(id)?.grantedUntilMs ?? Number.NEGATIVE_INFINITY),
     );
     return Math.max(0, untilMs - nowMs);
@@ -184,6 +193,11 @@ export class LeaderState {
   }
 
   nextDeadlineMs(replica: LeadingReplica): number {
+    if (this.openingUntilMs !== undefined) return this.openingUntilMs;
+    if (replica.quiescent) {
+      const { quiescentRound, storeCommitMs = Number.POSITIVE_INFINITY } = this;
+      return Math.min(quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY, storeCommitMs);
+    }
     const { config, lastActivityMs, nowMs } = replica;
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;
     // A group that is due to quiesce but has to wait for a member is looked at again after a heartbeat.
@@ -194,8 +208,7 @@ export class LeaderState {
     const skipsFollowers = Number.isFinite(this.renewalFromMs);
     for (const progress of this.progress.values()) {
       earliest = Math.min(earliest, this.heartbeatDueMs(replica, progress));
-      const { unansweredSinceMs = Number.POSITIVE_INFINITY } = progress;
-      if (skipsFollowers) earliest = Math.min(earliest, unansweredSinceMs + ANSWER_DUE_MS);
+      if (skipsFollowers) earliest = Math.min(earliest, progress.lateFromMs);
       const isUntold = !progress.isSkippable && progress.commitSent < replica.commitIndex;
       if (isUntold && this.timing.nextProposalMs > nowMs) earliest = Math.min(earliest, this.timing.nextProposalMs);
     }
@@ -248,6 +261,7 @@ export class LeaderState {
 
   noteProposed(index: number, bytes: number, nowMs: number): void {
     this.#proposedMs = nowMs;
+    this.openingUntilMs = undefined;
     this.#uncommitted.push({ index, bytes });
     this.uncommittedBytes += bytes;
   }
@@ -264,6 +278,7 @@ export class LeaderState {
     for (const progress of this.progress.values()) progress.grantedUntilMs = Number.NEGATIVE_INFINITY;
     this.quorumFloorMs = replica.nowMs;
     this.quiescentRound = undefined;
+    this.storeCommitMs = undefined;
     this.roundWanted = "all";
   }
 }

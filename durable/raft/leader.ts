@@ -2,6 +2,7 @@
 // majority answers. It steps down without a majority, transfers leadership on request, and quiesces an idle group.
 
 import { quorumValue } from "../../routing/topology/quorum.ts";
+import { NEXT_EVENT_MS } from "./config.ts";
 import type { LeaderState, PendingRead } from "./leader-state.ts";
 import type { AppendReplyMessage } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -62,11 +63,10 @@ export function handleAppendReply(replica: ReplicaState, message: AppendReplyMes
   const leader = replica.leaderState;
   const progress = leader?.progress.get(message.from);
   if (leader === undefined || progress === undefined || message.term < replica.term) return;
-  progress.noteAnswered(message.sequence, replica.nowMs);
+  progress.noteAnswered(message, replica.nowMs);
   progress.isPaused = false;
   progress.hasReaders = message.hasReaders === true;
   progress.noteClock(message.instance, message.clockMs);
-  progress.roundTripMs.note(replica.nowMs - message.sentAtMs);
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, message.sentAtMs);
   progress.ackedSequence = Math.max(progress.ackedSequence, message.sequence);
   if (message.sequence > leader.leaseFloor) {
@@ -102,6 +102,8 @@ export function maybeCommit(replica: ReplicaState, leader: LeaderState): void {
   if (index <= replica.commitIndex || replica.log.term(index) !== replica.term) return;
   replica.commitTo(index);
   leader.noteCommitted(index);
+  // Not in this turn: the output gate would hold the client's reply.
+  if (leader.storeCommitMs !== undefined) leader.storeCommitMs = replica.nowMs + NEXT_EVENT_MS;
 }
 
 /** Answers the pending reads that a majority has confirmed. */
@@ -171,6 +173,8 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
  */
 export function grantSelf(replica: ReplicaState, leader: LeaderState): void {
   leader.selfGrantMs = replica.nowMs;
+  leader.selfLeaseMs = Math.min(leader.grantMs(replica), replica.config.leaseMs);
+  if (!replica.quiescent) replica.noteLease(replica.nowMs + leader.selfLeaseMs);
   replica.outbox.requireFenceCheck();
 }
 
@@ -193,6 +197,7 @@ function maybeQuiesce(replica: ReplicaState, leader: LeaderState): boolean {
   // First marks the leader as quiescent, which ends its lease. Only then are the members told.
   replica.quiescent = true;
   replica.leasesReleased = true;
+  replica.longestLeaseMs = undefined;
   for (const progress of leader.progress.values()) sendAppend(replica, leader, progress);
   return true;
 }

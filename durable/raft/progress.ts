@@ -4,7 +4,9 @@
 //   replicate  appends are sent without waiting for replies, up to the in-flight limit
 //   snapshot   the entries that the member needs are compacted; no entries are sent until the snapshot has arrived
 
-import { ANSWER_DUE_MS } from "./config.ts";
+import type { LatencyEstimator } from "../../routing/health/latency-estimator.ts";
+import { answerEstimator, type ReplicationConfig } from "./config.ts";
+import type { AppendReplyMessage } from "./message.ts";
 import { RecentMinimum } from "./recent-minimum.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
@@ -57,17 +59,36 @@ export class Progress {
   /** Whether this member gets appends only when it is its turn (rounds.ts). */
   isSkippable = false;
 
-  constructor(id: string, next: number) {
+  /** Time from an append with entries to its reply. */
+  readonly #answers: LatencyEstimator;
+  readonly #timeoutMsMax: number;
+
+  constructor(id: string, next: number, config: ReplicationConfig) {
     this.id = id;
     this.next = next;
+    this.#answers = answerEstimator(config);
+    this.#timeoutMsMax = config.campaignMs;
   }
 
   get inFlight(): number {
     return this.#inFlight.size;
   }
 
+  /**
+   * When the answer to an append of `sentMs` is overdue. The member gets at least twice its usual time, because the
+   * output gate may hold the append for an earlier write. The upper limit keeps one cold start from delaying the next write.
+   */
+  answerDueMs(sentMs: number): number {
+    return sentMs + Math.min(this.#answers.timeoutMs(sentMs, this.#answers.meanMs), this.#timeoutMsMax);
+  }
+
+  /** When the member becomes late. Infinite: it owes no answer. */
+  get lateFromMs(): number {
+    return this.unansweredSinceMs === undefined ? Number.POSITIVE_INFINITY : this.answerDueMs(this.unansweredSinceMs);
+  }
+
   isLate(nowMs: number): boolean {
-    return this.unansweredSinceMs !== undefined && nowMs >= this.unansweredSinceMs + ANSWER_DUE_MS;
+    return nowMs >= this.lateFromMs;
   }
 
   noteSent(sequence: number, hasEntries: boolean, nowMs: number): void {
@@ -77,9 +98,16 @@ export class Progress {
     this.unansweredSinceMs ??= nowMs;
   }
 
-  noteAnswered(sequence: number, nowMs: number): void {
-    this.#inFlight.delete(sequence);
+  noteAnswered({ sequence, sentAtMs, success }: AppendReplyMessage, nowMs: number): void {
+    this.roundTripMs.note(nowMs - sentAtMs);
+    if (this.#inFlight.delete(sequence) && success) this.#answers.onReply(nowMs - sentAtMs, nowMs);
     this.unansweredSinceMs = sequence >= this.sentSequence ? undefined : nowMs;
+  }
+
+  /** Called when the member has not answered the request for its vote in time. */
+  noteLate(nowMs: number): void {
+    this.triedMs = nowMs;
+    this.unansweredSinceMs = nowMs - this.#timeoutMsMax;
   }
 
   becomeProbe(): void {
@@ -104,11 +132,12 @@ export class Progress {
   }
 
   /**
-   * Called when the member's log ended like the leader's as the term began, so the member needs no probe. `match` stays
-   * 0 until the member confirms that its entries are stored.
+   * Called when the member's vote has shown that its log is the leader's up to `index`, so the member needs no probe.
+   * `match` stays 0 until the member confirms that its entries are stored.
    */
-  follows(): void {
+  follows(index: number): void {
     this.state = "replicate";
+    this.next = index + 1;
   }
 
   becomeSnapshot(): void {

@@ -80,6 +80,7 @@ export function wakeLeader(replica: ReplicaState): void {
 
 /** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */
 export function openTerm(replica: ReplicaState): void {
+  if (replica.leaderState !== undefined) replica.leaderState.openingUntilMs = undefined;
   if (replica.isReadOnly && replica.leaderState !== undefined) {
     // A sole member needs no such entry: no other replica can have a log that replaces its own.
     replica.commitTo(replica.log.lastIndex);

@@ -1,15 +1,15 @@
 // Pure. What the driver has to do for the core, as plain data. The driver carries it out in this order, in one turn,
-// without awaiting: send `appends` → persist `entries` and `hardState` (or check the fence) → send `messages` → apply
+// without awaiting: send `requests` → persist `entries` and `hardState` (or check the fence) → send `messages` → apply
 // `committed` → advance().
 //
-// `appends` leave before the local write, so that leader and followers write to disk at the same time. That is safe,
-// because the platform's output gate holds back every reply that depends on the leader's write until it is durable. And
-// a restarted leader begins a new term. `messages` contain votes and acknowledgements, which must be durable first, so
-// they are sent after the write and the gate holds them back.
+// `requests` leave before the local write, so that sender and receivers write to disk at the same time. That is safe,
+// because the platform's output gate holds back all that the sender does next until its write is durable. So a candidate
+// acts as leader only once its own vote is stored, and a restarted leader begins a new term. `messages` contain granted
+// votes and acknowledgements, which must be durable first, so they are sent after the write and the gate holds them back.
 
 import type { LogEntry } from "./log/entry.ts";
 import type { HardState, LogReader } from "./log/log-reader.ts";
-import type { AppendMessage, Message } from "./message.ts";
+import type { AppendMessage, Message, VoteMessage } from "./message.ts";
 
 export interface ReadState {
   readonly id: number;
@@ -18,7 +18,8 @@ export interface ReadState {
 }
 
 export interface Ready {
-  readonly appends: readonly AppendMessage[];
+  /** Appends, and requests for votes. */
+  readonly requests: readonly (AppendMessage | VoteMessage)[];
   readonly hardState?: HardState | undefined;
   /** Entries to persist, without gaps. They replace everything in the stored log from `entries[0].index` on. */
   readonly entries: readonly LogEntry[];

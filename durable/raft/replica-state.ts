@@ -18,10 +18,12 @@ export class Ballot {
   /** `transfer`: the leader asked for it. `quiescent`: the last leader asks just a majority, and the group stays quiescent. */
   readonly kind: "pre_vote" | "vote" | "transfer" | "quiescent";
   readonly votes: Map<string, boolean>;
-  /** Voters whose log ended like this replica's, and whether each received the last entry in that entry's own term. */
-  readonly sameLogs = new Map<string, boolean>();
+  /** Voters whose log is a prefix of this replica's: where it ends, and whether that entry arrived in its own term. */
+  readonly prefixes = new Map<string, { readonly lastIndex: number; readonly hasEndOfItsTerm: boolean }>();
   /** Voters that are asked only if the others do not answer in time. */
   votersLeft: readonly string[] = [];
+  /** Voters that had not answered by then. */
+  lateVoters: readonly string[] = [];
   /** Whether `leasesReleased` holds for this replica and for all that have voted for it. */
   leasesReleased: boolean;
   /** When the lease grants end of this replica and of all that have granted its pre-vote. */
@@ -56,8 +58,8 @@ export class ReplicaState {
    */
   storedInTerm: LostEnd | undefined;
 
-  /** Whether this replica has granted long leases (see HardState.grantsLongLeases). Persisted. */
-  grantsLongLeases: boolean;
+  /** See `HardState.longestLeaseMs`. Persisted. */
+  longestLeaseMs: number | undefined;
 
   /** Whether the storage refuses writes (read-only.ts). */
   isReadOnly = false;
@@ -69,6 +71,8 @@ export class ReplicaState {
   lastLeader: string | undefined;
   /** Highest index known to be committed. Never falls. */
   commitIndex: number;
+  /** While all leases are released, the stored commit index must reach this one. See `LeaderState.storeCommitMs`. */
+  commitToStore = 0;
   /** Index of the last entry that the driver was told to apply. At most `commitIndex`. */
   appliedIndex: number;
   /**
@@ -113,8 +117,12 @@ export class ReplicaState {
   winnerDueMs = Number.NEGATIVE_INFINITY;
   /** The term in which this replica lets another candidate go first. Until `untilMs`, it does even if a client wakes it. */
   yielded: { term?: number | undefined; readonly untilMs: number } = { untilMs: Number.NEGATIVE_INFINITY };
+  /** Voters that have asked for a pre-vote in this term with an outdated log. This replica does not wait for their turn. */
+  readonly shorterLogs = new Set<string>();
   /** Whether this replica led the group when it quiesced, and a client has now woken it. Cleared by the first campaign. */
   wasLastLeader = false;
+  /** Whether a client's write waits at this replica for the end of an election. */
+  expectsWrite = false;
   leaderState: LeaderState | undefined;
 
   #memberships: MembershipHistory;
@@ -131,7 +139,7 @@ export class ReplicaState {
     this.term = reader.hardState.term;
     this.vote = reader.hardState.vote;
     this.leasesReleased = reader.hardState.quiesced;
-    this.grantsLongLeases = reader.hardState.grantsLongLeases === true;
+    this.longestLeaseMs = reader.hardState.longestLeaseMs;
     this.storedInTerm = reader.hardState.storedInTerm;
     invariant(appliedIndex >= reader.snapshot.index, "the checkpoint reaches the start of the log");
     invariant(appliedIndex <= this.log.lastIndex, "the checkpoint does not go beyond the end of the log");
@@ -146,7 +154,7 @@ export class ReplicaState {
     for (const entry of reader.configEntries()) this.#memberships.note(entry);
     this.quiescent = this.leasesReleased;
     // A restarted replica does not know which leases it granted, so it assumes the longest one, granted just now.
-    const grantedMs = this.grantsLongLeases ? config.electionMinMs : config.leaseMs;
+    const grantedMs = this.longestLeaseMs ?? config.nearLeaseMs;
     this.leaseGrantedUntilMs = this.leasesReleased ? Number.NEGATIVE_INFINITY : nowMs + grantedMs;
     this.ballot = new Ballot("pre_vote", this);
   }
@@ -180,6 +188,18 @@ export class ReplicaState {
     this.term = term;
     this.vote = undefined;
     this.leaderSequence = 0;
+    this.shorterLogs.clear();
+  }
+
+  /**
+   * Notes that a lease of this replica lasts until `untilMs`, so that a later instance waits for its end. The stored length
+   * has only three values, so it rarely changes.
+   */
+  noteLease(untilMs: number): void {
+    const { electionMinMs, leaseMs, nearLeaseMs } = this.config;
+    const endMs = Math.max(untilMs, this.leaseGrantedUntilMs);
+    if (endMs <= this.nowMs + nearLeaseMs) this.longestLeaseMs = undefined;
+    else this.longestLeaseMs = endMs <= this.nowMs + leaseMs ? leaseMs : electionMinMs;
   }
 
   get isVoter(): boolean {
@@ -238,8 +258,9 @@ export class ReplicaState {
   }
 
   #nextDeadlineMs(): number {
-    if (this.quiescent) return this.leaderState?.quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY;
-    return this.leaderState?.nextDeadlineMs(this) ?? this.electionDeadlineMs;
+    return (
+      this.leaderState?.nextDeadlineMs(this) ?? (this.quiescent ? Number.POSITIVE_INFINITY : this.electionDeadlineMs)
+    );
   }
 
   /** The state to persist. Undefined: it does not differ from `last`. */
@@ -247,13 +268,14 @@ export class ReplicaState {
     const { lost } = this.log;
     // `storedInTerm` changes only with the term.
     const isSame = last.term === this.term && last.vote === this.vote && last.quiesced === this.leasesReleased;
-    if (isSame && last.lost === lost && (last.grantsLongLeases === true) === this.grantsLongLeases) return undefined;
+    const hasCommit = !this.leasesReleased || (last.commit ?? 0) >= this.commitToStore;
+    if (isSame && hasCommit && last.lost === lost && last.longestLeaseMs === this.longestLeaseMs) return undefined;
     return {
       term: this.term,
       vote: this.vote,
       quiesced: this.leasesReleased,
       ...(this.leasesReleased ? { commit: this.commitIndex } : {}),
-      ...(this.grantsLongLeases ? { grantsLongLeases: true } : {}),
+      ...(this.longestLeaseMs === undefined ? {} : { longestLeaseMs: this.longestLeaseMs }),
       ...(lost === undefined ? {} : { lost }),
       ...(this.storedInTerm === undefined ? {} : { storedInTerm: this.storedInTerm }),
     };

@@ -22,7 +22,7 @@ import { type EntryKind, entryBytes, type LogEntry, withChecksum } from "./log/e
 import type { HardState, LogReader } from "./log/log-reader.ts";
 import { changedMembership, encodeMembership, type MembershipChange } from "./membership/membership.ts";
 import type { Message, SnapshotMeta } from "./message.ts";
-import { noteRequest, WRITE_WEIGHT, wake, wakeBriefly, wakeLeader } from "./quiescence.ts";
+import { noteRequest, openTerm, WRITE_WEIGHT, wake, wakeBriefly, wakeLeader } from "./quiescence.ts";
 import { resumeWrites, suspendWrites } from "./read-only.ts";
 import type { Ready } from "./ready.ts";
 import { ReplicaState } from "./replica-state.ts";
@@ -84,7 +84,9 @@ export class Replica {
   tick(nowMs: number): void {
     const replica = this.#change(nowMs);
     const { leaderState, quiescent } = replica;
-    if (leaderState !== undefined) (quiescent ? tickQuiescent : tickLeader)(replica, leaderState);
+    if (leaderState?.openingUntilMs !== undefined) {
+      if (replica.nowMs >= leaderState.openingUntilMs) openTerm(replica);
+    } else if (leaderState !== undefined) (quiescent ? tickQuiescent : tickLeader)(replica, leaderState);
     else if (!quiescent && replica.nowMs >= replica.electionDeadlineMs) electionTimedOut(replica);
   }
 
@@ -211,12 +213,14 @@ export class Replica {
   }
 
   /**
-   * Called when a caller needs a leader. Wakes the group, or keeps it awake. With `only`, a leader stays awake no longer
-   * than it takes to hold a lease once, or to confirm one read.
+   * Called when a caller needs a leader. Wakes the group, or keeps it awake. For `lease` or `read`, a leader stays awake
+   * no longer than it takes to hold a lease once, or to confirm one read. `write`: a proposal follows the election.
    */
-  wake(nowMs: number, only?: "lease" | "read"): void {
-    if (only === undefined) wake(this.#change(nowMs));
-    else wakeBriefly(this.#change(nowMs), only === "lease");
+  wake(nowMs: number, purpose?: "lease" | "read" | "write"): void {
+    const replica = this.#change(nowMs);
+    if (purpose === "write" && replica.role !== "leader") replica.expectsWrite = true;
+    if (purpose === undefined || purpose === "write") wake(replica);
+    else wakeBriefly(replica, purpose === "lease");
   }
 
   /**
@@ -322,7 +326,7 @@ function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: ReplicaState)
   if (committed.length === 0 && outbox.isEmpty) return undefined;
   const leaving = outbox.take();
   const messages = leaving.messages.filter(({ kind }) => kind === "pre_vote_reply");
-  return { ...leaving, appends: [], messages, entries: [], committed };
+  return { ...leaving, requests: [], messages, entries: [], committed };
 }
 
 function append(replica: ReplicaState, kind: EntryKind, data: Uint8Array, isClients: boolean): Position | undefined {

@@ -8,7 +8,7 @@
 // follower is late, all get the append.
 
 import { othersNeeded } from "../../routing/topology/quorum.ts";
-import { ANSWER_DUE_MS, FAR_ROUND_TRIP_MS, isNearGroup } from "./config.ts";
+import { isNearGroup } from "./config.ts";
 import { grantSelf, sendMissing } from "./leader.ts";
 import type { LeaderState } from "./leader-state.ts";
 import type { Progress } from "./progress.ts";
@@ -36,8 +36,13 @@ function chooseFollowers(
   // Equal followers take turns, unless the group is quiescent: there the others should stay hibernated.
   const order = voterOrder(replica.id, replica.membership.voters, replica.log.lastIndex);
   const turn = (one: Progress) => (quiescent ? order.indexOf(one.id) : one.triedMs);
+  // Right after a quiescent election, only the voter's log is known.
+  const isUnknown = (one: Progress) => Number(one.state !== "replicate");
   return candidates
-    .toSorted((a, b) => suspicion(a) - suspicion(b) || sign * (a.next - b.next) || turn(a) - turn(b))
+    .toSorted(
+      (a, b) =>
+        suspicion(a) - suspicion(b) || sign * (a.next - b.next) || isUnknown(a) - isUnknown(b) || turn(a) - turn(b),
+    )
     .slice(0, Math.max(0, count));
 }
 
@@ -54,6 +59,7 @@ export function voterOrder(id: string, voters: readonly string[], lastIndex: num
 /** Sends the appends that are due. Runs after all events of a turn. */
 export function flushAppends(replica: ReplicaState, leader: LeaderState): void {
   leader.syncMembers(replica);
+  if (leader.openingUntilMs !== undefined) return;
   const wanted = leader.roundWanted;
   leader.roundWanted = "none";
   if (replica.quiescent) flushQuiescent(replica, leader, wanted !== "none");
@@ -98,9 +104,7 @@ function maySkipFollowers(replica: ReplicaState, leader: LeaderState): boolean {
   const areMembersSettled =
     !leader.timing.watchesMembers && replica.isMembershipCommitted && replica.membership.learners.length === 0;
   if (!areMembersSettled || leader.transfer !== undefined) return false;
-  return [...leader.progress.values()].every(
-    (one) => !one.isLate(replica.nowMs) && one.state === "replicate" && one.roundTripMs.value < FAR_ROUND_TRIP_MS,
-  );
+  return [...leader.progress.values()].every((one) => !one.isLate(replica.nowMs) && one.state === "replicate");
 }
 
 /** When the last third begins of the lease that the leader has asked for last. Infinite: heartbeats renew the lease. */
@@ -124,6 +128,10 @@ function flushQuiescent(replica: ReplicaState, leader: LeaderState, isWanted: bo
 
 /** Called when time has passed for a quiescent leader. Asks the other voters if a chosen one is late. */
 export function tickQuiescent(replica: ReplicaState, leader: LeaderState): void {
+  if (replica.nowMs >= (leader.storeCommitMs ?? Number.POSITIVE_INFINITY)) {
+    leader.storeCommitMs = undefined;
+    replica.commitToStore = replica.commitIndex;
+  }
   const round = leader.quiescentRound;
   if (round === undefined || replica.nowMs < round.deadlineMs) return;
   const others = otherVoters(replica, leader).filter((progress) => !round.asked.includes(progress));
@@ -140,7 +148,8 @@ function askQuiescent(
 ): void {
   const asked = [...before, ...more];
   const hasAskedAll = asked.length === otherVoters(replica, leader).length;
-  const deadlineMs = replica.nowMs + (hasAskedAll ? replica.config.campaignMs : ANSWER_DUE_MS);
+  const { config, nowMs } = replica;
+  const deadlineMs = hasAskedAll ? nowMs + config.campaignMs : Math.max(...more.map((one) => one.answerDueMs(nowMs)));
   leader.quiescentRound = { asked, hasAskedAll, deadlineMs, lastIndex: replica.log.lastIndex };
   for (const progress of more) {
     progress.isPaused = false;

@@ -1,7 +1,7 @@
 // Pure. How a replica changes its role.
 
 import { othersNeeded } from "../../routing/topology/quorum.ts";
-import { leaderAnswerMs } from "./config.ts";
+import { leaderAnswerMs, NEXT_EVENT_MS } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { LeaderState } from "./leader-state.ts";
@@ -18,14 +18,18 @@ export function becomeFollower(replica: ReplicaState, term: number, leader: stri
   replica.leader = leader;
   replica.lastLeader = leader ?? replica.lastLeader;
   replica.leaderState = undefined;
+  if (leader !== undefined) replica.expectsWrite = false;
   if (!replica.quiescent) resetElectionTimer(replica);
 }
 
 export function becomePreCandidate(replica: ReplicaState): void {
+  // A live leader would have answered the round that this one repeats.
+  const leaderDueMs =
+    replica.role === "pre_candidate" ? replica.ballot.leaderDueMs : replica.nowMs + leaderAnswerMs(replica.config);
   replica.role = "pre_candidate";
   replica.leader = undefined;
   replica.ballot = new Ballot("pre_vote", replica);
-  if (!replica.missesLeader) replica.ballot.leaderDueMs = replica.nowMs + leaderAnswerMs(replica.config);
+  if (!replica.missesLeader) replica.ballot.leaderDueMs = leaderDueMs;
 }
 
 export function becomeCandidate(replica: ReplicaState, kind: Ballot["kind"]): void {
@@ -54,15 +58,38 @@ export function becomeLeader(replica: ReplicaState): void {
     isTransfer: ballot.kind === "transfer",
     wereLeasesReleased: ballot.leasesReleased,
   };
-  replica.leaderState = new LeaderState(replica, tenure, ballot.sameLogs.keys());
+  const leader = new LeaderState(replica, tenure);
+  replica.leaderState = leader;
+  learnFromVotes(replica, leader);
   if (replica.quiescent && isEndOnMajority(replica)) replica.commitTo(log.lastIndex);
-  if (replica.quiescent && hasOnlyEmptyEntriesOpen(replica)) replica.leaderState.readableFrom = replica.commitIndex;
+  if (replica.quiescent && hasOnlyEmptyEntriesOpen(replica)) leader.readableFrom = replica.commitIndex;
+  else if (replica.expectsWrite) awaitWrite(replica, leader);
   else openTerm(replica);
+  replica.expectsWrite = false;
+}
+
+/** Leaves the term's first entry to the waiting writes. An empty one would cost rows, and delay them by a durable write. */
+function awaitWrite({ nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
+  leader.openingUntilMs = nowMs + NEXT_EVENT_MS;
+  if (quiescent) leader.storeCommitMs = Number.POSITIVE_INFINITY;
+}
+
+/** Saves the first append a probe, and a second wait for a voter that was late. */
+function learnFromVotes({ ballot, expectsWrite, log, nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
+  for (const progress of leader.progress.values()) {
+    const prefix = ballot.prefixes.get(progress.id);
+    if (prefix !== undefined) progress.follows(prefix.lastIndex);
+    else if (ballot.lateVoters.includes(progress.id)) progress.noteLate(nowMs);
+    // The voter that a quiescent election has left out was probably also left out of the last write.
+    else if (quiescent && !expectsWrite) progress.next = Math.max(log.firstIndex, log.lastIndex);
+  }
 }
 
 /** Whether a majority has received the last entry in its own term. It is then committed (ReplicaState.storedInTerm). */
 function isEndOnMajority(replica: ReplicaState): boolean {
-  const inTerm = [...replica.ballot.sameLogs.values()].filter(Boolean);
+  const inTerm = [...replica.ballot.prefixes.values()].filter(
+    ({ lastIndex, hasEndOfItsTerm }) => lastIndex === replica.log.lastIndex && hasEndOfItsTerm,
+  );
   return replica.hasEndOfItsTerm && inTerm.length >= othersNeeded(replica);
 }
 

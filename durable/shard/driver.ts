@@ -230,7 +230,7 @@ export class Driver {
   }
 
   #carryOut(ready: Ready): void {
-    for (const append of ready.appends) this.#call(this.#hooks.outgoing(append));
+    for (const request of ready.requests) this.#call(this.#hooks.outgoing(request));
     const limit = tryWrite(() => this.#persist(ready));
     if (limit !== undefined) {
       this.#suspendWrites(limit, ready);

@@ -6,7 +6,7 @@
 // short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
 
 import type { ReplicaTimers } from "../../common/time/port.ts";
-import { ANSWER_DUE_MS } from "../raft/config.ts";
+import { ANSWER_DUE_MS_MIN } from "../raft/config.ts";
 import { RecentMinimum } from "../raft/recent-minimum.ts";
 import { CALL_DEADLINE_MS } from "./peer-calls.ts";
 import type { ReplicaTransport } from "./ports.ts";
@@ -30,7 +30,7 @@ class Peer {
     if (this.#open.length === 0) this.#silentSinceMs = nowMs;
     const silentMs = nowMs - this.#silentSinceMs;
     const usualMs = Number.isFinite(this.#roundTripMs.value) ? this.#roundTripMs.value : 0;
-    if (this.#open.length >= LATE_CALLS_MAX && silentMs >= Math.min(usualMs + ANSWER_DUE_MS, CALL_DEADLINE_MS)) {
+    if (this.#open.length >= LATE_CALLS_MAX && silentMs >= Math.min(usualMs + ANSWER_DUE_MS_MIN, CALL_DEADLINE_MS)) {
       return new Promise((resolve, reject) => {
         this.#waiting.push((error) => (error === undefined ? resolve(this.call(timers, start)) : reject(error)));
         if (silentMs >= CALL_DEADLINE_MS) this.#release(new Error("the replica does not answer"));

@@ -31,6 +31,8 @@ export class LatencyEstimator {
   #meanMs: number;
   #deviationMs: number;
   #sampledMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last sample may include the start of an object. */
+  #isProvisional = false;
   #backoff = 1;
   #backedOffMs = Number.NEGATIVE_INFINITY;
 
@@ -50,15 +52,20 @@ export class LatencyEstimator {
     return nowMs - this.#sampledMs > STALE_MS;
   }
 
-  /** Records a reply, and ends the backoff. `latencyMs` is undefined if the reply's time is not a fair sample. */
-  onReply(latencyMs: number | undefined, nowMs: number): void {
+  /**
+   * Records a reply, and ends the backoff. `latencyMs` is undefined if the reply's time is not a fair sample.
+   * `mayHaveStarted`: the time may include a cold start. The next sample without one then restarts the estimate.
+   * Otherwise the timeout would stay above a second for dozens of calls, and hide a stalled peer for that long.
+   */
+  onReply(latencyMs: number | undefined, nowMs: number, mayHaveStarted = false): void {
     this.#backoff = 1;
     if (latencyMs === undefined) return;
-    const isFirst = this.#sampledMs === Number.NEGATIVE_INFINITY;
+    const isFirst = this.#sampledMs === Number.NEGATIVE_INFINITY || (this.#isProvisional && !mayHaveStarted);
+    this.#isProvisional = mayHaveStarted;
     const errorMs = latencyMs - this.#meanMs;
     if (isFirst) this.#deviationMs = latencyMs / 2;
     else this.#deviationMs += DEVIATION_GAIN * (Math.abs(errorMs) - this.#deviationMs);
-    this.#meanMs += this.isStale(nowMs) ? errorMs : MEAN_GAIN * errorMs;
+    this.#meanMs += isFirst || this.isStale(nowMs) ? errorMs : MEAN_GAIN * errorMs;
     this.#sampledMs = nowMs;
   }
 

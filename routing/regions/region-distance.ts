@@ -39,8 +39,8 @@ const EARTH_RADIUS_KM = 6_371;
  * about 1.4 times as long as the great circle.
  */
 const ROUND_TRIP_MS_PER_KM = (2 * 1.4) / 200;
-/** Round trip within one region. */
-const ROUND_TRIP_MS_MIN = 2;
+/** Round trip between two objects in one region (tools/platform/profiles.ts has the source). */
+const ROUND_TRIP_MS_MIN = 12;
 /**
  * The factor by which an answer may exceed the estimated round trip before it is late. Estimates are up to a quarter
  * too low, and messages wait in queues.
@@ -49,7 +49,7 @@ export const ROUND_TRIP_MARGIN = 1.5;
 
 /** Estimated round trip between two regions. */
 export function regionRoundTripMs(from: Region, to: Region): number {
-  return ROUND_TRIP_MS_MIN + Math.round(distanceKm(CENTRES[from], CENTRES[to]) * ROUND_TRIP_MS_PER_KM);
+  return Math.max(ROUND_TRIP_MS_MIN, Math.round(distanceKm(CENTRES[from], CENTRES[to]) * ROUND_TRIP_MS_PER_KM));
 }
 
 /**

@@ -6,6 +6,7 @@ import type { ReplicaTimers } from "../../common/time/port.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { ReadonlyReplica } from "../../durable/raft/replica.ts";
+import type { Role } from "../../durable/raft/status.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
 import { Ownership } from "../../durable/shard/ownership.ts";
 import type { PeerMessage } from "../../durable/shard/peer-message.ts";
@@ -97,6 +98,7 @@ export class Instance implements Caller {
   #lastDurableAtMs = 0;
   #durableTurn = 0;
   #lastVote = "";
+  #voteUnit = 0;
   #held: { readonly unit: number; readonly send: () => void }[] = [];
 
   constructor(host: ReplicaHost, incarnation: number) {
@@ -351,10 +353,18 @@ export class Instance implements Caller {
     this.#openWrites = [];
     this.#pending.push(unit);
     this.#lastDurableAtMs = Math.max(this.#lastDurableAtMs, world.loop.nowMs + world.flushDelayMs());
-    const crash = world.crashAroundPersist(this.#hasVoted());
+    const hasVoted = this.#hasVoted();
+    if (hasVoted) this.#voteUnit = unit.number;
+    const crash = world.crashAroundPersist(hasVoted);
     if (crash !== undefined) world.coverage.count(CRASH_NAMES[crash]);
     if (crash === "before") world.loop.after(0, () => this.host.crash("before persist", this));
     world.loop.at(this.#lastDurableAtMs, () => this.#flush(unit, crash === "between", crash === "after"));
+  }
+
+  /** Its role for the checkers. A winner whose own vote is not durable yet can send nothing, so it is still a candidate. */
+  get role(): Role {
+    const { membership, role } = this.core.status;
+    return role === "leader" && membership.voters.length > 1 && this.durableUnits < this.#voteUnit ? "candidate" : role;
   }
 
   /** Whether term or vote have changed since this was asked last. */

@@ -76,7 +76,7 @@ const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
 /**
  * How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election.
  */
-const COORDINATING = { rarelyWaitsMs: 3_000 } as const;
+const COORDINATING = { rarelyWaitsMs: 3_000, waitsForOthers: true } as const;
 
 /**
  * Makes the requests. Every method with a `view` ends as `unavailable` if a replica shows that the slot owners in

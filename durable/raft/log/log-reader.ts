@@ -18,11 +18,8 @@ export interface HardState {
    * group is awake.
    */
   readonly commit?: number | undefined;
-  /**
-   * Whether this replica has granted leases longer than `leaseMs` (up to `electionMinMs`) since the group last quiesced.
-   * Absent: no.
-   */
-  readonly grantsLongLeases?: true | undefined;
+  /** How long the leases that this replica has granted last at most, from any later moment. Absent: `nearLeaseMs`. */
+  readonly longestLeaseMs?: number | undefined;
   /**
    * Where the log ended before it lost acknowledged entries (see ReplicatedLog.lost). Absent: every entry that this
    * replica acknowledged is still in its log.

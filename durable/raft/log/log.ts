@@ -82,18 +82,20 @@ export class ReplicatedLog {
     if (from > to) return [];
     if (from < this.firstIndex) return undefined;
     const windowFirst = this.#window[0]?.index ?? this.#lastIndex + 1;
-    if (from < windowFirst) return this.#reader.entries(from, Math.min(to, windowFirst - 1), bytesMax);
-    const start = from - windowFirst;
-    let bytes = 0;
+    const stored = from < windowFirst ? this.#reader.entries(from, Math.min(to, windowFirst - 1), bytesMax) : [];
+    // After a restart, a follower lacks a stored entry and a new one. Two slices would cost two calls and two rows.
+    const start = from + stored.length - windowFirst;
+    if (start < 0) return stored;
+    let bytes = stored.reduce((sum, entry) => sum + entryBytes(entry), 0);
     let end = start;
     while (end < this.#window.length) {
       const entry = this.#window[end];
       if (entry === undefined || entry.index > to) break;
       bytes += entryBytes(entry);
-      if (end > start && bytes > bytesMax) break;
+      if (stored.length + end > start && bytes > bytesMax) break;
       end++;
     }
-    return this.#window.slice(start, end);
+    return stored.concat(this.#window.slice(start, end));
   }
 
   /**

@@ -70,9 +70,9 @@ export class Leadership {
 
   /**
    * Waits until a leader is known. Returns a refusal if another replica leads, or if no leader is elected in time.
-   * Undefined: this replica leads.
+   * Undefined: this replica leads. `purpose`: as for `Replica.wake`.
    */
-  async require(deadlineMs: number): Promise<Refusal | undefined> {
+  async require(deadlineMs: number, purpose?: "write"): Promise<Refusal | undefined> {
     const { core } = this.#deps;
     if (this.#deps.isReadReplica) return this.notLeader();
     // Race: the limit may have ended. Only a turn finds that out, and a quiescent follower has no other.
@@ -81,7 +81,7 @@ export class Leadership {
       const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
       const known = this.await(waitMs);
       this.#deps.driver.turn((nowMs) => {
-        core.wake(nowMs);
+        core.wake(nowMs, purpose);
         core.tick(nowMs);
       });
       if (!(await known)) {

@@ -20,7 +20,6 @@ export class BatchTiming {
   readonly #deps: BatchTimingDeps;
   readonly #queue: WriteQueue;
   readonly #pace = new CommitPace();
-  #lastProposedMs = Number.NEGATIVE_INFINITY;
   #lazyUntilMs: number | undefined;
   /** The timer that ends the wait of all queued writes. */
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
@@ -32,13 +31,19 @@ export class BatchTiming {
     this.#queue = queue;
   }
 
+  get commitMs(): number {
+    return this.#pace.commitMs;
+  }
+
   noteArrival(nowMs: number): void {
     this.#pace.noteArrival(this.#queue.waiting, nowMs);
   }
 
   noteProposal(nowMs: number): void {
-    this.#lastProposedMs = nowMs;
+    this.#pace.noteProposal(nowMs);
     this.#lazyUntilMs = undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
     if (this.#queue.waiting === 0) this.hasUrgent = false;
   }
 
@@ -58,17 +63,19 @@ export class BatchTiming {
   mayPropose(nowMs: number): boolean {
     const { inFlight, waiting } = this.#queue;
     if (this.hasUrgent) return inFlight < BATCHES_IN_FLIGHT_MAX;
-    if (inFlight > 0) return inFlight < BATCHES_IN_FLIGHT_MAX && nowMs - this.#lastProposedMs >= this.#pace.intervalMs;
-    const { gathersWrites = true } = this.#deps.options;
-    const lingerMs = gathersWrites ? this.#lingerMs(nowMs) : 0;
-    if (lingerMs <= 0) return true;
-    if (waiting > 0) this.#turnAfter(lingerMs, nowMs);
+    if (inFlight >= BATCHES_IN_FLIGHT_MAX) return false;
+    const waitMs = this.#waitMs(nowMs);
+    if (waitMs <= 0) return true;
+    if (waiting > 0 && Number.isFinite(waitMs)) this.#turnAfter(waitMs, nowMs);
     return false;
   }
 
-  #lingerMs(nowMs: number): number {
-    const { waiting } = this.#queue;
-    if (waiting === 0 || this.#queue.hasWaiting((one) => !isLazy(one))) return this.#pace.lingerMs(waiting, nowMs);
+  #waitMs(nowMs: number): number {
+    const { inFlight, waiting } = this.#queue;
+    const hasClients = waiting === 0 || this.#queue.hasWaiting((one) => !isLazy(one));
+    if (inFlight > 0) return hasClients ? this.#pace.overlapInMs(inFlight, nowMs) : Number.POSITIVE_INFINITY;
+    if (this.#deps.options.gathersWrites === false) return 0;
+    if (hasClients) return this.#pace.lingerMs(waiting, nowMs);
     this.#lazyUntilMs ??= nowMs + LAZY_MS;
     return this.#lazyUntilMs - nowMs;
   }

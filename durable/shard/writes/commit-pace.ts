@@ -1,13 +1,10 @@
 // Decides when the next batch may leave: how long it waits for more writes, and whether it may leave before the last
 // one is committed. Platform-free.
 //
-// Near replicas answer as soon as their disk has flushed. One batch at a time is best there: waiting writes join the
-// next batch, and more batches would only mean more flushes. Far replicas answer after a round trip. A write that has
-// just missed a batch would wait for the whole round trip, so several batches leave per round trip.
-//
-// The shortest recent round trip shows whether replicas are near or far. A slow disk or a long queue does not change
-// this minimum. So near replicas with a slow disk still get one batch at a time: more and smaller batches would make
-// them even slower.
+// Each batch costs rows and a call. With one batch at a time, a shard pays for at most one in each commit time, but a
+// write that has just missed a batch waits for two commits. So batches are pipelined within that same budget: a shard
+// that has used less of it may send the next batch early (a token bucket). A saturated shard has no tokens, and its
+// batches grow instead. Far replicas always get several batches per round trip.
 
 import { FAR_ROUND_TRIP_MS } from "../../raft/config.ts";
 
@@ -46,13 +43,24 @@ const COMMITS_PER_MERGE = 5;
  */
 const PACE_PER_EXCESS = 3;
 const LARGE_BATCH_WRITES = 8;
-/** Weight of the newest commit in the mean excess. */
-const EXCESS_WEIGHT = 1 / 8;
+/** Weight of the newest commit in the mean excess and the mean commit time. */
+const MEAN_WEIGHT = 1 / 8;
 /**
  * Share of the remembered number of writers that remains after each commit. Without it, batches would keep waiting for
  * writers who have left.
  */
 const WRITERS_DECAY = 0.9;
+
+/** Size of the token bucket, in batches. */
+const BURST_BATCHES = 8;
+/** The bucket gets one token in each commit time, but at most one in this time. Shorter commits are not worth overlapping. */
+const TOKEN_MS_MIN = 20;
+
+/**
+ * Maximum number of batches in flight to near replicas. With more, the first is overdue. Writes then stay in the queue,
+ * from where they can go to the next leader with a certain outcome.
+ */
+export const NEAR_IN_FLIGHT_MAX = 3;
 
 /** How many batches leave during one round trip to far replicas. */
 const BATCHES_PER_ROUND_TRIP = 4;
@@ -75,6 +83,10 @@ export class CommitPace {
   /** Number of active writers, estimated from recent batches. */
   #writersMax = 0;
   #excessMs = 0;
+  #commitMs = TOKEN_MS_MIN;
+  #proposedMs = Number.NEGATIVE_INFINITY;
+  /** When the token bucket is full again. */
+  #refilledMs = Number.NEGATIVE_INFINITY;
   /** Whether the last commit came within RETURN_MS of the one before. */
   #isSteady = false;
   #lastCommitMs = Number.NEGATIVE_INFINITY;
@@ -84,7 +96,10 @@ export class CommitPace {
   #waitingSinceMs = Number.NEGATIVE_INFINITY;
 
   noteCommit({ writes, waiting, tookMs, roundTripMs }: Commit, nowMs: number): void {
-    this.#excessMs += (Math.max(0, tookMs - roundTripMs) - this.#excessMs) * EXCESS_WEIGHT;
+    this.#excessMs += (Math.max(0, tookMs - roundTripMs) - this.#excessMs) * MEAN_WEIGHT;
+    // A commit that has waited for a cold start or a failover counts as at most twice the mean.
+    const sampleMs = Math.min(tookMs, 2 * this.commitMs);
+    this.#commitMs = this.commitMs + (sampleMs - this.commitMs) * MEAN_WEIGHT;
     this.#isSteady = nowMs <= this.#lastCommitMs + RETURN_MS;
     // After such a pause the earlier writers have left, and no batch should wait for them.
     if (nowMs - tookMs > this.#lastCommitMs + IDLE_MS) {
@@ -100,6 +115,17 @@ export class CommitPace {
     this.#lingerUntilMs = nowMs + LINGER_MS;
     this.#roundTripMs = roundTripMs;
     this.#commits = (this.#commits + 1) % COMMITS_PER_MERGE;
+  }
+
+  /** Mean time from a proposal to its commit, at least TOKEN_MS_MIN. */
+  get commitMs(): number {
+    return Math.max(this.#commitMs, TOKEN_MS_MIN);
+  }
+
+  noteProposal(nowMs: number): void {
+    this.#proposedMs = nowMs;
+    const { commitMs } = this;
+    this.#refilledMs = Math.min(Math.max(this.#refilledMs, nowMs) + commitMs, nowMs + BURST_BATCHES * commitMs);
   }
 
   /** Called when a write has arrived. `waiting`: number of writes that are now in the queue. */
@@ -121,15 +147,23 @@ export class CommitPace {
 
   /** How much longer a batch of `waiting` writes should wait for more, if no batch is in flight. 0: it may leave. */
   lingerMs(waiting: number, nowMs: number): number {
-    if (waiting >= this.#writersMax) return 0;
+    if (waiting >= this.#writersMax || this.#isLight(nowMs)) return 0;
     const paceMs = waiting >= LARGE_BATCH_WRITES ? 0 : Math.min(PACE_PER_EXCESS * this.#excessMs, RETURN_MS);
     const lingerMs = waiting >= this.#expectedWrites ? 0 : this.#lingerUntilMs - nowMs;
     return Math.max(0, this.#lastCommitMs + paceMs - nowMs, lingerMs);
   }
 
-  /** Minimum time between two batches if the first one is not committed yet. Infinite for near replicas. */
-  get intervalMs(): number {
+  /** How much longer the next batch waits while others are in flight. 0: it may leave. Infinite: until a commit. */
+  overlapInMs(inFlight: number, nowMs: number): number {
     const isFar = Number.isFinite(this.#roundTripMs) && this.#roundTripMs >= FAR_ROUND_TRIP_MS;
-    return isFar ? this.#roundTripMs / BATCHES_PER_ROUND_TRIP : Number.POSITIVE_INFINITY;
+    if (!isFar && (inFlight >= NEAR_IN_FLIGHT_MAX || !this.#isLight(nowMs))) return Number.POSITIVE_INFINITY;
+    // Half of a near commit is a durable write. The output gate would hold the next append for that long anyway.
+    const intervalMs = isFar ? this.#roundTripMs / BATCHES_PER_ROUND_TRIP : this.commitMs / 2;
+    return Math.max(0, this.#proposedMs + intervalMs - nowMs);
+  }
+
+  /** Whether batches are small, and the bucket has a token. */
+  #isLight(nowMs: number): boolean {
+    return this.#writersMax < LARGE_BATCH_WRITES && this.#refilledMs - nowMs <= (BURST_BATCHES - 1) * this.commitMs;
   }
 }

@@ -4,7 +4,7 @@
 import { invariant } from "../../raft/invariant.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
-import type { Batch, Mutation } from "../../store/command.ts";
+import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
@@ -119,6 +119,11 @@ export class WritePath {
     return this.#queue.waitingBytes + this.#parkedBytes + this.#moving.bytes + this.#deps.locks.bytes;
   }
 
+  /** The usual time from a proposal to its commit. */
+  get commitMs(): number {
+    return this.#timing.commitMs;
+  }
+
   get hasWaitingPurge(): boolean {
     return this.#moving.hasPurge;
   }
@@ -137,7 +142,7 @@ export class WritePath {
     const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
     const deadlineMs = ports.timers.now() + waitMs;
     const bytes = mutationBytes(mutation);
-    const lead = this.leadFor(bytes, deadlineMs, request.urgency);
+    const lead = this.leadFor(bytes, deadlineMs, request.urgency, mutation);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return this.firstAnswer(request) ?? elsewhere;
     const clockMs = this.#deps.clock.at(ports.timers.now());
@@ -189,9 +194,14 @@ export class WritePath {
 
   /**
    * Refuses a write of `bytes` if the queue is too full, and waits until a leader is known. Undefined: this replica
-   * leads.
+   * leads. `single`: the mutation, if it is all that the caller will submit.
    */
-  leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
+  leadFor(
+    bytes: number,
+    deadlineMs: number,
+    urgency?: number,
+    single?: KeyMutation,
+  ): Refusal | undefined | Promise<Refusal | undefined> {
     const { locks, store } = this.#deps;
     const bytesElsewhere =
       this.#parkedBytes + this.#moving.bytes + locks.bytes + store.shardMetadata.transactions.bytes;
@@ -200,12 +210,14 @@ export class WritePath {
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find capacity
     // before the first of them is in the queue.
-    return this.#deps.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
+    return this.#deps.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs, single);
   }
 
-  async #park(bytes: number, deadlineMs: number): Promise<Refusal | undefined> {
+  async #park(bytes: number, deadlineMs: number, single?: KeyMutation): Promise<Refusal | undefined> {
+    // Race: after an election for a write, the last entry before it may not be applied yet when the write is admitted.
+    const opensTerm = single !== undefined && this.#deps.admission.isFarFromLimits(single);
     this.#parkedBytes += bytes;
-    const elsewhere = await this.#deps.leadership.require(deadlineMs);
+    const elsewhere = await this.#deps.leadership.require(deadlineMs, opensTerm ? "write" : undefined);
     this.#parkedBytes -= bytes;
     return elsewhere;
   }
@@ -402,11 +414,13 @@ export class WritePath {
     const nowMs = ports.timers.now();
     this.#timing.noteArrival(nowMs);
     if (step === "urgent") this.#timing.hasUrgent = true;
-    // While a batch is in flight, the next turn comes with its commit. A turn for each write would find nothing to do.
+    // Otherwise the next turn comes with a commit or a timer. A turn for each write would find nothing to do.
     if (!this.#timing.mayPropose(nowMs)) return results;
     // The end of this turn calls `proposeBatches`. Garbage collection and membership changes propose entries there too,
     // so that one append to each follower carries all of them.
-    if (step !== undefined) this.#turnSoon();
+    // Steps that are submitted together share an entry, and so do the writes that have waited for an election.
+    const { lastIndex, tenure } = core.status;
+    if (step !== undefined || lastIndex < (tenure?.startIndex ?? 0)) this.#turnSoon();
     else driver.turn();
     return results;
   }

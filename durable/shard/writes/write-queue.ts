@@ -1,4 +1,4 @@
-// Group commit: writes that arrive while a batch is in flight wait here for the next one. Each write is answered when
+// Group commit: writes wait here until the next batch may leave (batch-timing.ts). Each write is answered when
 // its batch is applied. If it is unclear whether that will happen, the answer is `unknown`. Platform-free.
 
 import { ENTRY_READ_BYTES_MAX } from "../../../common/keys/limits.ts";

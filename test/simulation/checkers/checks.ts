@@ -152,7 +152,8 @@ export class Checks {
     const truth = this.truthOf(shard);
     const hasGrown = this.#noteApplied(instance, truth);
     if (hasGrown) this.#checkSlots();
-    const hasChanged = core.status.role !== instance.seenRole || core.status.term !== instance.seenTerm;
+    const { role } = instance;
+    const hasChanged = role !== instance.seenRole || core.status.term !== instance.seenTerm;
     if (core.status.term < instance.seenTerm) {
       this.report(
         "one leader per term",
@@ -163,7 +164,7 @@ export class Checks {
     if (wasLeader && core.status.role !== "leader" && core.status.term === instance.seenTerm) {
       this.#world.coverage.count("leadership given up without a newer term");
     }
-    instance.seenRole = core.status.role;
+    instance.seenRole = role;
     instance.seenTerm = core.status.term;
     this.#noteSleep(instance);
     instance.seenVoters = core.status.membership.voters.length;
@@ -175,7 +176,11 @@ export class Checks {
         core.status.commitIndex,
         core.status.lastIndex,
       );
-    if (hasChanged && core.status.role === "leader") {
+    if (hasChanged && role === "candidate") {
+      const { term } = core.status;
+      instance.unproven.push({ unit: instance.writtenUnits, prove: () => this.#elections.campaigns(instance, term) });
+    }
+    if (hasChanged && role === "leader") {
       const isTransfer = core.status.tenure?.isTransfer === true;
       this.#world.coverage.count(isTransfer ? "election won by transfer" : "election won");
       this.#onceCertain(instance, () => this.#elections.leads(instance, core.status.term));
@@ -189,8 +194,8 @@ export class Checks {
     if (hasGrown || core.status.role === "leader") {
       const leaders: Instance[] = [];
       for (const { zombies, current } of this.#world.hostsOf(shard)) {
-        for (const zombie of zombies) if (zombie.core.status.role === "leader") leaders.push(zombie);
-        if (current?.core.status.role === "leader") leaders.push(current);
+        for (const zombie of zombies) if (zombie.role === "leader") leaders.push(zombie);
+        if (current?.role === "leader") leaders.push(current);
       }
       if (hasGrown) this.#completeness.committed(leaders, truth);
       // Nobody else has a lease.
@@ -230,6 +235,7 @@ export class Checks {
     const { unproven } = instance;
     while (unproven[0] !== undefined && unproven[0].unit <= instance.durableUnits) unproven.shift()?.prove();
     this.#states.publish(instance, this.truthOf(instance.host.options.shard));
+    if (instance.role === "leader" && instance.seenRole !== "leader") this.settled(instance);
   }
 
   /**

@@ -24,9 +24,13 @@ export class ElectionSafetyChecker {
     else if (known !== instance) this.#report(`${known.label} and ${instance.label} both lead ${term}`);
   }
 
+  /** A candidate's vote for itself is durable. Its requests may have left earlier, but it cannot act on the replies. */
+  campaigns(instance: Instance, term: number): void {
+    this.#voted(instance, term, instance.host.member);
+  }
+
   /** A message has left its machine: from here on it counts. */
   messageLeft(by: Instance, message: PeerMessage): void {
-    if (message.kind === "vote") this.#voted(by, message.term, message.from);
     if (message.kind === "vote_reply" && message.granted) {
       if (by.isZombie) this.#report(`the superseded ${by.label} voted for ${message.to} in term ${message.term}`);
       this.#voted(by, message.term, message.to);

@@ -1,7 +1,7 @@
 // When a batch waits for more writes, and when it may leave before the last one is committed.
 
 import { describe, expect, test } from "vitest";
-import { type Commit, CommitPace } from "../../../durable/shard/writes/commit-pace.ts";
+import { type Commit, CommitPace, NEAR_IN_FLIGHT_MAX } from "../../../durable/shard/writes/commit-pace.ts";
 
 const NONE = 0;
 /** A round trip. */
@@ -87,11 +87,14 @@ describe("a batch", () => {
 describe("if commits take longer than the network", () => {
   /**
    * Several commits of two writes. Each takes `excessMs` longer than the round trip, and comes 20 ms after the last.
+   * That leaves no tokens for early batches.
    */
   function busy(excessMs: number, writes = 2): { readonly pace: CommitPace; readonly nowMs: number } {
     const pace = new CommitPace();
     let nowMs = 0;
+    for (let early = 0; early < 8; early++) pace.noteProposal(nowMs);
     for (let commit = 0; commit < 50; commit++) {
+      pace.noteProposal(nowMs + 19);
       nowMs += 20;
       pace.noteCommit({ ...near(commit === 45 ? 7 : writes), tookMs: NEAR_MS + excessMs }, nowMs);
     }
@@ -156,18 +159,52 @@ describe("the next batch is expected", () => {
 });
 
 describe("pipelining", () => {
-  test("is for replicas that are far away in the network, not for replicas with slow disks", () => {
+  const COMMIT_MS = 24;
+
+  /** Sends writes at a fixed interval for ten seconds. Returns the number of batches, and the longest wait in the queue. */
+  function serve(everyMs: number): { readonly batches: number; readonly longestWaitMs: number } {
     const pace = new CommitPace();
-    expect(pace.intervalMs).toBe(Number.POSITIVE_INFINITY);
-    pace.noteCommit(near(1), 500);
-    expect(pace.intervalMs).toBe(Number.POSITIVE_INFINITY);
-    pace.noteCommit({ ...near(1), tookMs: 80, roundTripMs: 80 }, 600);
-    expect(pace.intervalMs).toBe(20);
+    const inFlight: { readonly writes: number; readonly atMs: number }[] = [];
+    const waiting: number[] = [];
+    let [batches, longestWaitMs] = [0, 0];
+    for (let nowMs = 0; nowMs < 10_000; nowMs++) {
+      if (inFlight[0]?.atMs === nowMs - COMMIT_MS) {
+        const writes = inFlight.shift()?.writes ?? 0;
+        pace.noteCommit({ writes, waiting: waiting.length, tookMs: COMMIT_MS, roundTripMs: 12 }, nowMs);
+      }
+      // Every third write follows the one before closely.
+      if (nowMs % everyMs === 0 || nowMs % (2 * everyMs) === 13) pace.noteArrival(waiting.push(nowMs), nowMs);
+      const waitMs =
+        inFlight.length > 0 ? pace.overlapInMs(inFlight.length, nowMs) : pace.lingerMs(waiting.length, nowMs);
+      if (waiting.length === 0 || waitMs > 0) continue;
+      longestWaitMs = Math.max(longestWaitMs, nowMs - (waiting[0] ?? 0));
+      inFlight.push({ writes: waiting.splice(0).length, atMs: nowMs });
+      pace.noteProposal(nowMs);
+      batches++;
+    }
+    return { batches, longestWaitMs };
+  }
+
+  test("lets no write of a lightly loaded shard wait for the commit before it", () => {
+    expect(serve(50)).toEqual({ batches: 300, longestWaitMs: 0 });
   });
 
-  test("is not for replicas whose distance is unknown", () => {
+  test.each([1, 5, 10, 20])("pays for at most one batch in each commit time, with a write every %i ms", (everyMs) => {
+    expect(serve(everyMs).batches).toBeLessThanOrEqual(1.05 * (10_000 / COMMIT_MS));
+  });
+
+  test("ends while the oldest batch is overdue", () => {
     const pace = new CommitPace();
-    pace.noteCommit({ ...near(1), roundTripMs: Number.POSITIVE_INFINITY }, 0);
-    expect(pace.intervalMs).toBe(Number.POSITIVE_INFINITY);
+    expect(pace.overlapInMs(NEAR_IN_FLIGHT_MAX - 1, LONG_MS)).toBe(0);
+    expect(pace.overlapInMs(NEAR_IN_FLIGHT_MAX, LONG_MS)).toBe(Number.POSITIVE_INFINITY);
+  });
+
+  test("is for far replicas at any load, but not for replicas whose distance is unknown", () => {
+    const pace = new CommitPace();
+    pace.noteProposal(600);
+    pace.noteCommit({ ...near(100), tookMs: 80, roundTripMs: 80 }, 600);
+    expect(pace.overlapInMs(1, 600)).toBe(20);
+    pace.noteCommit({ ...near(100), roundTripMs: Number.POSITIVE_INFINITY }, 600);
+    expect(pace.overlapInMs(1, 600)).toBe(Number.POSITIVE_INFINITY);
   });
 });

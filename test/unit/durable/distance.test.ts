@@ -1,6 +1,7 @@
 // What replicas do if an edge reports their leader as dead, and if they are far from each other.
 
 import { describe, expect, test } from "vitest";
+import { FAR_ROUND_TRIP_MS } from "../../../durable/raft/config.ts";
 import { SeededRandom } from "../../simulation/random.ts";
 import { ShardGroup, T } from "./shard-group.ts";
 
@@ -77,7 +78,7 @@ describe("a leader that edges report as silent", () => {
 });
 
 describe("a leader whose followers are far away", () => {
-  test.each([20, 50, 80, 100, 130, FAR_MS])(
+  test.each([FAR_ROUND_TRIP_MS / 2, 50, 80, 100, 130, FAR_MS])(
     "holds its lease all the time where a message takes %i ms, and up to 30 ms more",
     async (oneWayMs) => {
       const group = new ShardGroup();

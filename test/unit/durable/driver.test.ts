@@ -128,7 +128,7 @@ describe("the order of writes and messages", () => {
     await made.clock.pass(0);
   }
 
-  test("a vote leaves after it is stored, an append leaves before", async () => {
+  test("a request leaves before its vote or entry is stored, and a leader acts only after its vote is", async () => {
     const atSend: string[] = [];
     const made = rig((message) => {
       const { hardState, lastIndex } = made.disk.content;
@@ -153,8 +153,8 @@ describe("the order of writes and messages", () => {
     expect(atSend).toEqual([
       "pre_vote to b: voted nobody, log 0",
       "pre_vote to c: voted nobody, log 0",
-      "vote to b: voted a, log 0",
-      "vote to c: voted a, log 0",
+      "vote to b: voted nobody, log 0",
+      "vote to c: voted nobody, log 0",
       "append to b: voted a, log 0",
       "append to c: voted a, log 0",
     ]);

@@ -94,13 +94,15 @@ describe("a group that hibernates between all its requests", () => {
     expect(group.clock.pending).toBeLessThanOrEqual(1);
   }
 
-  /** Rows and calls of five lone writes. */
+  /** Rows and calls of five single writes, without the two rows of each checkpoint that stores their changes. */
   async function costOfWrites(group: ShardGroup): Promise<{ rows: number; calls: number }> {
     let rows = 0;
     group.network.calls.length = 0;
     for (const _ of range(5)) {
+      const before = group.hosts.map(({ storage }) => storage.checkpointIndex);
       await alone(group, (leader) => leader.put("lasting", "text"));
-      for (const { storage } of group.hosts) rows += storage.rowsWritten;
+      for (const [at, { storage }] of group.hosts.entries())
+        rows += storage.rowsWritten - (storage.checkpointIndex === before[at] ? 0 : 2);
     }
     return { rows, calls: group.network.calls.length };
   }

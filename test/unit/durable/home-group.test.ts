@@ -1,7 +1,7 @@
 // Whole replicas in one region, where the leader spares followers and the group sleeps under few requests.
 
 import { describe, expect, test } from "vitest";
-import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
+import { ANSWER_DUE_MS_MIN } from "../../../durable/raft/config.ts";
 import { SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
@@ -93,7 +93,7 @@ describe("a group that sleeps", () => {
     for (const _ of range(30)) {
       const startMs = clock.nowMs;
       await put("key");
-      if (clock.nowMs - startMs >= ANSWER_DUE_MS) slow++;
+      if (clock.nowMs - startMs >= ANSWER_DUE_MS_MIN) slow++;
       await clock.pass(1_000);
     }
     expect(slow).toBe(2);

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { NEAR_IN_FLIGHT_MAX } from "../../../durable/shard/writes/commit-pace.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_MUTATIONS_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
 import { settle } from "../../support/manual-clock.ts";
@@ -237,7 +238,11 @@ describe("what an answer means", () => {
     const leader = await group.lead(0);
     group.network.fault("0.1", "refused");
     const proposed = leader.put("k", "1", { deadlineMs: 10_000 });
-    await settle();
+    // These fill the pipeline.
+    for (let count = 1; count < NEAR_IN_FLIGHT_MAX; count++) {
+      void leader.put("other", "1", { deadlineMs: 10_000 });
+      await group.clock.pass(T.heartbeatMs);
+    }
     const waiting = leader.put("k", "2", { deadlineMs: 10_000 });
     expect(await group.clock.until(waiting)).toMatchObject({ status: "not_leader" });
     await group.newLeader(group.hosts.slice(1));

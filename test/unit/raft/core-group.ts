@@ -143,7 +143,6 @@ export class Node {
   get log(): string {
     const log = this.core.status;
     const entries: LogEntry[] = [];
-    // `slice` returns entries from storage and from memory separately.
     for (let from = log.firstIndex; from <= log.lastIndex; from = log.firstIndex + entries.length) {
       entries.push(...(this.core.entries(from, log.lastIndex, Number.POSITIVE_INFINITY) ?? []));
     }
@@ -188,7 +187,7 @@ export class Node {
   }
 
   #carryOut(ready: Ready): void {
-    for (const append of ready.appends) this.#send(append);
+    for (const request of ready.requests) this.#send(request);
     if (ready.hardState !== undefined) {
       this.storage.saveHardState(ready.hardState);
       this.journal.push("persist state");

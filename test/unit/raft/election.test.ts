@@ -138,15 +138,14 @@ describe("voting", () => {
     expect(voter.disk.content.hardState).toMatchObject({ term: 1, vote: "a" });
   });
 
-  test("a candidate persists its vote for itself before it asks for others", () => {
+  test("a candidate asks for votes while it persists its own, so that both writes overlap", () => {
     const group = new CoreGroup(["a", "b", "c"]);
     const candidate = group.node("a");
     candidate.act((core, nowMs) => core.wake(nowMs));
     candidate.tick();
     group.deliver((message) => message.kind === "vote");
     const { journal } = candidate;
-    expect(journal.indexOf("persist state")).toBeGreaterThan(-1);
-    expect(journal.indexOf("persist state")).toBeLessThan(journal.indexOf("send vote b"));
+    expect(journal.slice(-3)).toEqual(["send vote b", "send vote c", "persist state"]);
   });
 
   test("an outdated instance cannot vote: its reply is never sent", () => {

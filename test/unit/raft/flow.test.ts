@@ -74,15 +74,21 @@ describe("a new leader", () => {
     expect(progressOf(leader, "c").match).toBe(0);
   });
 
-  test("probes a voter whose log differed, one append at a time", () => {
+  test("sends a voter with a shorter log all that it lacks, without a probe", () => {
     const group = new CoreGroup();
     const old = group.elect("a");
     group.cut("c");
     old.propose("x");
     group.deliver();
-    const leader = succeed(group);
-    leader.propose("y");
-    expect(group.take("append", "c")).toHaveLength(1);
+    succeed(group);
+    expect(group.take("append", "c")).toMatchObject([{ prevIndex: 1, entries: { length: 2 } }]);
+  });
+
+  test("probes a member that has not voted, one append at a time", () => {
+    const group = new CoreGroup();
+    group.elect("a");
+    succeed(group).propose("y");
+    expect(group.take("append", "a")).toHaveLength(1);
   });
 });
 

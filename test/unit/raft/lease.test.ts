@@ -1,7 +1,7 @@
 // The leader's lease and its end: Ongaro's dissertation, sections 6.2 (check-quorum) and 6.4.1 (leases by clocks).
 
 import { describe, expect, test } from "vitest";
-import { FAR_ROUND_TRIP_MS } from "../../../durable/raft/config.ts";
+import { FAR_ROUND_TRIP_MS, HEARTBEAT_SKEW_MS } from "../../../durable/raft/config.ts";
 import type { AppendReplyMessage } from "../../../durable/raft/message.ts";
 import { CLOCK_DRIFT_MAX } from "../../../settings/timing.ts";
 import { append, CoreGroup, only, T } from "./core-group.ts";
@@ -247,6 +247,40 @@ describe("the lease of a near group", () => {
     expect(reply({ grantedMs: 40 })).toBeCloseTo(40 * (1 - CLOCK_DRIFT_MAX));
   });
 
+  test.each([
+    { askedMs: T.nearLeaseMs, waitsMs: T.nearLeaseMs },
+    { askedMs: T.nearLeaseMs + 1, waitsMs: T.leaseMs },
+    { askedMs: T.leaseMs + 1, waitsMs: T.electionMinMs },
+  ])("of $askedMs ms binds a restarted follower for $waitsMs ms", ({ askedMs, waitsMs }) => {
+    const group = nearGroup();
+    const follower = group.node("b");
+    const grant = (sequence: number, leaseMs: number) =>
+      follower.step(append({ from: "a", to: "b", term: 1, sequence, leaseMs }));
+    const boundAfterRestartMs = () => {
+      follower.restart();
+      return follower.core.status.leaseGrantedUntilMs - group.nowMs;
+    };
+    grant(1, askedMs);
+    // Race: a shorter grant must not erase the record of a longer one that is still in force.
+    grant(2, T.nearLeaseMs);
+    expect(boundAfterRestartMs()).toBe(waitsMs);
+    group.nowMs += waitsMs;
+    grant(3, T.nearLeaseMs);
+    expect(boundAfterRestartMs()).toBe(T.nearLeaseMs);
+  });
+
+  test.each([0, FAR_ROUND_TRIP_MS])("binds a restarted leader while its old instance has it: %i ms away", (awayMs) => {
+    const group = nearGroup();
+    const leader = group.elect("a");
+    // The leader forgets the round trips of its election.
+    for (let round = 0; round < 130; round++) heartbeat(group, awayMs);
+    leader.heartbeat();
+    group.deliver();
+    const heldMs = leaseRemainingMs(group, "a");
+    leader.restart();
+    expect(leader.core.status.leaseGrantedUntilMs - group.nowMs).toBeCloseTo(heldMs / (1 - CLOCK_DRIFT_MAX));
+  });
+
   test("is still running when followers that miss the leader ask for pre-votes", () => {
     const group = nearGroup();
     const leader = group.elect("a");
@@ -257,7 +291,7 @@ describe("the lease of a near group", () => {
     const follower = group.node("b");
     const heardMs = follower.core.status.heardMs;
     follower.act((core, nowMs) => core.suspect("a", nowMs));
-    expect(follower.core.status.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + FAR_ROUND_TRIP_MS);
+    expect(follower.core.status.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + HEARTBEAT_SKEW_MS);
     expect(follower.core.status.nextDeadlineMs).toBeLessThan(follower.core.status.leaseGrantedUntilMs);
     group.pass(follower.core.status.leaseGrantedUntilMs - follower.nowMs);
     expect(follower.view).toMatchObject({ role: "leader", term: 2 });

@@ -96,7 +96,7 @@ describe("log matching", () => {
     const { core } = group.elect("a");
     core.propose("batch", bytes("x"), group.nowMs);
     const ready = core.ready();
-    const sent = ready?.appends.find(({ to }) => to === "b");
+    const sent = ready?.requests.find(({ to }) => to === "b");
     if (ready === undefined || sent === undefined) throw new Error("nothing was sent");
     group.node("b").step(sent);
     core.step(only(group.take("append_reply")), group.nowMs);

@@ -1,10 +1,12 @@
 // Quiescent groups that serve single requests: one call to one follower, no lease, and no timer.
 
 import { describe, expect, test } from "vitest";
-import { ANSWER_DUE_MS } from "../../../durable/raft/config.ts";
+import { ANSWER_DUE_MS_MIN, answerEstimator, NEXT_EVENT_MS } from "../../../durable/raft/config.ts";
 import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
+/** How long a replica without measurements waits for an answer. */
+const UNMEASURED_MS = answerEstimator(new CoreGroup().node("a").core.status.config).timeoutMs(0);
 
 /** A leader `a` that holds the entry `x`, and its followers. All are quiescent, and their journals are empty. */
 function quiescentGroup(voters = ["a", "b", "c"], quiescentRequestsMax = 1_000): CoreGroup {
@@ -73,7 +75,7 @@ describe("a leader that kept its memory", () => {
     group.cut("b");
     read(leader);
     expect(leader.reads).toHaveLength(0);
-    group.pass(ANSWER_DUE_MS);
+    group.pass(ANSWER_DUE_MS_MIN);
     expect(leader.reads).toHaveLength(1);
     read(leader);
     expect(leader.reads).toHaveLength(2);
@@ -102,7 +104,7 @@ describe("a leader that kept its memory", () => {
     const leader = group.node("a");
     group.cut("b", "c");
     read(leader);
-    group.pass(T.campaignMs + ANSWER_DUE_MS);
+    group.pass(T.campaignMs + ANSWER_DUE_MS_MIN);
     expect(leader.core.status.quiescent).toBe(false);
     group.pass(T.electionMaxMs + T.heartbeatMs);
     expect(leader.core.status.role).toBe("follower");
@@ -153,8 +155,8 @@ describe("a leader that restarted", () => {
     expect(leader.reads).toEqual([{ id: 1, index: 2 }]);
     expect(leader.view).toMatchObject({ role: "leader", term: 2 });
     expect(journals(group).filter((line) => !line.includes("apply"))).toEqual([
-      "a: persist state",
       "a: send vote b",
+      "a: persist state",
       "b: persist state",
       "b: send vote_reply a",
     ]);
@@ -182,7 +184,7 @@ describe("a leader that restarted", () => {
       core.wake(nowMs);
       core.tick(nowMs);
     });
-    group.pass(ANSWER_DUE_MS);
+    group.pass(UNMEASURED_MS);
     expect(leader.view).toMatchObject({ role: "leader", quiescent: true });
   });
 
@@ -271,7 +273,7 @@ describe("a single write", () => {
     leader.propose("y");
     group.deliver();
     expect(leader.appliedTexts).not.toContain("y");
-    group.pass(ANSWER_DUE_MS);
+    group.pass(ANSWER_DUE_MS_MIN);
     expect(leader.appliedTexts).toContain("y");
     expect(group.node("b").log).toBe(leader.log);
   });
@@ -301,6 +303,92 @@ describe("a single write", () => {
     read(leader);
     expect(leader.log).toBe("1:noop 1:x 1:y 2:noop");
     expect(leader.reads).toEqual([{ id: 1, index: 4 }]);
+  });
+});
+
+describe("a write after hibernation", () => {
+  /** Restarts all replicas, and elects `a` for a write that waits. */
+  function elect(group: CoreGroup): Node {
+    for (const node of group.nodes.values()) {
+      node.restart();
+      node.journal = [];
+    }
+    group.node("a").act((core, nowMs) => {
+      core.wake(nowMs, "write");
+      core.tick(nowMs);
+    });
+    group.deliver();
+    return group.node("a");
+  }
+  const count = (group: CoreGroup, what: RegExp) => journals(group).filter((line) => what.test(line)).length;
+
+  test("costs two calls and four rows, needs no empty entry, and leaves no follower two entries behind", () => {
+    const group = quiescentGroup();
+    for (const text of ["1", "2", "3", "4"]) {
+      const leader = elect(group);
+      leader.propose(text);
+      group.deliver();
+      expect(leader.appliedTexts.at(-1)).toBe(text);
+      expect([count(group, /a: send/), count(group, /persist/)]).toEqual([2, 4]);
+      const behind = ["b", "c"].map((id) => leader.core.status.lastIndex - group.node(id).core.status.lastIndex);
+      expect(behind.sort()).toEqual([0, 1]);
+      group.pass(NEXT_EVENT_MS);
+      expectQuiescence(group);
+    }
+    expect(group.node("a").log).toBe("1:noop 1:x 2:1 3:2 4:3 5:4");
+  });
+
+  test("finds at most one entry undecided, for one more row after every second write", () => {
+    const group = quiescentGroup();
+    let rows = 0;
+    for (let written = 0; written < 6; written++) {
+      const leader = elect(group);
+      expect(leader.core.status.lastIndex - leader.core.status.commitIndex).toBeLessThanOrEqual(1);
+      leader.propose("y");
+      group.deliver();
+      group.pass(NEXT_EVENT_MS);
+      rows += count(group, /persist/);
+    }
+    expect(rows).toBe(6 * 4 + 3);
+  });
+
+  test("that is refused leaves the term to an empty entry, for which reads wait", () => {
+    const group = quiescentGroup();
+    group.node("a").propose("y");
+    group.deliver();
+    const leader = elect(group);
+    leader.act((core, nowMs) => core.readIndex(1, nowMs));
+    group.deliver();
+    expect(leader.reads).toEqual([]);
+    group.pass(2 * NEXT_EVENT_MS);
+    expect(leader.log).toBe("1:noop 1:x 1:y 2:noop");
+    expect(leader.reads).toEqual([{ id: 1, index: 4 }]);
+    expectQuiescence(group);
+  });
+
+  test("waits for a silent follower once, and not again after the election", () => {
+    const group = quiescentGroup();
+    group.cut("c");
+    const leader = elect(group);
+    expect(leader.core.status.role).toBe("candidate");
+    group.pass(UNMEASURED_MS);
+    leader.propose("y");
+    group.deliver();
+    expect(leader.appliedTexts).toContain("y");
+  });
+
+  test("needs one call if another election has left the leader in memory", () => {
+    const group = quiescentGroup();
+    const leader = group.node("a");
+    leader.propose("y");
+    group.deliver();
+    for (const node of group.nodes.values()) node.restart();
+    read(leader);
+    leader.journal = [];
+    leader.propose("z");
+    group.deliver();
+    expect(leader.appliedTexts).toContain("z");
+    expect(count(group, /a: send/)).toBe(1);
   });
 });
 

@@ -1,9 +1,9 @@
 // The leader of a near group that is awake: it asks only a majority, the followers in turn, and sends no heartbeats.
 
 import { describe, expect, test } from "vitest";
-import { ANSWER_DUE_MS, DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
+import { ANSWER_DUE_MS_MIN, DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
 import { READERS_STAY_MS } from "../../../durable/raft/follower.ts";
-import { CoreGroup, T } from "./core-group.ts";
+import { bytes, CoreGroup, T } from "./core-group.ts";
 
 function awake(voters = ["a", "b", "c"]) {
   const group = new CoreGroup(voters, [], { quiescentRequestsMax: DEFAULT_LIMITS.quiescentRequestsMax });
@@ -62,12 +62,32 @@ describe("writes", () => {
     group.cut("b");
     write("x");
     expect(leader.appliedTexts).not.toContain("x");
-    group.pass(ANSWER_DUE_MS);
+    group.pass(ANSWER_DUE_MS_MIN);
     expect(leader.appliedTexts).toContain("x");
     for (const text of ["y", "z"]) {
       write(text);
       expect(leader.appliedTexts).toContain(text);
     }
+  });
+
+  test.each([
+    { answerMs: 24, isQuiescent: false },
+    { answerMs: 64, isQuiescent: true },
+    { answerMs: 180, isQuiescent: false },
+    { answerMs: 180, isQuiescent: true },
+  ])("go to one follower if answers take $answerMs ms; quiescent: $isQuiescent", ({ answerMs, isQuiescent }) => {
+    const { group, leader, asked } = awake();
+    if (isQuiescent) group.pass(2 * T.quiesceAfterMs);
+    const write = () => {
+      leader.act((core, nowMs) => core.propose("batch", bytes("x"), nowMs, { isClients: !isQuiescent }));
+      group.nowMs += answerMs;
+      leader.tick();
+      group.deliver();
+    };
+    for (let learning = 0; learning < 10; learning++) write();
+    asked();
+    for (let count = 0; count < 10; count++) write();
+    expect(asked()).toHaveLength(10);
   });
 
   test("go to the other follower at once if the call to the first fails", () => {
@@ -95,6 +115,17 @@ describe("writes", () => {
   });
 });
 
+test("the follower with the longer log takes over as soon as the lease ends, although it is second in turn", () => {
+  const { group, write } = awake();
+  write("x", "y");
+  group.cut("a");
+  const [b, c] = [group.node("b"), group.node("c")];
+  expect(c.core.status.lastIndex).toBe(b.core.status.lastIndex + 1);
+  for (const follower of [b, c]) follower.suspectLeader();
+  group.pass(c.core.status.leaseGrantedUntilMs - group.nowMs);
+  expect(c.core.status.role).toBe("leader");
+});
+
 describe("strong reads", () => {
   test("renew the lease in its last third, with one follower, so that it never lapses", () => {
     const { group, asked, read } = awake();
@@ -112,7 +143,7 @@ describe("strong reads", () => {
     group.cut("b");
     expect(read()).toBe(false);
     expect([asked(), leader.reads.length]).toEqual(["b", 0]);
-    group.pass(ANSWER_DUE_MS);
+    group.pass(ANSWER_DUE_MS_MIN);
     expect([asked(), leader.reads.length]).toEqual(["c", 1]);
   });
 

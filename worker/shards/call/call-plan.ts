@@ -104,6 +104,8 @@ export interface CallPlan<Result extends CallResult> {
    * but the call still waits for its answer.
    */
   readonly rarelyWaitsMs?: number | undefined;
+  /** Whether the answer depends on other shards. Its latency then says little about the replica. */
+  readonly waitsForOthers?: boolean | undefined;
   /**
    * For requests over several slots: whether this edge has learned of newer slot owners since it grouped the slots by
    * shard. If it has, and a replica answers `wrong_owner`, the call ends and its caller plans again. Absent: the

@@ -15,7 +15,9 @@ export interface Attempt {
   readonly member: GroupMember;
   readonly startedMs: number;
   /** If there is no answer by this time, the replica may be down. */
-  readonly silentAtMs: number;
+  silentAtMs: number;
+  /** How long the replica may be silent. */
+  readonly silenceMs: number;
   /** The call stops waiting for this attempt at this time. */
   readonly endsAtMs: number;
   /**
@@ -24,6 +26,8 @@ export interface Attempt {
   readonly term: number;
   /** Whether the reply's latency is a fair sample: false if the replica may hold the request on purpose. */
   readonly isTimed: boolean;
+  /** Whether the group's objects may have to start first. */
+  readonly mayStart: boolean;
   /** Removes the attempt from the replica's calls in flight. */
   readonly release: () => void;
   /** Whether the missing answer was counted as evidence that the replica is down. */
@@ -151,9 +155,11 @@ export class CallRound<Result extends CallResult> {
       member,
       startedMs: nowMs,
       silentAtMs: nowMs + timeoutMs + expectedMs,
+      silenceMs: timeoutMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
-      isTimed: this.#plan.waitsMs === undefined && !needsQuorum,
+      isTimed: this.#plan.waitsMs === undefined && this.#plan.waitsForOthers !== true && !needsQuorum,
+      mayStart: group.mayHaveHibernated(nowMs),
       release: member.health.onCall(nowMs),
       isSilent: false,
     };
@@ -231,7 +237,7 @@ export function estimatorOf(plan: Pick<CallPlan<CallResult>, "unknown">, member:
 /** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
 export function learnFromReply<Result extends CallResult>(
   plan: CallPlan<Result>,
-  { group, member, startedMs, term, isTimed }: Attempt,
+  { group, member, startedMs, term, isTimed, mayStart }: Attempt,
   reply: Result | Redirect,
   nowMs: number,
 ): void {
@@ -247,9 +253,11 @@ export function learnFromReply<Result extends CallResult>(
   group.servedMs = nowMs;
   // If the answer had to wait for an election, its latency says nothing about how long answers take.
   const hadElection = term > 0 && from.term > term;
-  estimatorOf(plan, member).onReply(isTimed && !hadElection ? nowMs - startedMs : undefined, nowMs);
+  estimatorOf(plan, member).onReply(isTimed && !hadElection ? nowMs - startedMs : undefined, nowMs, mayStart);
   if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
   else if (boundMs !== undefined) member.lag.onServed(boundMs);
   if ("hasReadReplica" in reply) group.near?.begin();
-  if (isWrite(plan)) group.noteAcknowledged(from);
+  if (!isWrite(plan)) return;
+  group.noteAcknowledged(from);
+  if (from.role === "leader") member.committedMs = nowMs;
 }

@@ -17,6 +17,8 @@ export interface GroupMember {
   readonly roundTripMs: number;
   /** How much longer the replica takes to reach a majority than within one region. 0: the edge's region is unknown. */
   readonly spreadMs: number;
+  /** When the replica last acknowledged a write of this edge. It led then, and reached a majority. */
+  committedMs: number;
   /** Until `untilMs`, the replica sheds requests whose urgency value is `fromUrgency` or higher (less urgent). */
   shedding: { readonly untilMs: number; readonly fromUrgency: number } | undefined;
 }
@@ -41,6 +43,7 @@ export function createMember(address: ReplicaAddress, voters: readonly Region[],
     lag: new FollowerLag(edge.nowMs),
     roundTripMs,
     spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
+    committedMs: Number.NEGATIVE_INFINITY,
     shedding: undefined,
   };
 }

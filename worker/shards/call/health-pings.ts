@@ -1,11 +1,11 @@
 // Health pings. Requests show whether the replicas that serve them are up. Pings cover the other replicas, and probe
 // replicas that are down, so that no request is risked on them. Only requests trigger pings, so an idle group stays
-// quiescent. No request waits for a ping.
+// quiescent. No request waits for a ping. Pings also start the followers of a hibernated group together with its leader.
 
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
-import type { ShardGroup } from "./shard-group.ts";
+import { HIBERNATE_AFTER_MS, type ShardGroup } from "./shard-group.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
 /** Time between pings to all replicas of a shard, while it has requests. docs/operate/cost.md has the cost. */
@@ -39,6 +39,8 @@ interface Schedule {
   requests: number;
   /** When the last pings ended. While pings are in flight: when they time out. */
   endedMs: number;
+  /** When pings last started the followers. */
+  wokenMs: number;
 }
 
 export class HealthPings {
@@ -50,7 +52,7 @@ export class HealthPings {
   }
 
   /** Counts a request to the group, and sends the pings that are due. */
-  onRequest(group: ShardGroup, nowMs: number): void {
+  onRequest(group: ShardGroup, nowMs: number, isWrite = false): void {
     const schedule = this.#scheduleOf(group.view.shard, nowMs);
     schedule.requests += 1;
     const isAllDue = nowMs >= schedule.allDueMs && schedule.requests >= PING_REQUESTS_MIN;
@@ -58,8 +60,12 @@ export class HealthPings {
       schedule.allDueMs = nowMs + PING_INTERVAL_MS;
       schedule.requests = 0;
     }
-    const due = group.members.filter(({ health }) => {
-      if (health.state(nowMs) === "closed") return isAllDue;
+    // The leader would call a follower only after its own start, so the write would wait for two starts in a row.
+    const wakes = isWrite && group.mayHaveHibernated(nowMs) && nowMs - schedule.wokenMs >= HIBERNATE_AFTER_MS;
+    if (wakes) schedule.wokenMs = nowMs;
+    const due = group.members.filter((member) => {
+      const { health } = member;
+      if (health.state(nowMs) === "closed") return isAllDue || (wakes && member !== group.leader);
       return (
         health.isAllowed(nowMs) && nowMs >= Math.max(schedule.endedMs, health.failedMs) + PING_UNHEALTHY_INTERVAL_MS
       );
@@ -79,7 +85,7 @@ export class HealthPings {
     if (schedule === undefined) {
       // Jitter keeps isolates that start together from pinging together.
       const allDueMs = nowMs + PING_INTERVAL_MS * (0.5 + this.#deps.random() / 2);
-      schedule = { allDueMs, requests: 0, endedMs: Number.NEGATIVE_INFINITY };
+      schedule = { allDueMs, requests: 0, endedMs: Number.NEGATIVE_INFINITY, wokenMs: Number.NEGATIVE_INFINITY };
       this.#schedules.set(shard, schedule);
     }
     return schedule;
@@ -95,9 +101,10 @@ export class HealthPings {
       fail("silent");
       resolve();
     });
+    const mayStart = group.mayHaveHibernated(startedMs);
     const onReply = () => {
       member.health.onReply();
-      member.health.latency.onReply(now() - startedMs, now());
+      member.health.latency.onReply(now() - startedMs, now(), mayStart);
     };
     const onError = (error: unknown) => {
       // The platform sheds a ping if the object is busy, which is no sign that the object is down.

@@ -64,7 +64,7 @@ export class ShardCall<Result extends CallResult> {
     const { group } = call.#round;
     call.#proceed(nowMs);
     // The pings leave after the request, so that the request wakes a quiescent group.
-    context.pings?.onRequest(group, nowMs);
+    context.pings?.onRequest(group, nowMs, isWrite(plan));
     return await call.#result.promise;
   }
 
@@ -318,10 +318,7 @@ export class ShardCall<Result extends CallResult> {
   /** Records the silence of late attempts, and removes attempts that have ended. Returns whether it removed any. */
   #expireAttempts(nowMs: number): boolean {
     for (const attempt of this.#attempts) {
-      if (attempt.isSilent || nowMs < attempt.silentAtMs) continue;
-      attempt.isSilent = true;
-      estimatorOf(this.#plan, attempt.member).onTimeout(attempt.startedMs, nowMs);
-      this.#onFailure(attempt, "silent", nowMs);
+      if (!attempt.isSilent && nowMs >= attempt.silentAtMs) this.#onSilence(attempt, nowMs);
     }
     const expired = this.#attempts.filter(({ endsAtMs }) => nowMs >= endsAtMs);
     this.#abandon(expired);
@@ -329,6 +326,28 @@ export class ShardCall<Result extends CallResult> {
     if (hasExpired && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
     if (hasExpired) this.#context.refreshTopology();
     return hasExpired;
+  }
+
+  /**
+   * A write may wait for a lock at a healthy leader. If the edge then gave that leader up, the writes of all other keys
+   * would wait too.
+   */
+  #onSilence(attempt: Attempt, nowMs: number): void {
+    const { group, member, silenceMs, startedMs } = attempt;
+    const quietUntilMs = Math.min(member.committedMs + silenceMs, attempt.endsAtMs);
+    if (isWrite(this.#plan) && nowMs < quietUntilMs) {
+      if (this.#hedgeAtMs === attempt.silentAtMs) this.#hedgeAtMs = quietUntilMs;
+      attempt.silentAtMs = quietUntilMs;
+      return;
+    }
+    attempt.isSilent = true;
+    // The followers check the leader. This call asks them next, and so learns of a successor.
+    if (this.#plan.waitsForOthers === true && this.#plan.isRepeatable && member === group.leader) {
+      group.report(member.address.replica, "silent", nowMs, this.#context.port);
+      return;
+    }
+    estimatorOf(this.#plan, member).onTimeout(startedMs, nowMs);
+    this.#onFailure(attempt, "silent", nowMs);
   }
 
   /** Sets the timer for the next event. */

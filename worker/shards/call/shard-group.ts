@@ -28,6 +28,9 @@ export const REPORT_EVERY_MS = 100;
  */
 export const AWAKE_MS = 5_000;
 
+/** Idle time after which the platform lets an object hibernate. */
+export const HIBERNATE_AFTER_MS = 10_000;
+
 export interface GroupContext extends MemberContext {
   readonly cluster: string;
 }
@@ -170,6 +173,11 @@ export class ShardGroup {
     return nowMs - this.#leaderRepliedMs < AWAKE_MS;
   }
 
+  /** Whether no replica has served this edge for so long that all may have left memory. */
+  mayHaveHibernated(nowMs: number): boolean {
+    return nowMs - this.servedMs >= HIBERNATE_AFTER_MS;
+  }
+
   /** Notes that a replica has answered as leader. A late answer of a deposed leader does not replace its successor. */
   confirmLeader(member: GroupMember, term: number, nowMs: number): void {
     if (term < this.#leaderTerm && this.#leader !== undefined) return;
@@ -214,14 +222,15 @@ export class ShardGroup {
     const term = this.#leaderTerm === 0 ? Number.POSITIVE_INFINITY : this.#leaderTerm;
     this.#suspicion = { replica, term, untilMs: nowMs + SUSPICION_MS };
     if (this.#leader === member) this.#leader = undefined;
-    this.#report(replica, kind, nowMs, port);
+    this.report(replica, kind, nowMs, port);
   }
 
   #isSuspected(replica: number, nowMs: number): boolean {
     return this.#suspicion?.replica === replica && nowMs < this.#suspicion.untilMs;
   }
 
-  #report(leader: number, evidence: FailureKind, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
+  /** Asks the followers to check their leader. */
+  report(leader: number, evidence: FailureKind, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
     if (nowMs - this.#lastReportMs < REPORT_EVERY_MS) return;
     this.#lastReportMs = nowMs;
     for (const { address } of this.members) {

@@ -84,7 +84,6 @@ export function viewOf({ core, reads, snapshotsNeeded }: Node): ServerView {
 function logOf(core: Node["core"]): readonly LogEntry[] {
   const log = core.status;
   const entries: LogEntry[] = [];
-  // `slice` returns entries from storage and from memory separately.
   while (log.firstIndex + entries.length <= log.lastIndex) {
     const slice = core.entries(log.firstIndex + entries.length, log.lastIndex, Number.POSITIVE_INFINITY) ?? [];
     if (slice.length === 0) throw new Error("the log has a hole");

@@ -8,6 +8,7 @@ import {
   PING_TIMEOUT_MS,
   PING_UNHEALTHY_INTERVAL_MS,
 } from "../../../../worker/shards/call/health-pings.ts";
+import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/call/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
@@ -63,6 +64,21 @@ describe("pings", () => {
     await clock.advance(3_600_000);
     expect(pings).toEqual([]);
     expect(clock.started).toBe(1);
+  });
+
+  it("start the followers once for the writes that find a group hibernated", async () => {
+    const { client, port, pings, clock } = setUp();
+    port.onWrite = () => ({ status: "ok", outcome: { kind: "deleted", existed: true }, from: from(0), clockMs: 0 });
+    const write = () => client.write({ kind: "delete", key: KEY, slot: STRONG.slot });
+    await Promise.all([write(), write()]);
+    for (const _ of [1, 2]) {
+      await clock.advance(HIBERNATE_AFTER_MS - 1);
+      await write();
+    }
+    expect(pings).toEqual([1, 2]);
+    await clock.advance(HIBERNATE_AFTER_MS);
+    await write();
+    expect(pings).toEqual([1, 2, 1, 2]);
   });
 
   it("wait for enough requests that pay for them", async () => {
