@@ -60,10 +60,14 @@ export class Cluster {
     return new Promise((resolve) => this.world.loop.after(ms, resolve));
   }
 
-  /** Writes with an idempotency key, as the client does. */
+  /** Writes with an idempotency key, and waits as long as an overloaded shard asks, as the client does. */
   async write(mutation: KeyMutation): Promise<Outcome> {
     const id = `${this.world.random.next()}`;
     const reply = await this.#edge.client.write({ ...mutation, idempotency: { id, fingerprint: id } });
+    if (reply.status === "overloaded") {
+      await this.sleep(reply.retryAfterMs * (1 + this.world.random.next()));
+      return this.write(mutation);
+    }
     if (reply.status !== "ok") throw new Error(`a write has failed: ${JSON.stringify(reply)}`);
     return reply.outcome;
   }

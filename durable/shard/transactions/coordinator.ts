@@ -16,6 +16,7 @@ import type { Services } from "../services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { BATCH_BYTES_MAX } from "../writes/write-queue.ts";
 import { CommitAttempt, type Plan } from "./attempt.ts";
+import { Contention } from "./contention.ts";
 import type { PartReader } from "./part-reader.ts";
 import { type Part, partsOf } from "./parts.ts";
 import { ReadAttempt, replyOf } from "./read-attempt.ts";
@@ -44,7 +45,7 @@ export interface CoordinatorDeps
   extends Options<"shard">,
     Ports<"restart" | "timers">,
     Services<"core" | "driver" | "store" | "guard" | "leadership" | "admission" | "locks"> {
-  readonly writes: Pick<WritePath, "firstAnswer" | "leadFor" | "logStep" | "write">;
+  readonly writes: Pick<WritePath, "commitMs" | "firstAnswer" | "leadFor" | "logStep" | "write">;
 }
 
 export class Coordinator {
@@ -55,6 +56,7 @@ export class Coordinator {
   readonly #voteShares = new Shares(COORDINATED_MAX, VOTES_BYTES_MAX);
   /** Keys of the read-only transactions that take locks at the moment. */
   readonly #lockedForReading = new Set<string>();
+  readonly #contention = new Contention();
   #attempts = 0;
   running = 0;
 
@@ -102,12 +104,16 @@ export class Coordinator {
     if (!this.#shares.hasCapacity(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
       return OVERLOADED;
     }
+    const { ports, writes } = this.#deps;
+    const leave = needsNoEntry(whole) ? undefined : this.#contention.admit(whole, ports.timers.now(), writes.commitMs);
+    if (typeof leave === "number") return { status: "overloaded", retryAfterMs: leave };
     this.#shares.take(owner, bytes);
     this.#deps.locks.bytes += bytes;
     this.running++;
     try {
       return await this.#commit(request, whole, deadlineMs);
     } finally {
+      leave?.();
       this.#shares.giveBack(owner, bytes);
       this.#deps.locks.bytes -= bytes;
       this.running--;
