@@ -425,24 +425,28 @@ export class StoreModel {
     return { kind: "limited", isAllowed, remaining: Math.max(0, limit - usedAt(this.clockMs)), resetMs };
   }
 
-  /** The bucket lacked `lacked` tokens at `sinceMs`. The numbers of the tests are small enough for doubles. */
+  /** The bucket lacked `lacked` tokens at `sinceMs`. */
   #tokenBucket(mutation: LimitMutation): Outcome {
     const { key: name, limit, windowMs, cost, spent, ahead = 0, refund } = mutation;
     const key = `${name}\u0001${limit} ${windowMs} token_bucket`;
     const current = this.read(key, 0);
     const before = countedIn(current?.value);
     let [sinceMs, lacked] = before.takes[0] ?? [0, 0];
-    const usedAt = (atMs: number) =>
-      lacked === 0 ? 0 : Math.max(0, lacked - Math.floor(((atMs - sinceMs) * limit) / windowMs));
+    const usedAt = (atMs: number) => {
+      // One token is `windowMs` units.
+      const units = BigInt(lacked) * BigInt(windowMs) - BigInt(atMs - sinceMs) * BigInt(limit);
+      return lacked === 0 || units <= 0n ? 0 : Number((units - 1n) / BigInt(windowMs)) + 1;
+    };
     const note = ([atMs, one]: Take) => {
       if (usedAt(atMs) === 0) [sinceMs, lacked] = [atMs, 0];
       for (; sinceMs + windowMs <= atMs; sinceMs += windowMs) lacked -= limit;
       lacked += one;
     };
     const firstMs = (most: number) => {
-      let atMs = this.clockMs;
-      while (usedAt(atMs) > most) atMs += 1;
-      return atMs;
+      // A binary search for the last time that is too early, because a window may have a day.
+      let earlyMs = this.clockMs - 1;
+      for (let stepMs = 2 ** 30; stepMs >= 1; stepMs /= 2) if (usedAt(earlyMs + stepMs) > most) earlyMs += stepMs;
+      return earlyMs + 1;
     };
     const isSettled = spent !== undefined && spent.version === current?.version;
     if (isSettled) countedIn(spent.takes).takes.forEach(note);
