@@ -77,6 +77,8 @@ export default defineConfig({
             wrangler: { configPath: "./wrangler.toml" },
             miniflare: {
               d1Databases: ["DB"],
+              // Miniflare's KV, with which test/workerd/api/kv.test.ts compares Halo.
+              kvNamespaces: ["KV"],
               bindings: {
                 HALO_TOKEN: "token-of-the-tests",
                 HALO_NAMESPACES: '{"flags": {"reads": "everywhere"}}',

@@ -10,6 +10,7 @@ import { publint } from "publint";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
 import { newToken } from "../../tools/local/token.ts";
+import { KV_GUIDE, migrateBeside, migrateInside } from "./kv-guide.ts";
 import { packInto, UserProject } from "./project.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 
@@ -192,6 +193,20 @@ describe("docs/use/start.md", () => {
     await project.checkTypes(["node"], ["vitest.config.ts"], { skipLibCheck: true });
     expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
   });
+});
+
+describe("docs/use/kv.md", () => {
+  test("has no block that these tests leave out", () => {
+    expect(KV_GUIDE.map(({ language }) => language).join()).toBe("ts,sh,jsonc,ts,sh,sh,sh,sh");
+  });
+
+  test("an application moves to Halo, back, and to Halo again while it is written to", {
+    timeout: 600_000,
+  }, async () => {
+    await migrateInside(await create("kv", WORKER));
+  });
+
+  test("with --beside, no line of its code changes", async () => await migrateBeside(await create("kv", WORKER)));
 });
 
 test("a Vitest project tests its own code without a cluster", async () => {

@@ -11,6 +11,7 @@ import { addHomeCommands, addPlace } from "./commands/home.ts";
 import { addInit } from "./commands/init.ts";
 import { addInsightCommands } from "./commands/insight.ts";
 import { addKeyCommands } from "./commands/keys.ts";
+import { addKVCommands } from "./commands/kv.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addRecover } from "./commands/recover.ts";
 import { addSelftest } from "./commands/selftest.ts";
@@ -38,6 +39,7 @@ const COMMANDS: readonly Add[] = [
   addInsightCommands,
   addBackgroundCommands,
   addTransferCommands,
+  addKVCommands,
   addVerify,
   addAudit,
   addBench,

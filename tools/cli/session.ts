@@ -73,9 +73,9 @@ export class Session {
     return this.#target;
   }
 
-  async halo(namespace?: string): Promise<Halo> {
+  async halo(namespace?: string, options: { readonly deadlineMs?: number } = {}): Promise<Halo> {
     const target = await this.target();
-    return new Halo({ ...this.#clientOptions(target), namespace: target.namespace ?? namespace });
+    return new Halo({ ...this.#clientOptions(target), ...options, namespace: target.namespace ?? namespace });
   }
 
   async admin(): Promise<Admin> {

@@ -24,7 +24,7 @@ export interface HaloWorker {
 
 /**
  * Returns Halo as an auxiliary Worker, with the name and the variables of its configuration. It runs the package's
- * code, whatever `main` says. Throws if the configuration is missing or invalid.
+ * code, with `HaloKV` if `main` is `kv-worker.js`. Throws if the configuration is missing or invalid.
  *
  * @example
  * cloudflareTest({ wrangler: { configPath: "./wrangler.jsonc" }, miniflare: { workers: [haloWorker()] } });
@@ -38,7 +38,8 @@ export function haloWorker({ configPath = "halo/wrangler.jsonc", environment }: 
   // The build puts this module beside the Worker's bundle, whose chunks are in a folder of their own.
   const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
   const chunks = readdirSync(path.join(modulesRoot, "worker")).map((name) => path.join("worker", name));
-  const modules = ["worker.js", ...chunks].map((name) => ({
+  const main = config.main?.endsWith("kv-worker.js") ? "kv-worker.js" : "worker.js";
+  const modules = [main, ...chunks].map((name) => ({
     type: "ESModule" as const,
     path: path.join(modulesRoot, name),
   }));

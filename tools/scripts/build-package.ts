@@ -15,6 +15,7 @@ const dist = path.join(projectRoot, "dist");
 const LIBRARY = {
   index: "client/index.ts",
   signing: "client/signing.ts",
+  kv: "client/kv/index.ts",
   testing: "tools/testing/index.ts",
   hono: "client/adapters/hono.ts",
   keyv: "client/adapters/keyv.ts",
@@ -28,7 +29,7 @@ const LIBRARY = {
   astro: "client/adapters/astro.ts",
   "react-router": "client/adapters/react-router.ts",
 };
-const WORKER = { worker: "worker/index.ts" };
+const WORKER = { worker: "worker/index.ts", "kv-worker": "worker/kv.ts" };
 const VITEST = { vitest: "tools/cli/vitest.ts" };
 const COMMAND = { cli: "tools/cli/main.ts" };
 
@@ -139,7 +140,7 @@ function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void 
   rmSync(all, { recursive: true });
   for (const [name, source] of Object.entries(entryPoints)) {
     const types = `./types/${source.replace(/\.ts$/, ".js")}`;
-    const more = source === WORKER.worker ? `export { default } from "${types}";\n` : "";
+    const more = name in WORKER ? `export { default } from "${types}";\n` : "";
     writeFileSync(path.join(dist, `${name}.d.ts`), `export * from "${types}";\n${more}`);
   }
 }

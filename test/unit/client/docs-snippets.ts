@@ -2,6 +2,7 @@
 // its braces as it stands there, without its imports.
 
 import { Halo, type HaloBinding, json, op, text } from "../../../client/index.ts";
+import { haloKV } from "../../../client/kv/index.ts";
 
 interface User {
   readonly name: string;
@@ -35,6 +36,10 @@ export const snippets: readonly ((given: Surroundings) => Promise<unknown>)[] = 
     const user = await halo.get<{ name: string }>("user:7"); // sees the write, from anywhere
     const page = await halo.getOrSet("page:home", () => render("home"), { ttlSeconds: 60 });
     return [user, page];
+  },
+  async ({ halo }) => {
+    const kv = haloKV(halo); // a KVNamespace, from "halo-cache/kv"
+    return [await kv.get("user:7")];
   },
   async ({ ctx, request, url, token }) => {
     const inWorker = new Halo({ binding: ctx.exports.HaloEntrypoint, cf: request.cf }); // or env.HALO

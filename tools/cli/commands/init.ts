@@ -10,6 +10,7 @@ export function addInit(program: Command, start: Start): void {
     .description("add Halo to your Wrangler configuration")
     .option("--plan <plan>", "free: one replica; paid: three")
     .option("--beside", "create a separate Worker for Halo in halo/ and bind yours to it")
+    .option("--replace-kv <binding>", "start to migrate this KV binding to Halo, without changing its code")
     .option("--http", "create tokens for HTTP access, which the console and the CLI need")
     .option("--env <name>", "Wrangler environment to change")
     .option("--config <file>", "configuration to change; default: the one in this folder")

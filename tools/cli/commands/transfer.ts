@@ -8,12 +8,16 @@ import type { ExportOptions } from "../transfer/export.ts";
 import type { ImportOptions } from "../transfer/import.ts";
 
 const SEGMENTS_MAX = 1_000_000;
+const FORMATS = ["halo", "wrangler"] as const;
 const MODES = ["if-absent", "if-newer", "overwrite"] as const;
 
 export function addTransferCommands(program: Command, start: Start): void {
   program
     .command("export <file>")
     .description("export values and settings, or one namespace")
+    .addOption(
+      new Option("--format <format>", "wrangler: KV data for `wrangler kv bulk put`").choices(FORMATS).default("halo"),
+    )
     .option("--resume", "continue an interrupted export")
     .option("--force", "replace an existing file")
     .action(
@@ -25,7 +29,7 @@ export function addTransferCommands(program: Command, start: Start): void {
 
   program
     .command("import <file>")
-    .description("import an export file")
+    .description("import an export file, or Wrangler's bulk JSON")
     .addOption(new Option("--mode <mode>", "how to handle existing keys").choices(MODES).default("if-absent"))
     .option("--skip <segments>", "skip segments that an earlier run has imported", (text) =>
       parseInteger(text, { min: 0, max: SEGMENTS_MAX }),

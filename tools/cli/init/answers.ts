@@ -29,6 +29,7 @@ export interface InitOptions extends SizeOptions {
   readonly config?: string;
   readonly env?: string | undefined;
   readonly beside?: boolean;
+  readonly replaceKv?: string;
   readonly dryRun?: boolean;
   readonly force?: boolean;
 }

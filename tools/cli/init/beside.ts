@@ -7,7 +7,7 @@ import { usageError } from "../exit.ts";
 import { type Change, type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, configurationsIn, lineFor } from "../project/configuration.ts";
 import { readEntry } from "../project/entry.ts";
-import { checkEnvironment, environmentsOf, placeOf, workerNameOf } from "../project/environments.ts";
+import { checkEnvironment, environmentsOf, placeOf, valueIn, workerNameOf } from "../project/environments.ts";
 import { named } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
 import { knowsExports } from "../project/wrangler.ts";
@@ -15,12 +15,14 @@ import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { pendingNotes } from "./other-environments.ts";
 import { EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { bindingsIn, KV_ENTRYPOINT, planReplacement, type Replacement } from "./replace-kv.ts";
 import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
 
 const FOLDER = "halo";
 const BINDING = "HALO";
 const WORKER = "node_modules/halo-cache/dist/worker.js";
+const KV_WORKER = "node_modules/halo-cache/dist/kv-worker.js";
 
 /** Plans Halo as a Worker of its own. `app`: the configuration of the user's Worker; undefined: there is none. */
 export async function planBeside(
@@ -35,6 +37,7 @@ export async function planBeside(
   // The application's configuration defines which environments exist. Without one, Halo's own does.
   if (app === undefined) checkEnvironment(worker.config, environment);
   const binding = app === undefined ? [] : bindingTo(workerNameOf(config, environment), app, environment);
+  const kv = planReplacement(app, environment, options.replaceKv, workerNameOf(config, environment));
   const current = settingsOf(config, environment);
   const isNew = current.HALO_REPLICAS === undefined;
   const variables = await chooseSize(questions, options, current, isNew);
@@ -42,10 +45,12 @@ export async function planBeside(
   const changes = [
     ...missingParts(config, { environment, variables, knowsExports: knowsExports(worker.file) }),
     ...(isOpen ? requiredSecret(config, environment) : []),
+    ...(await kvChanges(worker, environment, kv)),
   ];
   const edits = [
     ...(await planConfiguration(session, worker, changes)),
-    ...(app === undefined ? [] : await planConfiguration(session, app, binding)),
+    ...(app === undefined ? [] : await planConfiguration(session, app, [...binding, ...kv.changes])),
+    ...kv.edits,
   ];
   const secrets = isOpen ? await planSecrets(worker, options, app === undefined ? [] : [app]) : undefined;
   return {
@@ -58,9 +63,30 @@ export async function planBeside(
       ...(isNew ? [EVICTION_NOTE] : jurisdictionNotes(current, variables)),
       ...(app?.config === undefined ? [] : bindingNotes(app.config, environment)),
       ...(secrets?.notes ?? []),
+      ...kv.notes,
     ],
     next: nextCommands(worker, app, options, secrets?.deployed),
   };
+}
+
+/** Gives Halo's Worker the entrypoint HaloKV, and the KV binding that the migration reads and writes. */
+async function kvChanges(
+  worker: Configuration,
+  environment: string | undefined,
+  { source }: Replacement,
+): Promise<readonly Change[]> {
+  if (source === undefined) return [];
+  const config = worker.config ?? {};
+  const name = fieldAt(source, ["binding"]);
+  if (bindingsIn(config, environment, "kv_namespaces").some(({ binding }) => binding === name))
+    throw usageError(`${named(worker.file)} already has a KV binding named ${name}: remove it first`);
+  const binding = { path: placeOf(config, environment, "kv_namespaces"), item: source };
+  const main = String(valueIn(config, environment, "main"));
+  if (main.endsWith(WORKER))
+    return [{ path: placeOf(config, environment, "main"), value: main.replace(WORKER, KV_WORKER) }, binding];
+  if (main.endsWith(KV_WORKER) || (await readEntry(worker, [], environment)).code.includes(KV_ENTRYPOINT))
+    return [binding];
+  throw usageError(`${main} does not export ${KV_ENTRYPOINT}: export it from "halo-cache/kv/worker" first`);
 }
 
 /** Without these, the application's tests do not start: workerd does not find the service of the binding. */

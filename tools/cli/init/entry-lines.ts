@@ -3,6 +3,7 @@
 // Invariant: with these lines, the user's own `scheduled` handler runs exactly when it ran before.
 
 import type { Entry } from "../project/entry.ts";
+import { KV_ENTRYPOINT } from "./replace-kv.ts";
 import { CLASSES, ENTRYPOINT, HEALTH_CHECK_CRON } from "./requirements.ts";
 
 /**
@@ -23,14 +24,28 @@ export function cronFor({ scheduled }: Entry, crons: readonly unknown[]): string
   );
 }
 
-/** Returns the lines that the entry file still needs. `isOpen`: the Worker is to serve the HTTP API. */
-export function entryLines(entry: Entry, crons: readonly unknown[], isOpen: boolean): readonly string[] {
+/**
+ * Returns the lines that the entry file still needs. `isOpen`: the Worker is to serve the HTTP API. `servesKV`: it is to
+ * replace a KV binding.
+ */
+export function entryLines(
+  entry: Entry,
+  crons: readonly unknown[],
+  isOpen: boolean,
+  servesKV = false,
+): readonly string[] {
   const paragraphs = [
-    entry.exportsClasses ? [] : [EXPORT_LINE, "", ...CLIENT_LINES],
+    servesKV ? kvLines(entry) : entry.exportsClasses ? [] : [EXPORT_LINE, "", ...CLIENT_LINES],
     scheduledLines(entry, crons),
     isOpen && entry.basePath === undefined ? MOUNT_LINES : [],
   ];
   return paragraphs.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ["", ...lines]));
+}
+
+function kvLines({ code, exportsClasses }: Entry): readonly string[] {
+  const names = [...(exportsClasses ? [] : [...CLASSES, ENTRYPOINT]), KV_ENTRYPOINT];
+  const isExported = new RegExp(String.raw`\b${KV_ENTRYPOINT}\b`).test(code);
+  return isExported ? [] : [`export { ${names.join(", ")} } from "halo-cache/kv/worker";`];
 }
 
 const CLIENT_LINES: readonly string[] = [

@@ -15,6 +15,7 @@ import { planBeside } from "./beside.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
 import { applyPlan, EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { planReplacement } from "./replace-kv.ts";
 import {
   CLASSES,
   ENTRYPOINT,
@@ -64,7 +65,8 @@ async function planInside(
   const crons = listAt(valueIn(config, environment, "triggers"), ["crons"]);
   const wanted = { environment, variables, cron: cronFor(entry, crons), knowsExports: knowsExports(found.file) };
   const own = [...name, ...missingParts(config, wanted), ...(isOpen ? requiredSecret(config, environment) : [])];
-  const changes = [...own, ...shieldEnvironments(config, own)];
+  const kv = planReplacement(found, environment, options.replaceKv, workerNameOf(changed(config, name), environment));
+  const changes = [...own, ...shieldEnvironments(config, own), ...kv.changes];
   const edits = await planConfiguration(session, found, changes);
   const secrets = isOpen ? await planSecrets(found, options) : undefined;
   const after = changed(config, changes) ?? config;
@@ -72,8 +74,8 @@ async function planInside(
   const hasOtherTriggers = entry.scheduled === "own" && crons.length === 0 && /\bscheduled\b/.test(entry.code);
   const losesLogs = hasLogs(config, environment) && withoutInvocationLogs(config, environment).length > 0;
   return {
-    edits: [...edits, ...(secrets?.edits ?? [])],
-    advice: { place: entry.main, lines: entryLines(entry, crons, isOpen) },
+    edits: [...edits, ...kv.edits, ...(secrets?.edits ?? [])],
+    advice: { place: entry.main, lines: entryLines(entry, crons, isOpen, options.replaceKv !== undefined) },
     notes: [
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
       ...(isNew ? [EVICTION_NOTE] : jurisdictionNotes(current, variables)),
@@ -82,6 +84,7 @@ async function planInside(
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),
       ...(isResized ? [SIZE_NOTE] : []),
       ...(secrets?.notes ?? []),
+      ...kv.notes,
     ],
     next: nextCommands({ ...found, config: after }, options, entry.basePath ?? BASE_PATH, secrets?.deployed),
   };

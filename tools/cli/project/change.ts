@@ -6,11 +6,14 @@ export type Json = string | number | boolean | null | readonly Json[] | { readon
 /** A parsed configuration. Its fields are checked where they are read. */
 export type Config = { readonly [key: string]: unknown };
 
+/** The keys that lead to a field. A number is the position of an item that a list already has. */
+export type Path = readonly (string | number)[];
+
 export type Change =
   /** Sets the field at `path`, and creates the objects above it that are missing. */
-  | { readonly path: readonly string[]; readonly value: Json }
+  | { readonly path: Path; readonly value: Json }
   /** Adds an item to the list at `path`, and creates the list if it is missing. */
-  | { readonly path: readonly string[]; readonly item: Json };
+  | { readonly path: Path; readonly item: Json };
 
 /**
  * Returns the configuration after the changes. Undefined: a change is impossible. Its path leads through a value that
@@ -25,6 +28,10 @@ export function changed(config: Config, changes: readonly Change[]): Config | un
 function apply(config: Config, change: Change): boolean {
   let place: unknown = config;
   for (const key of change.path.slice(0, -1)) {
+    if (typeof key === "number") {
+      place = Array.isArray(place) ? place[key] : undefined;
+      continue;
+    }
     if (!isObject(place)) return false;
     (place as Record<string, unknown>)[key] ??= {};
     place = place[key];

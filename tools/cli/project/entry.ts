@@ -10,7 +10,7 @@ import { valueIn } from "./environments.ts";
 /** Matches paths in folders that a build writes. */
 const BUILT = /(^|\/)(\.[\w-]+|node_modules|dist|build|out)\//;
 const SCRIPT = /\.[cm]?[jt]sx?$/;
-const FROM_PACKAGE = String.raw`from\s*["']halo-cache/worker["']`;
+const FROM_PACKAGE = String.raw`from\s*["']halo-cache/(?:kv/)?worker["']`;
 /** Matches a string, as group 1, or a comment. */
 const STRING_OR_COMMENT = /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`)|\/\/[^\n]*|\/\*.*?\*\//gs;
 
@@ -47,7 +47,7 @@ export async function readEntry(
   const code = (text ?? "").replaceAll(STRING_OR_COMMENT, "$1");
   const isHalo =
     entry === path.join(projectRoot, "worker/index.ts") ||
-    main.endsWith("halo-cache/dist/worker.js") ||
+    /halo-cache\/dist\/(?:kv-)?worker\.js$/.test(main) ||
     new RegExp(String.raw`export\s*\{[^}]*\bdefault\s*(?:,[^}]*)?\}\s*${FROM_PACKAGE}`).test(code);
   const exportsClasses = isHalo || classes.every((name) => code.includes(name));
   const isUnbundled = valueIn(config, environment, "no_bundle") === true && !exportsClasses;

@@ -34,7 +34,7 @@ export function changeJsonc(text: string, change: Change): string {
     const parent = depth === 0 ? root : findNodeAtLocation(root, path.slice(0, depth));
     if (parent === undefined) continue;
     const nested = path.slice(depth + 1).reduceRight<Json>((inner, key) => ({ [key]: inner }), value);
-    return parent.type === "object" ? added(text, parent, nested, path[depth]) : text;
+    return parent.type === "object" ? added(text, parent, nested, String(path[depth])) : text;
   }
   return text;
 }

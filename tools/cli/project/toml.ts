@@ -2,7 +2,7 @@
 // is.
 
 import { type AST, getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
-import { type Change, type Config, isObject, type Json } from "./change.ts";
+import { type Change, type Config, isObject, type Json, type Path } from "./change.ts";
 import { endOfLine, withItem, withoutBom } from "./list-text.ts";
 
 type Table = AST.TOMLTopLevelTable | AST.TOMLTable;
@@ -45,7 +45,7 @@ function changedValue(text: string, found: AST.TOMLContentNode, change: Change):
 }
 
 /** Adds the field at the end of its table. */
-function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: readonly string[], value: Json): string {
+function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: Path, value: Json): string {
   const above = path.slice(0, -1);
   const inline = valueAt(top, above);
   if (inline?.type === "TOMLInlineTable") return added(text, inline, assignment(path.at(-1), value));
@@ -64,7 +64,7 @@ function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: readonly
 }
 
 /** Returns the table whose dotted keys define the table at `path`. TOML allows no header for that one. */
-function withDottedKeys(top: AST.TOMLTopLevelTable, path: readonly string[]): Table | undefined {
+function withDottedKeys(top: AST.TOMLTopLevelTable, path: Path): Table | undefined {
   return [top, ...tablesOf(top)].find(
     (table) =>
       headerOf(table).length < path.length &&
@@ -72,7 +72,7 @@ function withDottedKeys(top: AST.TOMLTopLevelTable, path: readonly string[]): Ta
   );
 }
 
-function headerOf(table: Table): readonly (string | number)[] {
+function headerOf(table: Table): Path {
   return table.type === "TOMLTable" ? table.resolvedKey : [];
 }
 
@@ -96,7 +96,7 @@ function added(text: string, { type, range, ...node }: Container, item: string):
 }
 
 /** Returns the value of the field at `path`. Undefined: the field is missing, or is a table with its own header. */
-function valueAt(top: AST.TOMLTopLevelTable, path: readonly string[]): AST.TOMLContentNode | undefined {
+function valueAt(top: AST.TOMLTopLevelTable, path: Path): AST.TOMLContentNode | undefined {
   for (const table of [top, ...tablesOf(top)]) {
     const prefix = headerOf(table);
     if (!isSamePath(prefix, path.slice(0, prefix.length))) continue;
@@ -106,14 +106,20 @@ function valueAt(top: AST.TOMLTopLevelTable, path: readonly string[]): AST.TOMLC
   return undefined;
 }
 
-function valueIn(assignments: readonly AST.TOMLKeyValue[], path: readonly string[]): AST.TOMLContentNode | undefined {
+function valueIn(assignments: readonly AST.TOMLKeyValue[], path: Path): AST.TOMLContentNode | undefined {
   for (const each of assignments) {
     const [keys, { value }] = [keysOf(each), each];
     if (!isSamePath(keys, path.slice(0, keys.length))) continue;
-    if (keys.length === path.length) return value;
-    return value.type === "TOMLInlineTable" ? valueIn(value.body, path.slice(keys.length)) : undefined;
+    return valueBelow(value, path.slice(keys.length));
   }
   return undefined;
+}
+
+function valueBelow(value: AST.TOMLContentNode | undefined, path: Path): AST.TOMLContentNode | undefined {
+  const [key, ...rest] = path;
+  if (key === undefined) return value;
+  if (value?.type === "TOMLArray" && typeof key === "number") return valueBelow(value.elements[key], rest);
+  return value?.type === "TOMLInlineTable" ? valueIn(value.body, path) : undefined;
 }
 
 function tablesOf({ body }: AST.TOMLTopLevelTable): readonly AST.TOMLTable[] {
@@ -124,16 +130,19 @@ function assignmentsOf({ body }: Table): readonly AST.TOMLKeyValue[] {
   return (body as readonly AST.TOMLNode[]).filter((node) => node.type === "TOMLKeyValue");
 }
 
-function isSamePath(one: readonly (string | number)[], other: readonly string[]): boolean {
+function isSamePath(one: Path, other: Path): boolean {
   return one.length === other.length && one.every((key, at) => key === other[at]);
 }
 
-function assignment(key = "", value: Json): string {
+function assignment(key: string | number = "", value: Json): string {
   return `${nameOf([key])} = ${printToml(value)}`;
 }
 
-function nameOf(path: readonly string[]): string {
-  return path.map((key) => (/^[\w-]+$/.test(key) ? key : JSON.stringify(key))).join(".");
+function nameOf(path: Path): string {
+  return path
+    .map(String)
+    .map((key) => (/^[\w-]+$/.test(key) ? key : JSON.stringify(key)))
+    .join(".");
 }
 
 /** Formats a value as TOML. Strings, numbers and booleans look the same as in JSON. */

@@ -19,10 +19,19 @@ const EXPORTS_SINCE = [4, 107] as const;
 
 interface Wrangler {
   unstable_readConfig(args: { config: string; env?: string | undefined }, options: { hideWarnings: boolean }): Config;
+  getPlatformProxy(options: { configPath: string; environment: string; persist: false }): Promise<{
+    readonly env: Readonly<Record<string, unknown>>;
+    readonly dispose: () => Promise<void>;
+  }>;
 }
 
 /** Reads the configuration as a deployment to `environment` would. Throws Wrangler's own error if it is invalid. */
 export async function readWithWrangler(file: string, environment: string | undefined): Promise<Config> {
+  return (await loadWrangler(file)).unstable_readConfig({ config: file, env: environment }, { hideWarnings: true });
+}
+
+/** Loads the Wrangler of the project with this configuration. Throws a `CliError` if it is not installed. */
+export async function loadWrangler(file: string): Promise<Wrangler> {
   const found = resolved(file, "wrangler");
   if (found === undefined) {
     const directory = path.dirname(file);
@@ -32,8 +41,7 @@ export async function readWithWrangler(file: string, environment: string | undef
     );
   }
   const module = await import(pathToFileURL(found).href);
-  const wrangler: Wrangler = module.default ?? module;
-  return wrangler.unstable_readConfig({ config: file, env: environment }, { hideWarnings: true });
+  return module.default ?? module;
 }
 
 /** Whether Wrangler has refused the configuration. It does not export its error classes, so this compares names. */

@@ -15,8 +15,10 @@ import { receivedSegment, type Segment, surveySegments } from "../shared/segment
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { plural } from "../terminal/units.ts";
+import { exportBulk } from "./wrangler-bulk.ts";
 
 export interface ExportOptions {
+  readonly format?: "halo" | "wrangler";
   readonly resume?: boolean;
   readonly force?: boolean;
 }
@@ -27,6 +29,7 @@ const ATTEMPTS_MAX = 5;
 const PAUSE_MS = 500;
 
 export async function exportTo(session: Session, file: string, options: ExportOptions): Promise<void> {
+  if (options.format === "wrangler") return await exportBulk(session, file, options);
   const { out } = session;
   const segments = [...(await existingSegments(file, options))];
   const { namespace } = await session.target();

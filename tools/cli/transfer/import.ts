@@ -16,6 +16,7 @@ import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
 import { differingSettings, linesOf, writeSettings } from "./settings.ts";
+import { importBulk, isBulkFile } from "./wrangler-bulk.ts";
 
 export interface ImportOptions {
   readonly mode: ImportMode;
@@ -41,7 +42,11 @@ export async function importFrom(session: Session, file: string, options: Import
   const { mode, skip = 0, settings, env } = options;
   if (env !== undefined && settings === undefined)
     throw usageError("--env needs --settings; --profile chooses a cluster");
-  const { blob, segments } = await checkedFile(file);
+  const blob = await openAsBlob(file).catch((error: NodeJS.ErrnoException) => {
+    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
+  });
+  if (await isBulkFile(blob)) return await importBulk(session, file, options);
+  const segments = await checkedSegments(file, blob);
   const exported = segments[0]?.settings;
   if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
   const otherSettings = await differingSettings(session, exported);
@@ -78,13 +83,10 @@ function printChanged({ out }: Session, file: string, changed: SettingTexts): vo
   out.line(`${printable(file)} has the settings of the export: deploy it, then import again without --settings`);
 }
 
-async function checkedFile(file: string): Promise<{ readonly blob: Blob; readonly segments: readonly Segment[] }> {
-  const blob = await openAsBlob(file).catch((error: NodeJS.ErrnoException) => {
-    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
-  });
+async function checkedSegments(file: string, blob: Blob): Promise<readonly Segment[]> {
   const { segments, fault } = await surveySegments(blob);
   if (fault !== undefined) throw new CliError(EXIT.failed, `malformed-import: ${file}: ${fault}; nothing was sent`);
-  if (segments.at(-1)?.next === undefined) return { blob, segments };
+  if (segments.at(-1)?.next === undefined) return segments;
   throw new CliError(
     EXIT.failed,
     `malformed-import: ${file} is incomplete: finish it with \`npx halo-cache export --resume\`; nothing was sent`,

@@ -90,7 +90,7 @@ function guestOptions({ name, workerPath, compatibilityDate, services, port }: G
   };
 }
 
-function manifestOf(workerPath: string): NonNullable<WorkerOptions["config"]["manifest"]> {
+export function manifestOf(workerPath: string): NonNullable<WorkerOptions["config"]["manifest"]> {
   const mainModule = path.basename(workerPath);
   return {
     mainModule,

@@ -1,0 +1,201 @@
+// Checks and converts the arguments of KV methods as Workers KV does, with its errors. Callers may be untyped, so every
+// argument is unknown. test/cluster/kv.test.ts compares the results with those of the runtime and Miniflare.
+
+import { utf8 } from "../codec.ts";
+import type { Bytes } from "../transport.ts";
+
+// The limits of Workers KV: https://developers.cloudflare.com/kv/platform/limits/
+const KEY_BYTES_MAX = 512;
+export const VALUE_BYTES_MAX = 25 * 1_048_576;
+const METADATA_BYTES_MAX = 1_024;
+export const TTL_SECONDS_MIN = 60;
+const CACHE_TTL_SECONDS_MIN = 30;
+const BULK_KEYS_MAX = 100;
+const LIST_KEYS_MAX = 1_000;
+
+/** The operation that an error names. */
+export type Method = "GET" | "GET_BULK" | "PUT" | "DELETE";
+
+/** An error in the form of Workers KV. Applications look for the status in its message. */
+export function kvError(method: Method, status: number, text: string, cause?: unknown): Error {
+  return new Error(`KV ${method} failed: ${status} ${text}`, cause === undefined ? undefined : { cause });
+}
+
+export function nowSeconds(): number {
+  return Math.floor(Date.now() / 1_000);
+}
+
+/** The runtime converts any value to a string. Halo stores only valid UTF-8, so this replaces lone surrogates. */
+function textOf(value: unknown): string {
+  return `${value}`.toWellFormed();
+}
+
+/** The runtime converts numeric options to 32-bit integers. */
+function integerOf(value: unknown): number | undefined {
+  if (value === undefined) return undefined;
+  const number = Number(value);
+  if (!Number.isFinite(number)) return 0;
+  if (number >= -(2 ** 31) && number < 2 ** 31) return Math.trunc(number);
+  throw new TypeError("Value out of range. Must be between -2147483648 and 2147483647 (inclusive).");
+}
+
+function fieldsOf(options: unknown): Readonly<Record<string, unknown>> {
+  return Object(options);
+}
+
+export function keyOf(method: Method, given: unknown): string {
+  const key = textOf(given);
+  if (key === "") throw new TypeError("Key name cannot be empty.");
+  if (key === "." || key === "..") throw new TypeError(`"${key}" is not allowed as a key name.`);
+  checkKeyLength(method, key);
+  return key;
+}
+
+function checkKeyLength(method: Method, key: string): void {
+  const { length } = utf8(key);
+  if (length <= KEY_BYTES_MAX) return;
+  throw kvError(method, 414, `UTF-8 encoded length of ${length} exceeds key length limit of ${KEY_BYTES_MAX}.`);
+}
+
+export interface ReadOptions {
+  /** The requested type. Workers KV checks it only if the key exists. */
+  readonly type: string;
+  readonly cacheTtl: number | undefined;
+}
+
+export function readOptionsOf(options: unknown): ReadOptions {
+  const { type = "text", cacheTtl } = typeof options === "string" ? { type: options } : fieldsOf(options);
+  return { type: textOf(type), cacheTtl: integerOf(cacheTtl) };
+}
+
+export function checkCacheTtl(method: Method, cacheTtl: number | undefined): void {
+  if (cacheTtl === undefined || cacheTtl >= CACHE_TTL_SECONDS_MIN) return;
+  throw kvError(method, 400, `Invalid cache_ttl of ${cacheTtl}. Cache TTL must be at least ${CACHE_TTL_SECONDS_MIN}.`);
+}
+
+/** Checks a read of several keys, and returns the keys. */
+export function bulkKeysOf(given: readonly unknown[], { type, cacheTtl }: ReadOptions): readonly string[] {
+  const refusal = (text: string) => kvError("GET_BULK", 400, text);
+  if (!["text", "json", ""].includes(type)) throw refusal(`"${type}" is not a valid type. Use "json" or "text"`);
+  if (given.length > BULK_KEYS_MAX) throw refusal(`You can request a maximum of ${BULK_KEYS_MAX} keys`);
+  if (given.length === 0) throw refusal("You must request a minimum of 1 key");
+  return given.map(textOf).map((key) => {
+    if (key === "") throw refusal("Key names must not be empty");
+    if (key === "." || key === "..") throw refusal(`Illegal key name "${key}". Please use a different name.`);
+    checkKeyLength("GET_BULK", key);
+    checkCacheTtl("GET_BULK", cacheTtl);
+    return key;
+  });
+}
+
+export interface Listing {
+  readonly limit: number;
+  readonly prefix: string;
+  /** Empty: the first page. */
+  readonly cursor: string;
+}
+
+export function listingOf(options: unknown): Listing {
+  const fields = fieldsOf(options);
+  const limit = integerOf(fields.limit) ?? 0;
+  if (limit > LIST_KEYS_MAX) {
+    const advice = `Please specify an integer less than ${LIST_KEYS_MAX}.`;
+    throw kvError("GET", 400, `Invalid key_count_limit of ${limit}. ${advice}`);
+  }
+  const prefix = textOf(fields.prefix ?? "");
+  checkKeyLength("GET", prefix);
+  return { limit: limit > 0 ? limit : LIST_KEYS_MAX, prefix, cursor: textOf(fields.cursor ?? "") };
+}
+
+/** A checked lifetime. At most one field is present. */
+export interface Expiry {
+  readonly expiration?: number;
+  readonly expirationTtl?: number;
+}
+
+/** A checked write. */
+export interface Put {
+  readonly key: string;
+  readonly value: Bytes;
+  readonly expiry: Expiry;
+  /** The metadata as JSON. Undefined: there is none. */
+  readonly metadata: string | undefined;
+}
+
+/** Checks the arguments of `put`. Reads a stream to its end, so that the write can be repeated and sent to two stores. */
+export async function putOf(givenKey: unknown, given: unknown, options: unknown): Promise<Put> {
+  const fields = fieldsOf(options);
+  const [expiration, expirationTtl] = [integerOf(fields.expiration), integerOf(fields.expirationTtl)];
+  const key = keyOf("PUT", givenKey);
+  const metadata: string | undefined = JSON.stringify(fields.metadata ?? undefined);
+  const body = bodyOf(given);
+  const expiry = expiryOf({ expiration, expirationTtl }, TTL_SECONDS_MIN);
+  const { length } = utf8(metadata ?? "");
+  if (length > METADATA_BYTES_MAX)
+    throw kvError("PUT", 413, `Metadata length of ${length} exceeds limit of ${METADATA_BYTES_MAX}.`);
+  const value = body instanceof ReadableStream ? await readUpTo(body, VALUE_BYTES_MAX, valueTooLarge) : body;
+  if (value.length > VALUE_BYTES_MAX) throw valueTooLarge(value.length);
+  return { key, value, expiry, metadata };
+}
+
+function valueTooLarge(length: number): Error {
+  return kvError("PUT", 413, `Value length of ${length} exceeds limit of ${VALUE_BYTES_MAX}.`);
+}
+
+/** Copies bytes, so that the caller may reuse its buffer at once. */
+function bodyOf(value: unknown): Bytes | ReadableStream {
+  if (value instanceof ReadableStream) return value;
+  if (value instanceof ArrayBuffer) return new Uint8Array(value.slice(0));
+  if (ArrayBuffer.isView(value)) return viewOf(value).slice();
+  if (Object(value) !== value) return utf8(textOf(value));
+  throw new TypeError("KV put() accepts only strings, ArrayBuffers, ArrayBufferViews, and ReadableStreams as values.");
+}
+
+function viewOf({ buffer, byteOffset, byteLength }: ArrayBufferView): Uint8Array {
+  return new Uint8Array(buffer, byteOffset, byteLength);
+}
+
+/** `secondsMin`: the shortest lifetime to accept. */
+export function expiryOf(options: unknown, secondsMin: number): Expiry {
+  const fields = fieldsOf(options);
+  const [expiration, expirationTtl] = [integerOf(fields.expiration), integerOf(fields.expirationTtl)];
+  if (expirationTtl !== undefined) {
+    if (expirationTtl >= secondsMin) return { expirationTtl };
+    const advice =
+      expirationTtl > 0 ? `Expiration TTL must be at least ${secondsMin}.` : "Please specify integer greater than 0.";
+    throw kvError("PUT", 400, `Invalid expiration_ttl of ${expirationTtl}. ${advice}`);
+  }
+  if (expiration === undefined) return {};
+  const seconds = expiration - nowSeconds();
+  if (seconds >= secondsMin) return { expiration };
+  const advice =
+    seconds > 0
+      ? `Expiration times must be at least ${secondsMin} seconds in the future.`
+      : "Please specify integer greater than the current number of seconds since the UNIX epoch.";
+  throw kvError("PUT", 400, `Invalid expiration of ${expiration}. ${advice}`);
+}
+
+/** Reads a stream of bytes. After more than `bytesMax` bytes, cancels it and throws `tooLarge(bytes so far)`. */
+export async function readUpTo(
+  stream: ReadableStream,
+  bytesMax: number,
+  tooLarge: (length: number) => Error,
+): Promise<Bytes> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of stream) {
+    const view = chunk instanceof ArrayBuffer ? new Uint8Array(chunk) : chunk;
+    if (!ArrayBuffer.isView(view)) throw new TypeError("This ReadableStream did not return bytes.");
+    length += view.byteLength;
+    if (length > bytesMax) throw tooLarge(length);
+    // Copies the chunk, because its source may reuse the buffer.
+    chunks.push(viewOf(view).slice());
+  }
+  const all = new Uint8Array(length);
+  let at = 0;
+  for (const chunk of chunks) {
+    all.set(chunk, at);
+    at += chunk.length;
+  }
+  return all;
+}

@@ -1,0 +1,170 @@
+// The backfill and the reconciliation. A job is a list of passes over keys, and runs in steps of one page, so that a step
+// fits into one invocation of a Worker. Halo stores the progress after each step, so any caller can resume the job. Steps
+// are idempotent: one that fails, or that two callers run, is simply done again.
+
+import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
+import { json } from "../codec.ts";
+import type { ManyClient } from "../many.ts";
+import { VALUE_BYTES_MAX } from "./arguments.ts";
+import {
+  backfillKey,
+  compareListed,
+  compareUnlisted,
+  exportIfMissing,
+  exportKey,
+  type KeyResult,
+  KV_STALE_SECONDS,
+} from "./key-sync.ts";
+import { Migration } from "./migration.ts";
+import { KVStore, TooLarge } from "./store.ts";
+import type { KVListKey, KVListResult, KVMigration } from "./types.ts";
+
+/** Keys in a step. Each takes up to eight calls to objects, and an invocation on the free plan may make 1,000. */
+const STEP_KEYS = 100;
+const CONCURRENT_KEYS_MAX = 16;
+/** The largest value that is handled beside others. Larger ones are handled one at a time. */
+const CONCURRENT_BYTES_MAX = 1_048_576;
+/** How long a write may take from KV to its marker. */
+const RECHECK_MS = 1_000;
+const EXAMPLES_MAX = 10;
+
+export interface KVJob {
+  /** `backfill` copies KV's keys to Halo. `reconcile` exports the writes that KV may lack. Both end with a comparison. */
+  readonly name: "backfill" | "reconcile";
+  /** Seconds to wait for KV's caches to expire: before a backfill, and after an export. Default: 120. */
+  readonly waitSeconds?: number | undefined;
+  /** Makes a backfill take KV's entry where the stores differ. Only while KV answers the reads. */
+  readonly repair?: boolean | undefined;
+  /** Discards the progress of an interrupted run. Set it for the first step only. */
+  readonly restart?: boolean | undefined;
+}
+
+export interface KVProgress {
+  /** The pass of the next step. */
+  readonly pass: keyof typeof PASSES | "wait" | "done";
+  /** Number of keys that this pass has seen. */
+  readonly keys: number;
+  /** Where this pass continues. Empty: at its first key. */
+  readonly cursor: string;
+  /** In the pass `wait`: the milliseconds that are left, and its end since the Unix epoch. */
+  readonly wait?: { readonly leftMs: number; readonly untilMs: number } | undefined;
+  readonly counts: Readonly<Record<NonNullable<KeyResult>, number>>;
+  /** Up to ten of the keys that count as `different` or `failed`. */
+  readonly examples: readonly string[];
+}
+
+interface Pass {
+  list(migration: Migration, cursor: string): Promise<KVListResult>;
+  visit(migration: Migration, listed: KVListKey, bytesMax: number, repairs: boolean): Promise<KeyResult>;
+}
+
+const inKV: Pass["list"] = ({ kv }, cursor) => kv.list({ limit: STEP_KEYS, cursor: cursor || null });
+const inHalo: Pass["list"] = ({ store }, cursor) => store.list({ limit: STEP_KEYS, prefix: "", cursor });
+
+const PASSES: Readonly<Record<"copy" | "export" | "export-missing" | "compare" | "compare-halo", Pass>> = {
+  copy: { list: inKV, visit: backfillKey },
+  export: { list: (migration, cursor) => migration.listUnconfirmed(STEP_KEYS, cursor), visit: exportKey },
+  "export-missing": { list: inHalo, visit: exportIfMissing },
+  compare: { list: inKV, visit: compareListed },
+  "compare-halo": { list: inHalo, visit: (migration, key, _, repairs) => compareUnlisted(migration, key, repairs) },
+};
+
+const JOBS: Readonly<Record<KVJob["name"], readonly KVProgress["pass"][]>> = {
+  backfill: ["wait", "copy", "compare", "compare-halo", "done"],
+  reconcile: ["export", "export-missing", "wait", "compare", "compare-halo", "done"],
+};
+
+const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, different: 0, repaired: 0 };
+
+/**
+ * Runs the next step of a job, and returns its progress. Call it until `pass` is `done`; the call after that starts a new
+ * run. `npx halo-cache kv` does so for a binding.
+ *
+ * @example
+ * const { pass, counts } = await migrateKV(halo, { kv: env.OLD, read: "kv", waitUntil }, { name: "backfill" });
+ */
+export async function migrateKV(halo: ManyClient, options: KVMigration, job: KVJob): Promise<KVProgress> {
+  const migration = new Migration(new KVStore(halo), options);
+  const passes = checkedPasses(job, migration);
+  const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
+  const saved = job.restart ? undefined : await migration.records.get<KVProgress>(key, json);
+  const before = saved ?? { pass: passes[0] ?? "done", keys: 0, cursor: "", counts: NO_COUNTS, examples: [] };
+  const { isComplete, ...after } = await step(migration, job, before);
+  const next = { pass: passes[passes.indexOf(before.pass) + 1] ?? "done", keys: 0, cursor: "", wait: undefined };
+  const progress: KVProgress = { ...before, ...after, ...(isComplete && next) };
+  if (progress.pass === "done") await migration.records.delete(key);
+  else await migration.records.set(key, progress, json);
+  return progress;
+}
+
+/** Removes the markers and the progress of a migration. Call it once no code writes to both stores. */
+export async function finishKVMigration(halo: ManyClient): Promise<void> {
+  await new KVStore(halo, KV_MIGRATION_NAMESPACE).purge({ prefixes: [`${new KVStore(halo).name}/`] });
+}
+
+function checkedPasses({ name, waitSeconds = 0, repair }: KVJob, { read }: Migration): readonly KVProgress["pass"][] {
+  if (!Object.hasOwn(JOBS, name) || !(Number.isSafeInteger(waitSeconds) && waitSeconds >= 0))
+    throw new TypeError('A KV job expects { name: "backfill" or "reconcile", waitSeconds: 0 or more }.');
+  if (repair && (name !== "backfill" || read !== "kv"))
+    throw new TypeError("A repair overwrites Halo with KV, so it is only for a backfill while KV answers the reads.");
+  return JOBS[name];
+}
+
+async function step(
+  migration: Migration,
+  { waitSeconds = KV_STALE_SECONDS, repair = false }: KVJob,
+  { pass, keys, cursor, wait, counts, examples }: KVProgress,
+): Promise<Partial<KVProgress> & { readonly isComplete: boolean }> {
+  if (pass === "wait" || pass === "done") {
+    const untilMs = wait?.untilMs ?? Date.now() + waitSeconds * 1_000;
+    const leftMs = untilMs - Date.now();
+    return { wait: { leftMs, untilMs }, isComplete: leftMs <= 0 };
+  }
+  const { list, visit } = PASSES[pass];
+  const page = await list(migration, cursor);
+  const results = await visitAll(page.keys, (listed, bytesMax) => visit(migration, listed, bytesMax, false));
+  const keysThat = (result: KeyResult) => page.keys.filter((listed) => results.get(listed) === result);
+  const different = keysThat("different");
+  if (different.length > 0) {
+    // Race: a write has reached KV, and its marker is on the way. So a key counts as different only the second time.
+    await migration.pause(RECHECK_MS);
+    const again = await visitAll(different, (listed, bytesMax) => visit(migration, listed, bytesMax, repair));
+    for (const [listed, result] of again) results.set(listed, result);
+  }
+  const wrong = [...keysThat("different"), ...keysThat("failed")].map(({ name }) => name);
+  const sums = { ...counts };
+  for (const result of results.values()) if (result !== undefined) sums[result]++;
+  return {
+    keys: keys + page.keys.length,
+    counts: sums,
+    examples: [...new Set([...examples, ...wrong])].slice(0, EXAMPLES_MAX),
+    // KV may return an empty page before the last one.
+    cursor: page.list_complete ? "" : page.cursor,
+    isComplete: page.list_complete,
+  };
+}
+
+/** Visits small values concurrently, and then the large ones in turn. Rejects with the first error, after all have ended. */
+async function visitAll(
+  keys: readonly KVListKey[],
+  visit: (listed: KVListKey, bytesMax: number) => Promise<KeyResult>,
+): Promise<Map<KVListKey, KeyResult>> {
+  const results = new Map<KVListKey, KeyResult>();
+  const large: KVListKey[] = [];
+  const errors: unknown[] = [];
+  const queue = [...keys];
+  const work = async () => {
+    for (let listed = queue.shift(); listed !== undefined && errors.length === 0; listed = queue.shift()) {
+      try {
+        results.set(listed, await visit(listed, CONCURRENT_BYTES_MAX));
+      } catch (error) {
+        if (error instanceof TooLarge) large.push(listed);
+        else errors.push(error);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_KEYS_MAX }, work));
+  if (errors.length > 0) throw errors[0];
+  for (const listed of large) results.set(listed, await visit(listed, VALUE_BYTES_MAX));
+  return results;
+}

@@ -1,0 +1,164 @@
+// What the backfill and the reconciliation do with one key, while the application keeps writing it. migration.ts has the
+// invariants that these functions rely on. Each throws `TooLarge` instead of holding a value of more than `bytesMax`.
+
+import { bytes } from "../codec.ts";
+import { HaloFillRefusedError } from "../errors.ts";
+import { nowSeconds, type Put, readUpTo, TTL_SECONDS_MIN } from "./arguments.ts";
+import type { Markers, Migration } from "./migration.ts";
+import { lifetimeOf, type StoredEntry, TooLarge } from "./store.ts";
+import type { KVListKey } from "./types.ts";
+
+/** How long KV may return an old value after a write. Cloudflare documents "60 seconds or more". */
+export const KV_STALE_SECONDS = 120;
+/** The length of a fill lease, and how long a step waits for the lease of an interrupted one. */
+const LEASE_MS = 30_000;
+/** How often a copy starts again after its fill lease was revoked. */
+const COPY_ATTEMPTS_MAX = 3;
+
+/**
+ * `failed`: KV has refused the export, or the key kept changing. `skipped`: the stores differ, but KV may still be stale
+ * for the key, or it is about to expire. Undefined: the pass has nothing to do for the key.
+ */
+export type KeyResult = "copied" | "exported" | "failed" | "equal" | "skipped" | "different" | "repaired" | undefined;
+
+const isUnwritten = ({ kv, halo }: Markers) => kv === undefined && halo === undefined;
+const isRecent = (ms: number | undefined) => ms !== undefined && ms > Date.now() - KV_STALE_SECONDS * 1_000;
+/** Whether KV has the last write of the key, and every read of KV shows it. */
+const isSettledInKV = ({ kv, halo }: Markers) => halo === undefined && !isRecent(kv);
+
+/** Copies a key of KV's listing to Halo, unless Halo has ever written it. */
+export async function backfillKey(migration: Migration, listed: KVListKey, bytesMax: number): Promise<KeyResult> {
+  // This first check only saves the fill lease.
+  if (!isUnwritten(await migration.markersOf(listed.name))) return undefined;
+  return (await copyIfAbsent(migration, listed, bytesMax, isUnwritten)) ? "copied" : undefined;
+}
+
+/**
+ * Race: the application writes or deletes the key between the check of the markers and the copy. `ifAbsent` would miss
+ * a delete. A fill lease does not: it is granted before the check, and any later change of the key revokes it.
+ */
+async function copyIfAbsent(
+  migration: Migration,
+  listed: KVListKey,
+  bytesMax: number,
+  mayCopy: (markers: Markers) => boolean,
+): Promise<boolean> {
+  for (let attempt = 0; attempt < COPY_ATTEMPTS_MAX; attempt++) {
+    const { source, storeError } = await migration.store.getOrSetEntry(
+      listed.name,
+      async ({ setOptions, skip }) => {
+        const found = mayCopy(await migration.markersOf(listed.name)) && (await readKV(migration, listed, bytesMax));
+        if (!found) {
+          skip();
+          return new Uint8Array();
+        }
+        // Race: the key expires during the copy. Its expiry is absolute, so Halo never shows it afterwards.
+        setOptions({ ...lifetimeOf(found.expiry), metadata: found.metadata });
+        return found.value;
+      },
+      bytes,
+      { leaseMs: LEASE_MS, waitMs: LEASE_MS, onWaitTimeout: "throw" },
+    );
+    if (storeError === undefined) return source === "loaded";
+    if (!(storeError instanceof HaloFillRefusedError)) throw storeError;
+  }
+  // The comparison reports the key if it is still missing.
+  return false;
+}
+
+/** KV's `get` has no expiry, so this takes it from the listing. */
+async function readKV({ kv }: Migration, { name, expiration }: KVListKey, bytesMax: number): Promise<Put | undefined> {
+  const { value, metadata } = await kv.getWithMetadata(name, "stream");
+  if (value === null) return undefined;
+  return {
+    key: name,
+    value: await readUpTo(value, bytesMax, () => new TooLarge()),
+    expiry: expiration === undefined ? {} : { expiration },
+    metadata: JSON.stringify(metadata ?? undefined),
+  };
+}
+
+async function existsInKV({ kv }: Migration, key: string): Promise<boolean> {
+  const stream = await kv.get(key, "stream");
+  await stream?.cancel();
+  return stream !== null;
+}
+
+/**
+ * Compares a key of KV's listing with Halo. `repairs`: takes KV's entry if they differ, unless KV may lack a write.
+ *
+ * Race: old code, which writes only KV, changed the key after new code had marked it. The backfill has skipped it, so
+ * only this comparison finds it.
+ */
+export async function compareListed(
+  migration: Migration,
+  listed: KVListKey,
+  bytesMax: number,
+  repairs: boolean,
+): Promise<KeyResult> {
+  const entry = await migration.store.readEntry(listed.name, bytesMax);
+  const inKV = await readKV(migration, listed, bytesMax);
+  // `compareUnlisted` covers a key that only Halo has.
+  if (inKV === undefined) return undefined;
+  if (entry !== undefined && isSame(entry, inKV)) return "equal";
+  const repair = () =>
+    entry === undefined
+      ? copyIfAbsent(migration, listed, bytesMax, isSettledInKV)
+      : migration.store.write(inKV, { ifVersion: entry.version });
+  return await resolve(migration, listed, repairs ? repair : undefined);
+}
+
+/** Checks that KV has a key of Halo's listing. `repairs`: deletes it from Halo otherwise, unless KV may lack a write. */
+export async function compareUnlisted(migration: Migration, listed: KVListKey, repairs: boolean): Promise<KeyResult> {
+  const { name } = listed;
+  if (await existsInKV(migration, name)) return undefined;
+  const entry = await migration.store.head(name);
+  if (entry === undefined) return undefined;
+  return await resolve(
+    migration,
+    listed,
+    repairs ? () => migration.store.deleteVersion(name, entry.version) : undefined,
+  );
+}
+
+/**
+ * Decides about a key that differs. The caller has read Halo's entry before, and `repair` is conditional on it. So a
+ * concurrent write either shows in the markers, or fails the repair, or comes after it.
+ */
+async function resolve(
+  migration: Migration,
+  { name, expiration = Number.POSITIVE_INFINITY }: KVListKey,
+  repair: (() => Promise<boolean>) | undefined,
+): Promise<KeyResult> {
+  const markers = await migration.markersOf(name);
+  if (isRecent(markers.kv) || isRecent(markers.halo) || expiration <= nowSeconds() + TTL_SECONDS_MIN) return "skipped";
+  return isSettledInKV(markers) && (await repair?.()) ? "repaired" : "different";
+}
+
+/** Expiries may be a minute apart: each store starts a TTL at its own time, and KV has a shortest lifetime. */
+function isSame({ value, metadata, expiration = 0 }: StoredEntry, inKV: Put): boolean {
+  return (
+    metadata === inKV.metadata &&
+    Math.abs(expiration - (inKV.expiry.expiration ?? 0)) <= TTL_SECONDS_MIN &&
+    value.length === inKV.value.length &&
+    value.every((byte, at) => byte === inKV.value[at])
+  );
+}
+
+/**
+ * Writes Halo's entry to KV, or deletes the key there. It does not compare first, because a stale read of KV may happen
+ * to match.
+ *
+ * Race: a write that goes to KV first has reached KV but not Halo, and the export overwrites it. The comparison at the
+ * end reports the key, and the next run exports the write.
+ */
+export async function exportKey(migration: Migration, { name }: KVListKey, bytesMax: number): Promise<KeyResult> {
+  return (await migration.mirror(name, bytesMax)) ? "exported" : "failed";
+}
+
+/** Exports a key that Halo had before the migration began, unless KV has it. */
+export async function exportIfMissing(migration: Migration, listed: KVListKey, bytesMax: number): Promise<KeyResult> {
+  // While writes go to KV first, a key may be missing there because its delete has not reached Halo yet.
+  if (migration.read === "kv" || (await existsInKV(migration, listed.name))) return undefined;
+  return isUnwritten(await migration.markersOf(listed.name)) ? await exportKey(migration, listed, bytesMax) : undefined;
+}

@@ -1,0 +1,178 @@
+// The methods of a `KVNamespace` on Halo. During a migration, writes go through migration.ts, and reads may go to KV.
+
+import { bytes } from "../codec.ts";
+import { HaloError } from "../errors.ts";
+import type { ManyClient } from "../many.ts";
+import type { Bytes } from "../transport.ts";
+import {
+  bulkKeysOf,
+  checkCacheTtl,
+  expiryOf,
+  keyOf,
+  kvError,
+  listingOf,
+  type Method,
+  putOf,
+  readOptionsOf,
+} from "./arguments.ts";
+import { Migration } from "./migration.ts";
+import { CONFLICTS_MAX, CURSOR_PREFIX, consistencyOf, contended, KVStore, lifetimeOf, parseMetadata } from "./store.ts";
+import type { HaloKVNamespace, KVEntry, KVListResult, KVMethods, KVMigration, KVVersionedEntry } from "./types.ts";
+
+// Like Workers KV, both decoders replace invalid UTF-8, and only that for several keys removes a byte order mark.
+const singleDecoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
+const bulkDecoder = new TextDecoder();
+
+/**
+ * Returns a `KVNamespace` that stores its data in Halo. Reads are strongly consistent, a key may be written at any rate,
+ * and nothing is evicted. The data is in the namespace `kv`, or in `kv.<name>` if the client has a namespace.
+ *
+ * Arguments are checked as in Workers KV. Other failures have its form too, such as `KV PUT failed: 507 …` for a full
+ * store, with the `HaloError` as `cause`.
+ *
+ * @example
+ * const kv: KVNamespace = haloKV(halo.namespace("sessions"));
+ * await kv.put("session:7", "Ada", { expirationTtl: 3600 });
+ */
+export function haloKV(halo: ManyClient, migration?: KVMigration): HaloKVNamespace {
+  // The cast adds the overloads, which say how the type of a result follows from the arguments.
+  return new Namespace(halo, migration) as HaloKVNamespace;
+}
+
+/** The implementation of `HaloKVNamespace`, which documents the methods. */
+export class Namespace {
+  readonly #store: KVStore;
+  readonly #migration: Migration | undefined;
+  /** Workers KV, while it answers the reads. */
+  readonly #source: KVMethods | undefined;
+
+  constructor(halo: ManyClient, migration: KVMigration | undefined) {
+    this.#store = new KVStore(halo);
+    this.#migration = migration && new Migration(this.#store, migration);
+    this.#source = migration?.read === "kv" ? migration.kv : undefined;
+  }
+
+  async get(key: unknown, options?: unknown): Promise<unknown> {
+    if (this.#source !== undefined) return await this.#source.get(key as string, options as undefined);
+    if (Array.isArray(key)) return await this.#readMany(key, options, (value) => value);
+    return (await this.#read(key, options)).value;
+  }
+
+  async getWithMetadata(key: unknown, options?: unknown): Promise<unknown> {
+    if (this.#source !== undefined) return await this.#source.getWithMetadata(key as string, options as undefined);
+    if (Array.isArray(key)) return await this.#readMany(key, options, (value, metadata) => ({ value, metadata }));
+    const { value, metadata, cacheStatus } = await this.#read(key, options);
+    return { value, metadata, cacheStatus } satisfies KVEntry<unknown>;
+  }
+
+  async put(key: unknown, value: unknown, options?: unknown): Promise<void> {
+    const put = await putOf(key, value, options);
+    await asKV("PUT", this.#migration?.put(put) ?? this.#store.write(put));
+  }
+
+  async delete(givenKey: unknown): Promise<void> {
+    const key = keyOf("DELETE", givenKey);
+    await asKV("DELETE", this.#migration?.delete(key) ?? this.#store.delete(key));
+  }
+
+  async list(options?: unknown): Promise<KVListResult> {
+    const listing = listingOf(options);
+    const { cursor } = listing;
+    // Race: the phase changes between two pages. A listing continues in the store that has issued its cursor.
+    const kv = cursor === "" ? this.#source : cursor.startsWith(CURSOR_PREFIX) ? undefined : this.#migration?.kv;
+    return await (kv?.list(options as undefined) ?? asKV("GET", this.#store.list(listing)));
+  }
+
+  async getWithVersion(key: unknown, type?: unknown): Promise<KVVersionedEntry<unknown>> {
+    this.#assertAtomic("getWithVersion");
+    return await this.#read(key, readOptionsOf(type).type);
+  }
+
+  async compareAndSet(key: unknown, version: unknown, value: unknown, options?: unknown): Promise<boolean> {
+    this.#assertAtomic("compareAndSet");
+    if (version !== null && !Number.isSafeInteger(version))
+      throw new TypeError("KV compareAndSet() expects a version from getWithVersion(), or null for a new key.");
+    const put = await putOf(key, value, options);
+    const condition = version === null ? { ifAbsent: true } : { ifVersion: version as number };
+    return await this.#change("PUT", put.key, () => this.#store.write(put, condition));
+  }
+
+  async increment(givenKey: unknown, by: unknown = 1, options?: unknown): Promise<number> {
+    this.#assertAtomic("increment");
+    const key = keyOf("PUT", givenKey);
+    if (!Number.isSafeInteger(by)) throw new TypeError("KV increment() expects a safe integer to add.");
+    const counter = { ...lifetimeOf(expiryOf(options, 1)), min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
+    return Number(await this.#change("PUT", key, () => this.#store.increment(key, by as number, counter)));
+  }
+
+  /** Reads first and then deletes that version. So it works for values of any size, and keeps one that cannot be parsed. */
+  async getAndDelete(givenKey: unknown, type?: unknown): Promise<unknown> {
+    this.#assertAtomic("getAndDelete");
+    const key = keyOf("DELETE", givenKey);
+    if (readOptionsOf(type).type === "stream") throw new TypeError("KV getAndDelete() cannot return a stream.");
+    for (let attempt = 0; attempt < CONFLICTS_MAX; attempt++) {
+      const { value, version } = await this.getWithVersion(key, type);
+      if (version === null) return null;
+      if (await this.#change("DELETE", key, () => this.#store.deleteVersion(key, version))) return value;
+    }
+    throw contended();
+  }
+
+  #assertAtomic(name: string): void {
+    if (this.#source === undefined) return;
+    throw new Error(`KV ${name}() needs Halo to answer reads. Finish the backfill, then set "read" to "halo".`);
+  }
+
+  #change<T>(method: Method, key: string, write: () => Promise<T>): Promise<T> {
+    return asKV(method, this.#migration?.haloFirst(key, write) ?? write());
+  }
+
+  async #read(givenKey: unknown, options: unknown): Promise<KVVersionedEntry<unknown>> {
+    const { type, cacheTtl } = readOptionsOf(options);
+    const key = keyOf("GET", givenKey);
+    checkCacheTtl("GET", cacheTtl);
+    const level = consistencyOf(cacheTtl);
+    const store = this.#store;
+    const entry = await (type === "stream"
+      ? asKV("GET", store.getStreamEntry(key, level))
+      : asKV("GET", store.getEntry(key, bytes, level)));
+    if (entry === undefined) return { value: null, metadata: null, cacheStatus: null, version: null };
+    const value = type === "stream" ? entry.value : decode(entry.value as Bytes, type);
+    return { value, metadata: parseMetadata(entry.metadata), cacheStatus: null, version: entry.version };
+  }
+
+  async #readMany(
+    given: readonly unknown[],
+    options: unknown,
+    resultOf: (value: unknown, metadata: unknown) => unknown,
+  ): Promise<Map<string, unknown>> {
+    const read = readOptionsOf(options);
+    const keys = bulkKeysOf(given, read);
+    const entries = await asKV("GET_BULK", this.#store.readMany(keys, consistencyOf(read.cacheTtl)));
+    const results = entries.map((entry) => {
+      try {
+        const value = entry === undefined ? null : decode(entry.value, read.type || "text", bulkDecoder);
+        return value === null ? null : resultOf(value, parseMetadata(entry?.metadata));
+      } catch {
+        throw kvError("GET_BULK", 400, "At least one of the requested keys corresponds to a non-json value");
+      }
+    });
+    return new Map(keys.map((key, at) => [key, results[at]]));
+  }
+}
+
+function decode(value: Bytes, type: string, decoder = singleDecoder): unknown {
+  if (type === "text") return decoder.decode(value);
+  if (type === "json") return JSON.parse(decoder.decode(value));
+  if (type === "arrayBuffer") return (value.length === value.buffer.byteLength ? value : value.slice()).buffer;
+  throw new TypeError('Unknown response type. Possible types are "text", "arrayBuffer", "json", and "stream".');
+}
+
+/** Gives Halo's errors the form of KV's. An error without a reply, such as a timeout, gets the status 503. */
+async function asKV<T>(method: Method, call: Promise<T>): Promise<T> {
+  try {
+    return await call;
+  } catch (error) {
+    throw error instanceof HaloError ? kvError(method, error.status || 503, error.message, error) : error;
+  }
+}

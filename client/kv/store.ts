@@ -1,0 +1,193 @@
+// KV entries in Halo. A key is the key of an ordinary entry, and KV's metadata is the entry's metadata, as JSON. So the
+// CLI, the console and backups work on them. Reads are strong, and the client's default lifetimes do not apply.
+
+import { kvNamespaceOf } from "../../common/keys/kv-namespace.ts";
+import { OwnClient } from "../adapters/own-client.ts";
+import { bytes, fromUtf8, fromWire, toBase64, utf8, type WireValue } from "../codec.ts";
+import type { ReadOptions } from "../core.ts";
+import { HaloPreconditionFailedError } from "../errors.ts";
+import type { Conditions, Lifetime } from "../headers.ts";
+import type { ManyClient, ScanItem } from "../many.ts";
+import type { Operation, WireResult } from "../operation.ts";
+import type { Bytes } from "../transport.ts";
+import { type Expiry, kvError, type Listing, type Put, VALUE_BYTES_MAX } from "./arguments.ts";
+import type { KVListKey, KVListResult } from "./types.ts";
+
+/** The largest value that is sent as one message. Larger ones are streamed, so that RPC does not copy them. */
+const INLINE_BYTES_MAX = 1_048_576;
+/** The longest lifetime that Halo takes as a duration: ten years. KV allows 68. */
+const TTL_SECONDS_MAX = 315_360_000;
+/** The longest staleness that a bounded read may ask for: a day. */
+const BOUNDED_MS_MAX = 86_400_000;
+const PAGE_SIZE_MAX = 1_000;
+/** How often a call that reads a key twice starts again because the key has changed in between. */
+export const CONFLICTS_MAX = 16;
+/** The start of every cursor. It tells a migration which store has issued one. KV's cursors are base64, without a dot. */
+export const CURSOR_PREFIX = "halo.";
+
+export interface StoredEntry {
+  readonly value: Bytes;
+  readonly version: number;
+  /** The metadata as JSON. Undefined: there is none. */
+  readonly metadata: string | undefined;
+  /** Seconds since the Unix epoch. Undefined: the entry never expires. */
+  readonly expiration: number | undefined;
+}
+
+/** A value has more bytes than its reader wants to hold now. */
+export class TooLarge extends Error {}
+
+export class KVStore extends OwnClient {
+  /** `name`: the namespace. Default: the KV namespace for that of `client`. */
+  constructor(client: ManyClient, name?: string) {
+    super(client, (namespace) => name ?? kvNamespaceOf(namespace));
+  }
+
+  get name(): string {
+    return this.core.options.namespace ?? "";
+  }
+
+  /** Returns false if a condition has failed. */
+  async write({ key, value, expiry, metadata }: Put, conditions: Conditions = {}): Promise<boolean> {
+    const options = { ...lifetimeOf(expiry), metadata, ...conditions };
+    return await ifMet(
+      value.length > INLINE_BYTES_MAX
+        ? this.setStream(key, new Blob([value]), options)
+        : this.set(key, value, bytes, options),
+    );
+  }
+
+  /** Deletes the entry if it has this version. Returns false otherwise. */
+  async deleteVersion(key: string, ifVersion: number): Promise<boolean> {
+    return await ifMet(this.delete(key, { ifVersion }));
+  }
+
+  /** Reads the keys in one batch. `large`: the value does not fit into the reply. Undefined: the key does not exist. */
+  async readBatch(keys: readonly string[], options: ReadOptions = {}): Promise<(WireResult | "large" | undefined)[]> {
+    const gets = keys.map((key): Operation<WireResult> => ({ wire: { op: "get", key }, read: (result) => result }));
+    return (await this.batch(gets, options)).map((result) => {
+      if (result.ok) return result.value.status === 404 ? undefined : result.value;
+      if (result.error.slug === "value-too-large") return "large";
+      throw result.error;
+    });
+  }
+
+  /** Reads several keys in order. Throws KV's error if their values have more than 25 MiB together. */
+  async readMany(
+    keys: readonly string[],
+    options: ReadOptions,
+  ): Promise<(Pick<StoredEntry, "value" | "metadata"> | undefined)[]> {
+    const entries = [];
+    let length = 0;
+    for (const [at, found] of (await this.readBatch(keys, options)).entries()) {
+      const entry = found === "large" ? await this.getEntry(keys[at] ?? "", bytes, options) : found && storedOf(found);
+      length += entry?.value.length ?? 0;
+      if (length > VALUE_BYTES_MAX) throw kvError("GET_BULK", 413, "Total size of request exceeds the limit of 25MB");
+      entries.push(entry && { value: entry.value as Bytes, metadata: entry.metadata });
+    }
+    return entries;
+  }
+
+  /** Reads an entry with its expiry. Throws `TooLarge` if it takes a request of its own and exceeds `bytesMax`. */
+  async readEntry(key: string, bytesMax = VALUE_BYTES_MAX): Promise<StoredEntry | undefined> {
+    for (let attempt = 0; attempt < CONFLICTS_MAX; attempt++) {
+      const [found] = await this.readBatch([key]);
+      if (found !== "large") return found && storedOf(found);
+      // Only batches and listings have the exact expiry. A key is the first of those with its prefix.
+      const [item] = await this.#scanFrom({ prefix: key }, 1);
+      if (item?.key !== key) continue;
+      if (item.size > bytesMax) throw new TooLarge();
+      const entry = await this.getEntry(key, bytes);
+      if (entry?.version !== item.version) continue;
+      return { ...entry, value: entry.value as Bytes, expiration: expirationOf(item) };
+    }
+    throw contended();
+  }
+
+  /** Returns a page that is full unless it is the last. Its cursor is its last key. */
+  async list({ limit, prefix, cursor }: Listing): Promise<KVListResult> {
+    // U+0000 makes the smallest key after that of the cursor. One more item shows whether the listing is complete.
+    const items = await this.#scanFrom({ prefix, start: cursor ? `${keyIn(cursor)}\0` : undefined }, limit + 1);
+    const keys = items.slice(0, limit).map(listKeyOf);
+    if (items.length <= limit) return { keys, list_complete: true, cacheStatus: null };
+    return { keys, list_complete: false, cursor: cursorAfter(keys.at(-1)?.name ?? ""), cacheStatus: null };
+  }
+
+  async #scanFrom(range: { prefix: string; start?: string | undefined }, count: number) {
+    const items: ScanItem<undefined>[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await this.scanPage({ ...range, cursor, pageSize: Math.min(count - items.length, PAGE_SIZE_MAX) });
+      items.push(...page.items);
+      cursor = page.cursor;
+    } while (cursor !== undefined && items.length < count);
+    return items;
+  }
+}
+
+async function ifMet(write: Promise<unknown>): Promise<boolean> {
+  try {
+    await write;
+    return true;
+  } catch (error) {
+    if (error instanceof HaloPreconditionFailedError) return false;
+    throw error;
+  }
+}
+
+export function contended(): Error {
+  return kvError("GET", 409, `The key has changed during each of ${CONFLICTS_MAX} attempts. Try again.`);
+}
+
+export function lifetimeOf({ expiration, expirationTtl }: Expiry): Lifetime {
+  if (expiration !== undefined) return { expiresAt: new Date(expiration * 1_000) };
+  if (expirationTtl === undefined || expirationTtl <= TTL_SECONDS_MAX) return { ttlSeconds: expirationTtl };
+  return { expiresAt: new Date(Date.now() + expirationTtl * 1_000) };
+}
+
+export function consistencyOf(cacheTtl: number | undefined): ReadOptions {
+  return cacheTtl === undefined ? {} : { consistency: { boundedMs: Math.min(cacheTtl * 1_000, BOUNDED_MS_MAX) } };
+}
+
+/** Another client may have stored metadata that is not JSON. It is returned as a string. */
+export function parseMetadata(metadata: string | undefined): unknown {
+  try {
+    return JSON.parse(metadata ?? "null");
+  } catch {
+    return metadata;
+  }
+}
+
+function expirationOf({ expiresMs }: { readonly expiresMs?: number | undefined }): number | undefined {
+  return expiresMs && Math.floor(expiresMs / 1_000);
+}
+
+export function storedOf(result: WireResult): StoredEntry {
+  const { value, version = 0, metadata } = result;
+  return { value: fromWire(value as WireValue), version, metadata, expiration: expirationOf(result) };
+}
+
+function listKeyOf(item: ScanItem<undefined>): KVListKey {
+  const expiration = expirationOf(item);
+  return {
+    name: item.key,
+    ...(expiration !== undefined && { expiration }),
+    ...(item.metadata !== undefined && { metadata: parseMetadata(item.metadata) }),
+  };
+}
+
+/** Uses base64url, because applications put cursors into URLs. */
+function cursorAfter(key: string): string {
+  return CURSOR_PREFIX + toBase64(utf8(key)).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+}
+
+function keyIn(cursor: string): string {
+  try {
+    const base64 = cursor.slice(CURSOR_PREFIX.length).replaceAll("-", "+").replaceAll("_", "/");
+    const key = fromUtf8(fromWire({ base64 }));
+    if (cursorAfter(key) === cursor) return key;
+  } catch {
+    // The cursor is not base64 of UTF-8.
+  }
+  throw kvError("GET", 400, "Invalid cursor. Please specify the cursor of an earlier page.");
+}

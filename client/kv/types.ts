@@ -1,0 +1,124 @@
+// The types of `halo-cache/kv`. They match those of Workers KV, and are declared here so that the package needs no
+// types of the platform.
+
+export type KVValue = string | ArrayBuffer | ArrayBufferView | ReadableStream;
+
+export interface KVLifetime {
+  /** When the key expires, in seconds since the Unix epoch. */
+  readonly expiration?: number | undefined;
+  /** Seconds until the key expires. Takes precedence over `expiration`. */
+  readonly expirationTtl?: number | undefined;
+}
+
+export interface KVPutOptions extends KVLifetime {
+  /** Any value whose JSON has at most 1,024 bytes. */
+  readonly metadata?: unknown;
+}
+
+export interface KVListOptions {
+  /** The most keys in the page, up to 1,000. Default: 1,000. */
+  readonly limit?: number | undefined;
+  readonly prefix?: string | null | undefined;
+  readonly cursor?: string | null | undefined;
+}
+
+export interface KVListKey<Metadata = unknown> {
+  name: string;
+  expiration?: number;
+  metadata?: Metadata;
+}
+
+export type KVListResult<Metadata = unknown> = { keys: KVListKey<Metadata>[]; cacheStatus: string | null } & (
+  | { list_complete: false; cursor: string }
+  | { list_complete: true }
+);
+
+export interface KVEntry<Value, Metadata = unknown> {
+  value: Value | null;
+  metadata: Metadata | null;
+  cacheStatus: string | null;
+}
+
+export interface KVVersionedEntry<Value, Metadata = unknown> extends KVEntry<Value, Metadata> {
+  /** The version for `compareAndSet`. Null: the key does not exist. */
+  version: number | null;
+}
+
+interface CacheOptions {
+  /** Allows a result that is up to this many seconds stale, from 30. Default: the read is strongly consistent. */
+  readonly cacheTtl?: number | undefined;
+}
+
+type As<Type> = Type | (CacheOptions & { readonly type: Type });
+type AsText = "text" | (CacheOptions & { readonly type?: "text" | undefined });
+
+/** The methods of Workers KV's `KVNamespace`. */
+export interface KVMethods {
+  get(key: string, options?: AsText): Promise<string | null>;
+  get<Value = unknown>(key: string, options?: As<"json">): Promise<Value | null>;
+  get(key: string, options?: As<"arrayBuffer">): Promise<ArrayBuffer | null>;
+  get(key: string, options?: As<"stream">): Promise<ReadableStream | null>;
+  get(keys: string[], options?: AsText): Promise<Map<string, string | null>>;
+  get<Value = unknown>(keys: string[], options?: As<"json">): Promise<Map<string, Value | null>>;
+
+  getWithMetadata<Metadata = unknown>(key: string, options?: AsText): Promise<KVEntry<string, Metadata>>;
+  getWithMetadata<Value = unknown, Metadata = unknown>(
+    key: string,
+    options: As<"json">,
+  ): Promise<KVEntry<Value, Metadata>>;
+  getWithMetadata<Metadata = unknown>(key: string, options: As<"arrayBuffer">): Promise<KVEntry<ArrayBuffer, Metadata>>;
+  getWithMetadata<Metadata = unknown>(key: string, options: As<"stream">): Promise<KVEntry<ReadableStream, Metadata>>;
+  getWithMetadata<Metadata = unknown>(
+    keys: string[],
+    options?: AsText,
+  ): Promise<Map<string, KVEntry<string, Metadata>>>;
+  getWithMetadata<Value = unknown, Metadata = unknown>(
+    keys: string[],
+    options?: As<"json">,
+  ): Promise<Map<string, KVEntry<Value, Metadata>>>;
+
+  put(key: string, value: KVValue, options?: KVPutOptions): Promise<void>;
+  delete(key: string): Promise<void>;
+  list<Metadata = unknown>(options?: KVListOptions): Promise<KVListResult<Metadata>>;
+}
+
+/** A `KVNamespace` with atomic operations. These reject while a migration still reads from Workers KV. */
+export interface HaloKVNamespace extends KVMethods {
+  /** Like `getWithMetadata`, with the version for `compareAndSet`. */
+  getWithVersion<Metadata = unknown>(key: string, type?: "text"): Promise<KVVersionedEntry<string, Metadata>>;
+  getWithVersion<Value = unknown, Metadata = unknown>(
+    key: string,
+    type: "json",
+  ): Promise<KVVersionedEntry<Value, Metadata>>;
+  getWithVersion<Metadata = unknown>(
+    key: string,
+    type: "arrayBuffer",
+  ): Promise<KVVersionedEntry<ArrayBuffer, Metadata>>;
+
+  /**
+   * Like `put`, but only if the key still has `version`; with null, only if it does not exist. Returns whether the value
+   * was stored.
+   */
+  compareAndSet(key: string, version: number | null, value: KVValue, options?: KVPutOptions): Promise<boolean>;
+
+  /**
+   * Adds an integer (default: 1) to the stored number, and returns the sum. A missing key starts from 0 and gets the
+   * lifetime, which may be as short as a second. Rejects if the value is not an integer, or the sum not a safe integer.
+   */
+  increment(key: string, by?: number, options?: KVLifetime): Promise<number>;
+
+  /** Deletes the key and returns its value. Of concurrent callers, only one gets it. Invalid JSON is not deleted. */
+  getAndDelete(key: string, type?: "text"): Promise<string | null>;
+  getAndDelete<Value = unknown>(key: string, type: "json"): Promise<Value | null>;
+  getAndDelete(key: string, type: "arrayBuffer"): Promise<ArrayBuffer | null>;
+}
+
+/** A migration between Workers KV and Halo (docs/use/kv.md). Every write goes to both. */
+export interface KVMigration {
+  /** The binding of the Workers KV namespace. */
+  readonly kv: KVMethods;
+  /** The store that answers reads: `kv` until the backfill has ended, then `halo`. */
+  readonly read: "kv" | "halo";
+  /** Keeps a write running after the response: pass `ctx.waitUntil`, bound, or that of `cloudflare:workers`. */
+  readonly waitUntil: (promise: Promise<unknown>) => void;
+}

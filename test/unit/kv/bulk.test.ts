@@ -1,0 +1,111 @@
+// `import` and `export` with the JSON of `wrangler kv bulk put`.
+
+import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { haloKV } from "../../../client/kv/index.ts";
+import type { HaloRequest } from "../../../client/transport.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { createTestHalo } from "../../../tools/testing/test-halo.ts";
+import { halo as command } from "../cli/support.ts";
+
+const ORIGIN = "https://halo.example";
+const now = () => Math.floor(Date.now() / 1_000);
+
+async function setUp() {
+  const halo = createTestHalo();
+  const directory = await mkdtemp(path.join(tmpdir(), "halo-bulk-"));
+  vi.stubGlobal("fetch", async (url: string, { method, headers, body }: RequestInit) => {
+    const sent = body instanceof Blob ? new Uint8Array(await body.arrayBuffer()) : body;
+    const reply = await halo.binding.request({
+      method,
+      headers,
+      body: sent,
+      path: url.slice(ORIGIN.length),
+    } as HaloRequest);
+    return new Response(reply.body, reply);
+  });
+  onTestFinished(async () => {
+    vi.unstubAllGlobals();
+    await rm(directory, { recursive: true });
+  });
+  const file = path.join(directory, "sessions.json");
+  const environment = { HALO_URL: ORIGIN, HALO_TOKEN: "token-of-the-tests", XDG_CONFIG_HOME: directory };
+  const run = (...args: readonly string[]) => command(args, undefined, environment);
+  const load = async (items: unknown, ...args: readonly string[]) => {
+    await writeFile(file, typeof items === "string" ? items : JSON.stringify(items, undefined, 1));
+    return await run("import", file, ...args);
+  };
+  return { halo, directory, file, run, load, kv: haloKV(halo) };
+}
+
+test("the commands of the guide export what was imported, and import that again", async () => {
+  const { halo, directory, file, run, load } = await setUp();
+  const items = [
+    { key: "a/../b", value: "\ufeffZoë", expiration: now() + 3_600, metadata: { by: "Ada" } },
+    { key: "binary", value: "/wA=", base64: true },
+    ...Array.from({ length: 600 }, (_, at) => ({ key: `k${1_000 + at}`, value: "" })),
+    { key: "large", value: "x".repeat(1_100_000), expiration: now() + 900 },
+  ];
+  expect((await load(items, "-n", "sessions")).stdout).toBe(
+    "603 stored, 0 skipped, 0 expired in the namespace kv.sessions\n",
+  );
+  await rm(file);
+  const guide = await readFile(path.join(projectRoot, "docs/use/kv.md"), "utf8");
+  for (const [, line = ""] of guide.matchAll(/^npx halo-cache ((?:export|import) .*)$/gm))
+    expect(await run(...line.split(" ").map((word) => (word === "sessions.json" ? file : word)))).toMatchObject({
+      status: 0,
+    });
+  expect(JSON.parse(await readFile(file, "utf8"))).toEqual(items);
+  expect(await readdir(directory)).toEqual(["sessions.json"]);
+  const [original, copy] = ["sessions", "copy"].map((name) => haloKV(halo.namespace(name)).list());
+  expect(await copy).toEqual(await original);
+});
+
+test("an import keeps existing keys unless it overwrites, and leaves out expired ones", async () => {
+  const { kv, load } = await setUp();
+  await kv.put("a", "kept");
+  const items = [
+    { key: "a", value: "first" },
+    { key: "a", value: "last", expiration_ttl: 30 },
+    { key: "expired", value: "", expiration: now() - 1 },
+  ];
+  expect([(await load(items)).stdout, await kv.get("a")]).toEqual([
+    expect.stringContaining("0 stored, 1 skipped, 1 expired"),
+    "kept",
+  ]);
+  await load(items, "--mode", "overwrite");
+  expect([await kv.get("a"), (await kv.list()).keys]).toEqual([
+    "last",
+    [{ name: "a", expiration: expect.any(Number) }],
+  ]);
+});
+
+test.each([
+  [[{ key: "b" }], "item 1: expected { key, value"],
+  [[{ key: "b", value: "", ttl: 60 }], "item 1: expected { key, value"],
+  [[{ key: "b", value: "?", base64: true }], "item 1: expected a value in base64"],
+  [[{ key: "", value: "" }], "item 1: Key name cannot be empty"],
+  [[{ key: "b", value: "", metadata: "m".repeat(1_024) }], "item 1: KV PUT failed: 413"],
+  ['[{"key": "a", "value": "secret"}, secret', "expected a JSON array"],
+])("an invalid file changes nothing: %#", async (rest, message) => {
+  const { kv, load } = await setUp();
+  const { status, stderr } = await load(typeof rest === "string" ? rest : [{ key: "a", value: "" }, ...rest]);
+  expect([status, stderr, (await kv.list()).keys]).toEqual([1, expect.stringContaining(message), []]);
+  expect(stderr).not.toContain("secret");
+});
+
+test("an export leaves out keys that KV would refuse, and replaces a file only if forced and complete", async () => {
+  const { kv, directory, file, run } = await setUp();
+  await kv.put("soon", "1", { expirationTtl: 60 });
+  await writeFile(file, "old");
+  const args = ["export", file, "--format", "wrangler"];
+  expect((await run(...args)).status).toBe(6);
+  const fetchOfHalo = fetch;
+  vi.stubGlobal("fetch", async () => new Response(null, { status: 401 }));
+  expect([(await run(...args, "--force")).status, await readFile(file, "utf8")]).toEqual([4, "old"]);
+  vi.stubGlobal("fetch", fetchOfHalo);
+  expect((await run(...args, "--force")).stderr).toContain("left out: 1 key");
+  expect([JSON.parse(await readFile(file, "utf8")), await readdir(directory)]).toEqual([[], ["sessions.json"]]);
+});

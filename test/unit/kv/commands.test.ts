@@ -1,0 +1,134 @@
+// `init --replace-kv`, and the commands of a migration.
+
+import { describe, expect, test } from "vitest";
+import type { KVJob } from "../../../client/kv/jobs.ts";
+import { proxyConfigOf } from "../../../tools/cli/kv/binding.ts";
+import { type JobOptions, runJob } from "../../../tools/cli/kv/job.ts";
+import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { Session, type Surroundings } from "../../../tools/cli/session.ts";
+import { createProject, refusalOf } from "../cli/init-project.ts";
+import { createWorld, pass } from "./world.ts";
+
+const KV = [
+  { binding: "OTHER", id: "1" },
+  { binding: "SESSIONS", id: "2", preview_id: "3" },
+];
+const RENAMED = [KV[0], { ...KV[1], binding: "SESSIONS_KV" }];
+const props = { namespace: "kv.sessions", kv: "SESSIONS_KV", read: "kv" };
+const serviceOf = (service: string) => ({ binding: "SESSIONS", service, entrypoint: "HaloKV", props });
+const TOML = 'name = "app"\nmain = "src/index.ts"\ncompatibility_date = "2026-11-01"\n';
+const REPLACE = ["--replace-kv", "SESSIONS"];
+
+describe("init --replace-kv", () => {
+  test.each([
+    ["JSON", { kv_namespaces: KV }],
+    [
+      "TOML with tables",
+      `${TOML}[[kv_namespaces]]\nbinding = "OTHER"\nid = "1"\n[[kv_namespaces]]\nbinding = "SESSIONS"\nid = "2"\npreview_id = "3"\n`,
+    ],
+    [
+      "inline TOML",
+      `${TOML}kv_namespaces = [{ binding = "OTHER", id = "1" }, { binding = "SESSIONS", id = "2", preview_id = "3" }]\n`,
+    ],
+  ])("renames the binding in %s, and a second run changes nothing", async (_, config) => {
+    const project = await createProject(config);
+    const { stdout } = await project.init(...REPLACE, "--json");
+    expect(await readWithWrangler(project.file, undefined)).toMatchObject({
+      kv_namespaces: RENAMED,
+      services: [serviceOf("app")],
+    });
+    const code = (JSON.parse(stdout).lines as string[]).filter((line) => !/^$|^\/\//.test(line));
+    expect([code.length, code[0]]).toEqual([3, expect.stringContaining('HaloKV } from "halo-cache/kv/worker"')]);
+    const before = project.snapshot();
+    expect([(await project.init(...REPLACE)).status, project.snapshot()]).toEqual([0, before]);
+  });
+
+  test("changes only the chosen environment, and binds it to its own Worker", async () => {
+    const project = await createProject({ kv_namespaces: KV, env: { staging: { kv_namespaces: KV } } });
+    await project.init(...REPLACE, "--env", "staging");
+    const { kv_namespaces, services, env } = JSON.parse(await project.read("wrangler.jsonc"));
+    expect([kv_namespaces, services]).toEqual([KV, undefined]);
+    expect(env.staging).toMatchObject({ kv_namespaces: RENAMED, services: [serviceOf("app-staging")] });
+  });
+
+  test("with --beside, gives Halo's Worker the entrypoint and each KV binding", async () => {
+    const project = await createProject({ kv_namespaces: KV });
+    await project.init("--beside");
+    for (const name of ["SESSIONS", "OTHER"]) await project.init("--beside", "--replace-kv", name);
+    expect(JSON.parse(await project.read("wrangler.jsonc")).services).toContainEqual(serviceOf("app-halo"));
+    expect(JSON.parse(await project.read("halo/wrangler.jsonc"))).toMatchObject({
+      main: "../node_modules/halo-cache/dist/kv-worker.js",
+      kv_namespaces: [RENAMED[1], { binding: "OTHER_KV", id: "1" }],
+    });
+  });
+
+  test.each([
+    ["an unknown binding", { kv_namespaces: [KV[0]] }, "expected OTHER"],
+    ["a binding without an id", { kv_namespaces: [{ binding: "SESSIONS" }] }, "has no id"],
+    ["a new name that is taken", { kv_namespaces: [...KV, RENAMED[1]] }, "SESSIONS_KV"],
+    [
+      "a namespace that is taken",
+      { kv_namespaces: KV, services: [{ ...serviceOf("app"), binding: "sessions" }] },
+      "in use",
+    ],
+    ["a Worker without RPC", { kv_namespaces: KV, compatibility_date: "2024-01-01" }, "needs RPC"],
+  ])("refuses %s", async (_, config, message) => {
+    expect(await refusalOf(await createProject(config), ...REPLACE, "--beside")).toContain(message);
+  });
+});
+
+test("the commands open only their binding, in the application's account", () => {
+  const config = {
+    account_id: "a",
+    kv_namespaces: RENAMED,
+    services: [{ binding: "X", service: "x" }, serviceOf("app")],
+  };
+  expect(proxyConfigOf(config, "SESSIONS", true)).toEqual({
+    name: expect.any(String),
+    compatibility_date: expect.any(String),
+    account_id: "a",
+    services: [{ ...serviceOf("app"), remote: true }],
+  });
+  expect(() => proxyConfigOf(config, "X", true)).toThrow("init --replace-kv X");
+});
+
+describe("kv backfill", () => {
+  async function backfill(migrate: Parameters<typeof runJob>[1]["migrate"], options: JobOptions, signal?: AbortSignal) {
+    let printed = "";
+    const stream = { write: (text: string) => (printed += text) };
+    const surroundings = {
+      stdout: stream,
+      stderr: stream,
+      environment: {},
+      signal: signal ?? new AbortController().signal,
+    };
+    const session = new Session(surroundings as unknown as Surroundings, {});
+    await runJob(session, { migrate }, "backfill", { wait: 0, ...options });
+    return { status: session.exitCode, printed };
+  }
+
+  test("shows its passes, repeats a failed step, and fails if the stores differ", async () => {
+    const { kv, readsKV, hooks, step } = await createWorld({ a: "1" });
+    await readsKV.put("b", "new code");
+    pass(3_600);
+    await kv.put("b", "old code");
+    hooks.once("before KV list", () => Promise.reject(new Error("KV GET failed: 500")));
+    const { status, printed } = await backfill(step, {});
+    expect(printed).toMatch(
+      /copying.*retrying: KV GET.*comparing.*1 copied, 0 repaired, 1 equal, 0 skipped, 1 different\n {2}b\n.*--repair/s,
+    );
+    expect([status, (await backfill(step, { repair: true })).status]).toEqual([1, 0]);
+  });
+
+  test("says how to resume after Ctrl-C, and restarts only with its first step", async () => {
+    const { step } = await createWorld({ a: "1" });
+    const [controller, restarts] = [new AbortController(), [] as unknown[]];
+    const migrate = (job: KVJob) => {
+      if (restarts.push(job.restart) === 2) controller.abort();
+      return step(job);
+    };
+    await expect(backfill(migrate, { restart: true }, controller.signal)).rejects.toThrow("again to resume");
+    expect(restarts).toEqual([true, undefined]);
+    expect((await backfill(step, {})).printed).not.toContain("copying");
+  });
+});

@@ -1,0 +1,165 @@
+// An in-memory Halo beside a model of Workers KV with the behaviour that Miniflare lacks: stale reads, one write a second
+// for a key, and calls that a test can hold or fail. Both follow a fake date.
+
+import { onTestFinished, vi } from "vitest";
+import { Halo } from "../../../client/halo.ts";
+import { haloKV, type KVJob, type KVProgress, migrateKV } from "../../../client/kv/index.ts";
+import type { MigrationOptions } from "../../../client/kv/migration.ts";
+import type { KVListOptions, KVMethods, KVPutOptions } from "../../../client/kv/types.ts";
+import type { HaloRequest } from "../../../client/transport.ts";
+import { createTestHalo } from "../../../tools/testing/test-halo.ts";
+
+export const now = () => Math.floor(Date.now() / 1_000);
+export const pass = (seconds: number) => void vi.setSystemTime(Date.now() + seconds * 1_000);
+
+interface Row {
+  readonly value: Uint8Array;
+  readonly expiration: number | undefined;
+  readonly metadata: unknown;
+}
+
+/** Runs other work at one point of a call, such as `before KV put a` or `after Halo DELETE /v1/kv/a`. */
+class Hooks {
+  readonly #hooks = new Map<string, () => unknown>();
+
+  once(point: string, work: () => unknown): void {
+    this.#hooks.set(point, work);
+  }
+
+  /** The points that no call has reached. */
+  get unreached(): readonly string[] {
+    return [...this.#hooks.keys()];
+  }
+
+  async around<T>(call: string, run: () => T | Promise<T>): Promise<T> {
+    await this.#reach(`before ${call}`);
+    const result = await run();
+    await this.#reach(`after ${call}`);
+    return result;
+  }
+
+  async #reach(point: string): Promise<void> {
+    const work = this.#hooks.get(point);
+    this.#hooks.delete(point);
+    await work?.();
+  }
+}
+
+class ModelKV {
+  readonly rows = new Map<string, Row>();
+  isDown = false;
+  readonly #hooks: Hooks;
+  readonly #writtenMs = new Map<string, number>();
+  #cached: ReadonlyMap<string, Row> | undefined;
+
+  constructor(hooks: Hooks) {
+    this.#hooks = hooks;
+  }
+
+  /** Makes reads and listings show the present state from now on, as a cache would. */
+  freezeReads(): void {
+    this.#cached = new Map(this.rows);
+  }
+
+  text(key: string): string | undefined {
+    const row = this.rows.get(key);
+    return row && Buffer.from(row.value).toString();
+  }
+
+  async get(key: string, type?: string) {
+    return (await this.getWithMetadata(key, type)).value;
+  }
+
+  getWithMetadata(key: string, type?: string) {
+    return this.#hooks.around(`KV get ${key}`, () => {
+      const row = this.#visible().get(key);
+      const value = row && (type === "stream" ? new Response(row.value).body : Buffer.from(row.value).toString());
+      return { value: value ?? null, metadata: row?.metadata ?? null, cacheStatus: null };
+    });
+  }
+
+  put(key: string, value: string | Uint8Array, { expiration, expirationTtl, metadata }: KVPutOptions = {}) {
+    return this.#write("put", key, () => {
+      const end = expirationTtl === undefined ? expiration : now() + expirationTtl;
+      if (end !== undefined && end < now() + 60) throw new Error("KV PUT failed: 400 Invalid expiration");
+      this.rows.set(key, { value: Buffer.from(value), expiration: end, metadata: metadata ?? undefined });
+    });
+  }
+
+  delete(key: string) {
+    return this.#write("delete", key, () => void this.rows.delete(key));
+  }
+
+  list({ limit = 1_000, cursor }: KVListOptions = {}) {
+    return this.#hooks.around("KV list", () => {
+      const rest = [...this.#visible()]
+        .filter(([name]) => name > atob(cursor ?? ""))
+        .sort(([a], [b]) => (a < b ? -1 : 1));
+      const keys = rest.slice(0, limit).map(([name, { expiration, metadata }]) => ({ name, expiration, metadata }));
+      return { keys, list_complete: rest.length <= limit, cursor: btoa(keys.at(-1)?.name ?? ""), cacheStatus: null };
+    });
+  }
+
+  #visible(): ReadonlyMap<string, Row> {
+    const rows = [...(this.#cached ?? this.rows)];
+    return new Map(rows.filter(([, { expiration }]) => expiration === undefined || expiration > now()));
+  }
+
+  #write(name: string, key: string, apply: () => void): Promise<void> {
+    return this.#hooks.around(`KV ${name} ${key}`, () => {
+      if (this.isDown) throw new Error("KV PUT failed: 500 Internal Server Error");
+      if (Date.now() - (this.#writtenMs.get(key) ?? 0) < 1_000) throw new Error("KV PUT failed: 429 Too Many Requests");
+      apply();
+      this.#writtenMs.set(key, Date.now());
+    });
+  }
+}
+
+/** `data`: what KV has had for an hour. */
+export async function createWorld(data: Readonly<Record<string, string>> = {}) {
+  vi.useFakeTimers({ toFake: ["Date"], now: 1_800_000_000_000 });
+  const hooks = new Hooks();
+  onTestFinished(() => {
+    vi.useRealTimers();
+    if (hooks.unreached.length > 0) throw new Error(`the test never got to: ${hooks.unreached}`);
+  });
+  const { binding, faults } = createTestHalo();
+  const request = (sent: HaloRequest) => hooks.around(`Halo ${sent.method} ${sent.path}`, () => binding.request(sent));
+  const halo = new Halo({ binding: { request }, retry: { attemptsMax: 1 } });
+  const kv = new ModelKV(hooks);
+  for (const [key, value] of Object.entries(data)) await kv.put(key, value);
+  pass(3_600);
+  const background: Promise<unknown>[] = [];
+  const optionsOf = (read: "kv" | "halo"): MigrationOptions => ({
+    kv: kv as unknown as KVMethods,
+    read,
+    waitUntil: (promise) => void background.push(promise),
+    pause: (ms) => hooks.around("pause", () => pass(ms / 1_000)),
+  });
+  const step = (job: KVJob, read: "kv" | "halo" = "kv") => migrateKV(halo, optionsOf(read), job);
+  return {
+    halo,
+    faults,
+    hooks,
+    kv,
+    /** The application in the first phase, in the last, and after the migration. */
+    readsKV: haloKV(halo, optionsOf("kv")),
+    readsHalo: haloKV(halo, optionsOf("halo")),
+    onlyHalo: haloKV(halo),
+    step,
+    /** Waits for the mirrors. */
+    async idle(): Promise<void> {
+      while (background.length > 0) await background.shift();
+    },
+    /** Runs a job to its end. Returns the counts that are not 0, and the keys that differ. */
+    async run(job: KVJob, read: "kv" | "halo" = "kv") {
+      let progress: KVProgress;
+      do {
+        progress = await step(job, read);
+        pass((progress.wait?.leftMs ?? 0) / 1_000);
+      } while (progress.pass !== "done");
+      const counts = Object.fromEntries(Object.entries(progress.counts).filter(([, count]) => count > 0));
+      return progress.examples.length === 0 ? counts : { ...counts, examples: progress.examples };
+    },
+  };
+}

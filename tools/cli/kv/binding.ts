@@ -1,0 +1,69 @@
+// Calls the entrypoint HaloKV from this machine, through a binding that Wrangler opens. So a migration needs the user's
+// Wrangler login, but no token and no HTTP route, and the data moves inside Cloudflare.
+
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import type { KVJob, KVProgress } from "../../../client/kv/jobs.ts";
+import { usageError } from "../exit.ts";
+import { kvServiceIn } from "../init/replace-kv.ts";
+import { DATE_TESTED } from "../init/requirements.ts";
+import type { Config } from "../project/change.ts";
+import { findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
+import { loadWrangler, readWithWrangler } from "../project/wrangler.ts";
+
+export interface BindingOptions {
+  readonly local?: boolean;
+  readonly env?: string;
+  readonly config?: string;
+}
+
+/** The methods of worker/kv-entrypoint.ts for migrations. */
+export interface MigrationService {
+  migrate(job: KVJob): Promise<KVProgress>;
+  finishMigration(): Promise<void>;
+}
+
+/** Opens the binding of the user's configuration while `work` runs. */
+export async function withBinding(
+  name: string,
+  options: BindingOptions,
+  work: (service: MigrationService) => Promise<void>,
+): Promise<void> {
+  const found = await findConfiguration(options.config);
+  if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
+  checkEnvironment(found.config, options.env);
+  const proxyConfig = proxyConfigOf(await readWithWrangler(found.file, options.env), name, options.local !== true);
+  const wrangler = await loadWrangler(found.file);
+  const directory = await mkdtemp(path.join(tmpdir(), "halo-kv-"));
+  try {
+    const configPath = path.join(directory, "wrangler.json");
+    await writeFile(configPath, JSON.stringify(proxyConfig));
+    // Miniflare would otherwise download an example of `request.cf`, which no call here needs.
+    process.env.CLOUDFLARE_CF_FETCH_ENABLED ??= "false";
+    // The empty name selects the top level, whatever CLOUDFLARE_ENV says.
+    const { env, dispose } = await wrangler.getPlatformProxy({ configPath, environment: "", persist: false });
+    try {
+      await work(env[name] as MigrationService);
+    } finally {
+      await dispose();
+    }
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Returns a configuration with only that binding, so that Wrangler opens no other resource of the account. */
+export function proxyConfigOf(config: Config, name: string, isRemote: boolean): Config {
+  const service = kvServiceIn(config, undefined, name);
+  if (service === undefined)
+    throw usageError(`${name} is not a binding to HaloKV: run \`npx halo-cache init --replace-kv ${name}\` first`);
+  return {
+    name: "halo-kv-command",
+    compatibility_date: DATE_TESTED,
+    account_id: config.account_id,
+    compliance_region: config.compliance_region,
+    services: [{ ...service, remote: isRemote }],
+  };
+}

@@ -1,0 +1,105 @@
+// Drives a backfill or a reconciliation step by step, and shows its progress and its result.
+
+import { setTimeout as pause } from "node:timers/promises";
+import type { KVJob, KVProgress } from "../../../client/kv/jobs.ts";
+import { CliError, EXIT } from "../exit.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+import { Progress } from "../terminal/progress.ts";
+import { formatCount, formatDuration } from "../terminal/units.ts";
+import type { MigrationService } from "./binding.ts";
+
+export interface JobOptions {
+  /** In seconds. */
+  readonly wait?: number;
+  readonly repair?: boolean;
+  readonly restart?: boolean;
+}
+
+/** After this many failed attempts of one step, the command ends. */
+const ATTEMPTS_MAX = 4;
+/** The pause after the first failed attempt, in milliseconds. It doubles with each further one. */
+const PAUSE_MS = 500;
+const RESUME = "run the command again to resume";
+
+const TITLES: Readonly<Record<Exclude<KVProgress["pass"], "done">, string>> = {
+  wait: "waiting for KV's caches to expire",
+  copy: "copying KV's keys to Halo",
+  export: "exporting written and deleted keys to KV",
+  "export-missing": "exporting keys that KV lacks",
+  compare: "comparing KV's keys with Halo",
+  "compare-halo": "looking for keys that only Halo has",
+};
+
+/** Sets the exit code to 1 if the stores differ at the end. */
+export async function runJob(
+  session: Session,
+  service: Pick<MigrationService, "migrate">,
+  name: KVJob["name"],
+  { wait, repair, restart }: JobOptions,
+): Promise<void> {
+  const { out, signal } = session;
+  const job: KVJob = { name, waitSeconds: wait, repair };
+  let bar = new Progress(out, "keys");
+  let title = "";
+  try {
+    let progress = await nextStep(session, service, { ...job, restart }, bar);
+    for (; progress.pass !== "done"; progress = await nextStep(session, service, job, bar)) {
+      const leftMs = progress.wait?.leftMs;
+      const current = TITLES[progress.pass] + (leftMs === undefined ? "" : `: ${formatDuration(leftMs)}`);
+      if (current !== title) {
+        title = current;
+        bar.note(title);
+        bar = new Progress(out, "keys");
+      }
+      if (leftMs === undefined) bar.at(progress.keys);
+      else await pause(leftMs, undefined, { signal });
+    }
+    bar.end();
+    report(session, name, progress);
+  } catch (error) {
+    bar.end();
+    throw signal.aborted ? new CliError(EXIT.interrupted, `interrupted; ${RESUME}`) : error;
+  }
+}
+
+async function nextStep(
+  { signal }: Session,
+  service: Pick<MigrationService, "migrate">,
+  job: KVJob,
+  bar: Progress,
+): Promise<KVProgress> {
+  for (let attempt = 1; ; attempt++) {
+    signal.throwIfAborted();
+    try {
+      return await service.migrate(job);
+    } catch (error) {
+      // RPC keeps only the name and the message of an error. A TypeError says that the request is wrong.
+      const { name, message } = error as Error;
+      if (name === "TypeError") throw new CliError(EXIT.usage, message);
+      if (attempt === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, `${message}; ${RESUME}`);
+      bar.note(`retrying: ${printable(message)}`);
+      await pause(PAUSE_MS * 2 ** (attempt - 1), undefined, { signal });
+    }
+  }
+}
+
+function report(session: Session, name: KVJob["name"], { counts, examples }: KVProgress): void {
+  const { out } = session;
+  if (examples.length > 0) session.exitCode = EXIT.failed;
+  if (out.isJson) {
+    out.json({ ...counts, examples });
+    return;
+  }
+  const moved = name === "backfill" ? (["copied", "repaired"] as const) : (["exported", "failed"] as const);
+  const shown = [...moved, ...(["equal", "skipped", "different"] as const)];
+  out.line(shown.map((count) => `${formatCount(counts[count])} ${count}`).join(", "));
+  if (counts.skipped > 0) out.note("skipped keys were written in the last two minutes, or expire within one");
+  for (const key of examples) out.line(`  ${printable(key)}`);
+  if (examples.length === 0) return;
+  out.note(
+    name === "backfill"
+      ? "some code may still write only to KV: stop it, then run the backfill with --repair"
+      : "KV has refused these keys, or they changed during the export: run the command again",
+  );
+}
