@@ -139,7 +139,7 @@ describe("a change is refused, and nothing changes:", () => {
     ["a slot that is text", "fresh", { kind: "move_slots", epoch: 0, to: 0, slots: ["1-8"] }, 400, "malformed-body"],
     ["neither slots nor key", "fresh", { kind: "move_slots", epoch: 0, to: 0 }, 400, "malformed-body"],
     ["slots and a key", "fresh", { kind: "move_slots", epoch: 0, to: 0, slots: [1], key: "k" }, 400, "malformed-body"],
-    ["a key that is none", "fresh", { kind: "move_slots", epoch: 0, to: 0, key: "a/.." }, 400, "malformed-key"],
+    ["a key that is none", "fresh", { kind: "move_slots", epoch: 0, to: 0, key: "" }, 400, "malformed-key"],
     ["no kind of change", "fresh", { kind: "explode", epoch: 0 }, 400, "malformed-body"],
     ["without an epoch", "fresh", { kind: "rebalance" }, 400, "malformed-body"],
     ["a misspelt field", "fresh", { ...ADD, wieght: 2 }, 400, "malformed-body"],
