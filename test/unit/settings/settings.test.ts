@@ -252,7 +252,7 @@ describe("HALO_NAMESPACES", () => {
     ['{"a": {"ttlSeconds": 0}}', "a.ttlSeconds"],
     ['{"a": {"ttlSeconds": 1.5}}', "a.ttlSeconds"],
     ['{"a": {"ttlSeconds": 1e12}}', "a.ttlSeconds"],
-    ['{"a": {"maxValueBytes": 17000000}}', "a.maxValueBytes"],
+    ['{"a": {"maxValueBytes": 27000000}}', "a.maxValueBytes"],
     ['{"a": {"quotaBytes": -1}}', "a.quotaBytes"],
     ['{"a": {"evict": "no"}}', "a.evict"],
     ['{"a": {"balance": "random"}}', "a.balance"],
