@@ -5,10 +5,11 @@ import { Ownership } from "../../durable/shard/ownership.ts";
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import { DEFAULT_STORAGE_OPTIONS } from "../../durable/shard/writes/admission.ts";
 import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
-import { PROTOCOL_VERSION } from "../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION, type ScanRequest } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { buildTopology } from "../../routing/topology/topology.ts";
 import { DEFAULT_TIMING } from "../../settings/timing.ts";
+import { ALL_SLOTS } from "../../test/support/all-slots.ts";
 import { ManualClock } from "../../test/support/manual-clock.ts";
 import { SqliteDisk } from "../../test/support/sqlite-disk.ts";
 import { VALUE_BYTES } from "../data-set.ts";
@@ -35,6 +36,8 @@ export class SingleReplica {
   readonly #disk = new SqliteDisk();
   readonly #storageBytesMax: number;
   readonly #header = { v: PROTOCOL_VERSION, to: "", epoch: 0 };
+  /** Set during a scan. Takes the place of the timer between two of its turns. */
+  #onPause: ((resume: () => void) => void) | undefined;
 
   constructor(storageBytesMax = DEFAULT_STORAGE_OPTIONS.storageBytesMax) {
     this.#storageBytesMax = storageBytesMax;
@@ -62,7 +65,7 @@ export class SingleReplica {
         storage,
         ownership,
         transport: { send: alone, sendSnapshotPart: alone, ping: alone },
-        timers: { now: () => this.clock.nowMs, after: (ms, run) => this.clock.after(ms, () => this.#timed(run)) },
+        timers: { now: () => this.clock.nowMs, after: (ms, run) => this.#after(ms, run) },
         restart: (error) => console.error(error),
       },
     );
@@ -97,9 +100,45 @@ export class SingleReplica {
     return reply.entry !== undefined;
   }
 
+  /** Reads one page. Returns the milliseconds of each of its turns. */
+  async scan(query: Pick<ScanRequest, "namespace" | "prefix" | "limit" | "what">): Promise<readonly number[]> {
+    // Wakes the group, so that the scan waits for nothing but its own pauses.
+    await this.has(0);
+    const turns: number[] = [];
+    let startMs = cpuMs();
+    const endTurn = () => turns.push(cpuMs() - startMs);
+    this.#onPause = (resume) => {
+      endTurn();
+      setImmediate(() => {
+        startMs = cpuMs();
+        resume();
+      });
+    };
+    const reply = await this.replica.scan({ ...this.#header, ...query, slots: ALL_SLOTS, level: "eventual" });
+    endTurn();
+    this.#onPause = undefined;
+    if (reply.status !== "ok") throw new Error(`a scan has failed: ${JSON.stringify(reply)}`);
+    return turns;
+  }
+
+  /** Purges all keys. */
+  async purge(): Promise<void> {
+    const scopes = [{ kind: "prefix", namespace: "", prefix: "" }] as const;
+    const reply = await this.clock.until(
+      this.replica.purge({ ...this.#header, scopes, isSoft: false, deadlineMs: 2_000 }),
+    );
+    if (reply.status !== "ok") throw new Error(`a purge has failed: ${JSON.stringify(reply)}`);
+  }
+
   /** Waits until the object could hibernate. */
   async rest(): Promise<void> {
     while (this.clock.pending > 0) await this.clock.pass(1_000);
+  }
+
+  #after(ms: number, run: () => void): () => void {
+    if (ms > 0 || this.#onPause === undefined) return this.clock.after(ms, () => this.#timed(run));
+    this.#onPause(run);
+    return () => {};
   }
 
   #timed<T>(run: () => T, turns = this.turns): T {

@@ -28,7 +28,7 @@ export const TURN_ROWS_MAX = 384;
 /** Reading this many bytes is as much work as a row. */
 const BYTES_PER_ROW = 1_024;
 /** Finding a value in the table is as much work as this many rows. */
-const ROWS_PER_LOOKUP = 10;
+const ROWS_PER_LOOKUP = 16;
 /** Maximum number of turns for one page. */
 export const TURNS_MAX = 32;
 /**
