@@ -47,3 +47,9 @@ export const DEFAULT_TIMING: ReplicaTiming = {
 
 /** Largest difference between the rates of two clocks in a group, as a fraction. */
 export const CLOCK_DRIFT_MAX = 0.05;
+
+/**
+ * How far a replica's clock may be behind its leader's, in milliseconds. Quorum reads leave values to the leader that
+ * expire within this time. With a larger difference, they may show a value after its expiry, but never hide one before.
+ */
+export const CLOCK_SKEW_MS_MAX = 5_000;

@@ -51,7 +51,7 @@ const TRICKLES: Readonly<Record<string, { readonly title: string; readonly strea
 };
 
 const TARGETS: readonly Target[] = [
-  target("strong_get", "strong GET each second, $/day", { most: 0.08 }, ""),
+  target("strong_get", "strong GET each second, $/day", { most: 0.07 }, ""),
   target("session_get", "session GET each second, $/day", { most: 0.05 }, ""),
   target("eventual_get", "eventual GET each second, $/day", { most: 0.05 }, ""),
   target("put", "PUT every 10 s, extra $/day", { most: 0.05 }, ""),

@@ -30,7 +30,6 @@ import {
   type MoveRequest,
   PROTOCOL_VERSION,
   type ReadReplicaReport,
-  type ReadReply,
   type ReadRequest,
   type ReplicaStatus,
   type ShardHeader,
@@ -124,9 +123,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const replica = await this.#routed(request.to, request.epoch);
     // The cast is safe: an edge sends the type of request that belongs to its `call`.
     const reply = await replica[call](request as never);
-    const retried = call === "read" ? undefined : this.#standbyAlarm.retry();
+    const isRead = call === "read" || call === "quorumRead";
+    const retried = isRead ? undefined : this.#standbyAlarm.retry();
     if (retried !== undefined) this.ctx.waitUntil(retried);
-    const timed = call === "read" ? this.#timed(reply as ReadReply, startedMs) : reply;
+    const timed = isRead ? this.#timed(reply, startedMs) : reply;
     return pack({ ...timed, ...correction });
   }
 
@@ -149,7 +149,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return { bootstrapped: { regions: kept.regions, leadsFromFirst: kept.leadsFromFirst } };
   }
 
-  #timed(reply: ReadReply, startedMs: number): ReadReply {
+  #timed<Reply extends { readonly status: string }>(reply: Reply, startedMs: number): Reply {
     if (reply.status !== "ok" || this.#open?.hasServerTiming !== true) return reply;
     return { ...reply, tookMs: Math.max(0, this.#timers.now() - startedMs) };
   }

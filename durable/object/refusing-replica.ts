@@ -14,6 +14,7 @@ export function refusingReplica(refusal: Refusal): RoutedReplica {
   const refuseLater = async () => refusal;
   return {
     read: refuse,
+    quorumRead: refuse,
     readTogether: (requests) => requests.map(refuse),
     write: refuseLater,
     batch: refuseLater,

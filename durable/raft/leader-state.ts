@@ -87,8 +87,8 @@ export class LeaderState {
   /** When this leader last served a client. */
   usedMs = Number.NEGATIVE_INFINITY;
   /**
-   * Commit index from which on reads may be answered. It is `tenure.startIndex`, unless only empty entries were uncommitted
-   * when the term began.
+   * Commit index from which on reads may be answered. It is `tenure.startIndex`, unless the whole log was committed
+   * when the term began. Each entry that is proposed while the group is quiescent raises it.
    */
   readableFrom: number;
   /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
@@ -189,7 +189,8 @@ export class LeaderState {
 
   leaseHeld(replica: LeadingReplica, nowMs = replica.nowMs): boolean {
     // A leader does not know the commit index until its own first entry is committed (dissertation, section 6.4).
-    return replica.commitIndex >= this.tenure.startIndex && this.leaseRemainingMs(replica, nowMs) > 0;
+    const isCurrent = replica.commitIndex >= Math.max(this.tenure.startIndex, this.readableFrom);
+    return isCurrent && this.leaseRemainingMs(replica, nowMs) > 0;
   }
 
   nextDeadlineMs(replica: LeadingReplica): number {

@@ -15,10 +15,8 @@ import { becomeFollower } from "./transitions.ts";
  */
 const QUIESCE_TIMEOUT = 3;
 
-/** `isElectedSince`: the term began after the read arrived. So the votes have confirmed the leadership for it. */
-export function addRead(replica: ReplicaState, leader: LeaderState, id: number, isElectedSince: boolean): void {
-  const isReadable = replica.commitIndex >= leader.readableFrom;
-  if (leader.leaseHeld(replica) || (isElectedSince && isReadable)) {
+export function addRead(replica: ReplicaState, leader: LeaderState, id: number): void {
+  if (leader.leaseHeld(replica)) {
     replica.outbox.answerRead({ id, index: replica.commitIndex });
     return;
   }

@@ -307,6 +307,7 @@ export class ReplicaState {
       nextDeadlineMs: this.#nextDeadlineMs(),
       lastIndex: log.lastIndex,
       lastTerm: log.lastTerm,
+      isEndReleased: this.hasEndOfItsTerm && this.leasesReleased,
       stableIndex: log.stableIndex,
       commitIndex: this.commitIndex,
       appliedIndex: this.appliedIndex,

@@ -191,13 +191,13 @@ export class Replica {
   /**
    * As leader, requests the index that must be applied before a linearizable read is answered (dissertation, section
    * 6.4). A later ready() returns this index in `readStates`, unless the leadership ends first. Returns false if this
-   * replica does not lead. `arrivalTerm`: this replica's term when the read arrived. `isClients`: as for `propose`.
+   * replica does not lead. `isClients`: as for `propose`.
    */
-  readIndex(id: number, nowMs: number, arrivalTerm = this.#state.term, isClients = true): boolean {
+  readIndex(id: number, nowMs: number, isClients = true): boolean {
     const replica = this.#change(nowMs);
     if (replica.leaderState === undefined) return false;
     if (isClients) noteRequest(replica);
-    addRead(replica, replica.leaderState, id, arrivalTerm < replica.term);
+    addRead(replica, replica.leaderState, id);
     return true;
   }
 
@@ -338,6 +338,8 @@ function append(replica: ReplicaState, kind: EntryKind, data: Uint8Array, isClie
   else if (!isNearGroup(replica)) wakeLeader(replica);
   const entry = withChecksum({ index: replica.log.lastIndex + 1, term: replica.term, kind, data });
   replica.appendToLog([entry]);
+  // Race: a quorum read may prove this entry committed, and show it, before this leader learns of the commit.
+  if (replica.quiescent) leader.readableFrom = entry.index;
   leader.noteProposed(entry.index, entryBytes(entry), replica.nowMs);
   return { index: entry.index, term: entry.term };
 }

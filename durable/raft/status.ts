@@ -64,6 +64,11 @@ export interface RaftStatus extends LeaderContact {
   readonly nextDeadlineMs: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
+  /**
+   * Whether this replica received its last entry in that entry's own term, and has granted no lease since the group last
+   * quiesced. The entry's leader then serves no read without the entry (`LeaderState.readableFrom`).
+   */
+  readonly isEndReleased: boolean;
   /** Index of the last entry that was given to storage. */
   readonly stableIndex: number;
   readonly commitIndex: number;

@@ -8,9 +8,6 @@ import { LeaderState } from "./leader-state.ts";
 import { openTerm } from "./quiescence.ts";
 import { Ballot, type ReplicaState } from "./replica-state.ts";
 
-/** Empty entries take no more bytes than this, so there is no need to read on. */
-const OPEN_BYTES_MAX = 4_096;
-
 export function becomeFollower(replica: ReplicaState, term: number, leader: string | undefined): void {
   invariant(term >= replica.term, "terms never fall");
   if (term > replica.term) replica.raiseTerm(term);
@@ -62,7 +59,7 @@ export function becomeLeader(replica: ReplicaState): void {
   replica.leaderState = leader;
   learnFromVotes(replica, leader);
   if (replica.quiescent && isEndOnMajority(replica)) replica.commitTo(log.lastIndex);
-  if (replica.quiescent && hasOnlyEmptyEntriesOpen(replica)) leader.readableFrom = replica.commitIndex;
+  if (replica.quiescent && replica.commitIndex === log.lastIndex) leader.readableFrom = replica.commitIndex;
   else if (replica.expectsWrite) awaitWrite(replica, leader);
   else openTerm(replica);
   replica.expectsWrite = false;
@@ -91,11 +88,4 @@ function isEndOnMajority(replica: ReplicaState): boolean {
     ({ lastIndex, hasEndOfItsTerm }) => lastIndex === replica.log.lastIndex && hasEndOfItsTerm,
   );
   return replica.hasEndOfItsTerm && inTerm.length >= othersNeeded(replica);
-}
-
-/** Whether the entries that are not known to be committed change nothing. Then reads need not wait for their fate. */
-function hasOnlyEmptyEntriesOpen({ commitIndex, log }: ReplicaState): boolean {
-  if (commitIndex === log.lastIndex) return true;
-  const open = log.slice(commitIndex + 1, log.lastIndex, OPEN_BYTES_MAX) ?? [];
-  return open.at(-1)?.index === log.lastIndex && open.every(({ kind }) => kind === "noop");
 }

@@ -20,6 +20,7 @@ import { MoveTarget } from "./migration/move-target.ts";
 import { SlotMover } from "./migration/slot-mover.ts";
 import { StandbySync } from "./read-replicas/standby-sync.ts";
 import { FillPath } from "./reads/fill-path.ts";
+import { QuorumPath } from "./reads/quorum-path.ts";
 import { ReadPath } from "./reads/read-path.ts";
 import { ScanPath } from "./reads/scan-path.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
@@ -125,6 +126,7 @@ function createParts(services: AllServices & { readonly activity: ActivityMeter 
     batches: new BatchPath(paths),
     fillPath: new FillPath(paths),
     purges: new PurgePath(paths),
+    quorum: new QuorumPath(services),
     scans: new ScanPath(paths),
     transactions,
     target: new MoveTarget(paths),

@@ -28,6 +28,7 @@ import {
   type WriteReply,
   type WriteRequest,
 } from "../wire/protocol.ts";
+import type { QuorumReadReply, QuorumReadRequest } from "../wire/quorum-read.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
 import { assembleReplica, type ReplicaParts } from "./assemble.ts";
 import { replicaOf } from "./ownership.ts";
@@ -66,9 +67,12 @@ export class ShardReplica {
   // --- the edge's calls ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const { held, reads, tracer, waker } = this.#parts;
+    const { held, quorum, reads, tracer, waker } = this.#parts;
     waker.checkLeader(request.slot);
-    if (request.level === "strong") waker.askForLeader();
+    if (request.level === "strong") {
+      waker.askForLeader();
+      quorum.noteStrongRead();
+    }
     const shed = this.#shed(request.urgency);
     if (shed !== undefined) return shed;
     const reply = held.hold(reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
@@ -100,6 +104,19 @@ export class ShardReplica {
         return undefined;
       }),
     );
+  }
+
+  quorumRead(request: QuorumReadRequest): QuorumReadReply {
+    const { members, mover, quorum, tracer, waker } = this.#parts;
+    const [first] = request.keys;
+    // An interrupted change of members or slots continues at the next request, even if all requests are reads.
+    if (first !== undefined && !(members.isSettled && members.hasList && mover.isSettled))
+      waker.checkLeader(first.slot);
+    const reply = this.#shed(request.urgency) ?? quorum.answer(request);
+    const trace = tracer.traceOf(request.trace);
+    if (trace !== undefined)
+      tracer.ended({ operation: "read", level: "strong", key: null, trace }, reply.status, this.#nowMs);
+    return reply;
   }
 
   write(request: WriteRequest): Promise<WriteReply> {
@@ -138,6 +155,7 @@ export class ShardReplica {
     if (shed !== undefined) return Promise.resolve(held.hold(batches.withFirstAnswers(request, shed), shown));
     const trace = tracer.traceOf(request.trace);
     const hasWrites = request.operations.some(({ kind }) => kind !== "get");
+    if (!hasWrites && request.level === "strong") this.#parts.quorum.noteStrongRead();
     return tracer.timed(
       { operation: "batch", level: request.level, key: null, trace },
       held.hold(hasWrites ? this.#orLimit(batches.run(request)) : batches.run(request), shown),
@@ -145,8 +163,9 @@ export class ShardReplica {
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    const { fillPath, held, telemetry } = this.#parts;
+    const { fillPath, held, quorum, telemetry } = this.#parts;
     telemetry.count("client_requests");
+    quorum.noteStrongRead();
     return held.hold(fillPath.fill(request), () => held.slotsServed([request]));
   }
 

@@ -82,6 +82,9 @@ export const EMPTY_STORE_STATE: StoreState = {
   changes: [],
 };
 
+/** The part of a checkpoint that the store reads. */
+type StoreReader = Pick<CheckpointReader, "entry" | "peek" | "idempotency" | "index" | "shardMetadata">;
+
 export class Store implements MoveWorkspace {
   // `restore` sets these parts. The constructor calls it.
   #shardMetadata!: ShardMetadata;
@@ -91,7 +94,7 @@ export class Store implements MoveWorkspace {
   #ranges!: RangeHashes;
   /** The keys of `#upserts` and `#removals`, in the order of listings. */
   #unwrittenIndex!: UnwrittenIndex;
-  readonly #reader: CheckpointReader;
+  readonly #reader: StoreReader;
   readonly #cache: EntryCache;
   // These maps use the key alone. The slot is a function of the key, so a key never appears under two slots.
   /** Entries written since the last checkpoint. A key is never in both `#upserts` and `#removals`. */
@@ -110,7 +113,7 @@ export class Store implements MoveWorkspace {
   #readBytes = 0;
 
   /** Opens the state of the last checkpoint. `state`: as it was saved with the checkpoint that `reader` reads. */
-  constructor(reader: CheckpointReader, state: StoreState, options: StoreOptions = {}) {
+  constructor(reader: StoreReader, state: StoreState, options: StoreOptions = {}) {
     this.#reader = reader;
     // A cache of size 0 gets 1 byte, because lru-cache requires a size above 0. No entry fits into 1 byte, so the cache
     // stays empty.
@@ -133,6 +136,18 @@ export class Store implements MoveWorkspace {
     this.#clockMs = state.clockMs;
     this.#outcomeQueues = new OutcomeQueues(state.outcomes);
     this.#outcomes = new IdempotencyRecords(this.#reader, this.#outcomeQueues);
+  }
+
+  /** A store with the same state, whose changes do not affect this one. It is valid until this one changes. */
+  fork(): Store {
+    const reader: StoreReader = {
+      entry: (slot, key) => this.find(slot, key),
+      peek: (slot, key) => this.peek(slot, key),
+      idempotency: (slot, key, id) => this.#outcomes.find({ slot, key }, id),
+      index: (range, reverse) => this.index(range, reverse),
+      shardMetadata: () => this.shardMetadata.all(),
+    };
+    return new Store(reader, this.state, { cacheBytesMax: 0 });
   }
 
   get shardMetadata(): ShardMetadata {

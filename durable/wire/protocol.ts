@@ -22,7 +22,7 @@ export type * from "./status.ts";
 export const PROTOCOL_VERSION = 1;
 
 /** Calls from the edge to a replica. `read` takes a ReadRequest and returns a ReadReply, and so on. */
-export const EDGE_CALLS = ["read", "write", "batch", "fill", "scan", "purge", "part"] as const;
+export const EDGE_CALLS = ["read", "quorumRead", "write", "batch", "fill", "scan", "purge", "part"] as const;
 export type EdgeCall = (typeof EDGE_CALLS)[number];
 
 /** A position in one shard's log. `term`: the term in which the entry at `index` was committed. */

@@ -100,6 +100,8 @@ export class ChaosClient {
   #bookmark: string | undefined;
   #writes = 0;
   #isStopped = false;
+  /** The next operation of `run` waits for this. */
+  #turn: Promise<unknown> = Promise.resolve();
 
   /** Creates a client. `number` decides its role. */
   constructor(number: number, endpoint: Endpoint, keys: readonly string[], recorder: Recorder, dice: Dice) {
@@ -116,9 +118,24 @@ export class ChaosClient {
   /** Runs operations until `stop` is called. Resolves when the last operation has ended. */
   async run(): Promise<void> {
     while (!this.#isStopped) {
-      const { outcome } = await this.perform(this.#drawIntent());
+      const operation = this.#turn.then(() => this.perform(this.#drawIntent()));
+      this.#turn = operation;
+      const { outcome } = await operation;
       await pause(outcome === "ok" ? this.#dice.exponential(THINK_MEAN_MS) : RETRY_PAUSE_MS);
     }
+  }
+
+  /** Holds back the operations of `run`. Resolves after the current one, with the function that lets them go on. */
+  async suspend(): Promise<() => void> {
+    const current = this.#turn;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#turn = promise;
+    await current;
+    return resolve;
+  }
+
+  write(key: string): Promise<ClientOperation> {
+    return this.perform({ op: "write", key, level: "strong", value: this.#nextValue() });
   }
 
   stop(): void {

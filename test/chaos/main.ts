@@ -21,7 +21,7 @@ const SAMPLE_MAX = 1_000_000;
 
 const USAGE = `npm run chaos -- [options]    runs clients against a cluster with faults, and checks what they saw
 
-  --schedule NAME             random: kills, freezes, delays and partitions, chosen by a seed (default)
+  --schedule NAME             random: kills, freezes, delays, partitions and idle periods, chosen by a seed (default)
                               failover: kills the leading machine repeatedly, then stalls a leader's storage
                               reshard: grows from four shards to six, then shrinks to five
   --check FILE                only checks a history file (format: tools/checkers/client-operation.ts)

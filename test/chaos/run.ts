@@ -12,6 +12,7 @@ import { Dice } from "./dice.ts";
 import { type Episode, type Fault, planEpisodes } from "./episodes.ts";
 import { commitIndexes, untilCaughtUp } from "./failover/rounds.ts";
 import type { FaultNetwork } from "./fault-network.ts";
+import { beIdle } from "./idle.ts";
 import type { Recorder } from "./recorder.ts";
 import { Striker } from "./strike.ts";
 
@@ -41,6 +42,8 @@ export interface ChaosOptions {
   readonly seed: number;
   /** The duration of the faults. Start, healing and final reads take additional time. */
   readonly durationMs: number;
+  /** The number of idle periods (idle.ts), each after an equal share of the faults. Each adds about 20 s. */
+  readonly idlePeriods: number;
   readonly clients: number;
   readonly keys: number;
   readonly recorder: Recorder;
@@ -60,6 +63,8 @@ export interface ChaosRun {
    * the limit.
    */
   readonly resumedMs: number | undefined;
+  /** For each idle period: the number of shards that served strong reads after it without a leader. */
+  readonly leaderlessShards: readonly number[];
   /** Keys whose final read got no reply. */
   readonly unreadKeys: readonly string[];
   readonly unexpected: ReadonlyMap<string, number>;
@@ -86,13 +91,21 @@ export async function runChaos(
   );
   const shards = (await readStatus(cluster)).shards.length;
   const running = clients.map((client) => client.run());
+  const ordinaryKeys = keys.filter((key) => !key.startsWith(EVERYWHERE));
+  const leaderlessShards: number[] = [];
   let resumedMs: number | undefined;
   try {
     await untilSteady(recorder, signal);
-    await carryOut(episodes, new Striker(cluster, network), options);
-    resumedMs = await untilWritesResume(recorder, shards);
-    await untilAllCaughtUp(cluster);
-    await untilSteady(recorder, signal);
+    const parts = Math.max(1, options.idlePeriods);
+    const endOf = (part: number) => Math.round((part * episodes.length) / parts);
+    for (let part = 0; part < parts; part++) {
+      await carryOut(episodes.slice(endOf(part), endOf(part + 1)), new Striker(cluster, network), options);
+      resumedMs = await untilWritesResume(recorder, shards);
+      if (resumedMs === undefined) break;
+      await untilAllCaughtUp(cluster);
+      if (options.idlePeriods > 0) leaderlessShards.push(await beIdle(cluster, clients, ordinaryKeys, signal));
+      await untilSteady(recorder, signal);
+    }
   } finally {
     for (const client of clients) client.stop();
     await Promise.all(running);
@@ -105,6 +118,7 @@ export async function runChaos(
     episodes,
     judgement,
     resumedMs,
+    leaderlessShards,
     unreadKeys,
     unexpected: recorder.unexpected,
     seconds: (judgeStartMs - startMs) / 1000,

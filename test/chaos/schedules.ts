@@ -52,6 +52,8 @@ export interface Schedule {
 }
 
 const RANDOM_SHARDS = 3;
+/** Duration of the faults between two idle periods. */
+const IDLE_EVERY_MS = 60_000;
 /** As in a new cluster. */
 const SHARDS = 4;
 /** Stalls on Cloudflare have lasted a minute. This is enough to outlast the deadline of a request. */
@@ -103,17 +105,20 @@ async function runRandom(cluster: RegionCluster, network: FaultNetwork, options:
 type Workload = (
   cluster: RegionCluster,
   network: FaultNetwork,
-  options: Omit<ChaosOptions, "keys">,
+  options: Omit<ChaosOptions, "keys" | "idlePeriods">,
 ) => Promise<{ readonly problems: readonly string[] }>;
 
 const registers: Workload = async (cluster, network, options) => {
-  const run = await runChaos(cluster, network, { ...options, keys: KEYS_DEFAULT });
+  const idlePeriods = Math.round(options.durationMs / IDLE_EVERY_MS);
+  const run = await runChaos(cluster, network, { ...options, idlePeriods, keys: KEYS_DEFAULT });
   const figures = figuresOf(options.seed, run, options.recorder.operations);
   console.log(`\n${outcomeTable(figures.outcomes)}`);
   console.log(
     `${figures.operations} operations on ${figures.keys} keys, ${figures.faults} faults, ${figures.seconds} s, ` +
       `judged in ${figures.judge_seconds} s; writes resumed ${figures.resumed_ms ?? "too many"} ms after the last fault`,
   );
+  for (const count of run.leaderlessShards)
+    console.log(`after an idle period, ${count} shards were read without a leader`);
   if (figures.verdict === "bad") console.log(tellViolations(run.judgement));
   return figures;
 };

@@ -67,6 +67,7 @@ describe("a chaos run", () => {
       run = await runChaos(cluster, started.network, {
         seed: SEED,
         durationMs: FAULTS_MS,
+        idlePeriods: 1,
         clients: CLIENTS_DEFAULT,
         keys: KEYS_DEFAULT,
         recorder,
@@ -97,6 +98,11 @@ describe("a chaos run", () => {
   test("has begun and ended every fault of its schedule", () => {
     expect([begun, over]).toEqual([faultsOf(run).length, faultsOf(run).length]);
     for (const kind of KINDS) expect(figures.fault_counts).toHaveProperty(kind);
+  });
+
+  test("has read hibernated shards without electing a leader", () => {
+    expect(run.leaderlessShards).toHaveLength(1);
+    expect(run.leaderlessShards[0]).toBeGreaterThan(0);
   });
 
   test("has a history of all operations at all levels", () => {

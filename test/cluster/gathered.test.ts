@@ -74,7 +74,7 @@ describe("many requests at the same moment", () => {
       if (isThere) expect(reply?.text).toBe(textOf(key));
       expect(reply?.headers.get("Halo-Consistency")).toBe("strong");
       expect(reply?.headers.get("ETag")).toBe(isThere ? puts[at / 2]?.headers.get("ETag") : null);
-      expect(reply?.headers.get("Halo-Served-By")).toMatch(/role=leader/);
+      expect(reply?.headers.get("Halo-Served-By")).toMatch(/role=(leader|follower)/);
     }
     expect(after.more - before.more).toBeGreaterThanOrEqual(asked.length);
     expect(after.calls - before.calls).toBeLessThan(asked.length / 2);

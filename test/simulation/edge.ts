@@ -1,6 +1,7 @@
 // An edge: the production shard client on simulated ports. It keeps nothing durable, so its output gate is always open.
 
-import type { ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
+import type { Provenance, ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
+import type { QuorumReadReply, QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
 import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
 import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
@@ -9,7 +10,7 @@ import { memberId } from "../../routing/topology/replica-name.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
 import type { HealthPorts } from "../../worker/shards/call/health-pings.ts";
-import type { ShardClient } from "../../worker/shards/operations.ts";
+import type { ReadResult, ShardClient } from "../../worker/shards/operations.ts";
 import type { ReplicaAddress, ReplicaPort, Timers } from "../../worker/shards/ports.ts";
 import type { BatcherPlatform } from "../../worker/shards/rpc/request-batcher.ts";
 import { RequestBatcher } from "../../worker/shards/rpc/request-batcher.ts";
@@ -98,6 +99,8 @@ export class Edge {
   readonly #region: Region;
   readonly #clock: SimClock;
   readonly #random: SeededRandom;
+  /** Whether it tries a quorum read even if the leader has a lease. */
+  readonly #ignoresLeases: boolean;
   #instance: EdgeInstance;
   /** Operations in flight, told when the isolate goes. */
   readonly #onGone = new Set<() => void>();
@@ -107,6 +110,7 @@ export class Edge {
     this.#world = world;
     this.name = edgeName(number);
     this.#random = random;
+    this.#ignoresLeases = world.config.ignoresLeases === true && number % 2 === 0;
     this.#region = region ?? random.pick(world.config.edgeRegions ?? world.config.cluster.regions);
     world.settle(this.name, this.#region);
     this.#clock = world.drawClock(random);
@@ -172,7 +176,7 @@ export class Edge {
     };
     const background = (work: Promise<unknown>): void => caller.keepAlive(work);
     const balancers = new Balancers({ from: this.#region, weights: REGION_WEIGHTS });
-    const client = createShardClient({
+    const plain = createShardClient({
       port: this.#port(caller, timers, now),
       topology,
       timers,
@@ -189,6 +193,7 @@ export class Edge {
       readTopology: () => this.#readDirectory(caller),
       counts: this.#world.calls,
     });
+    const client = this.#watched(plain);
     if (this.#world.config.hotKeyPerSecond === undefined) return client;
     const { coverage } = this.#world;
     const counts = {
@@ -201,6 +206,49 @@ export class Edge {
     };
     // Without the data centre's copies: the clocks of edges differ by more here than those of one data centre may.
     return createNearClient(client, { counts, topology, timers, now, background, eventualMs: NEAR_CACHE_AGE_MS_MAX });
+  }
+
+  /** Tells the checkers which log positions strong reads have shown. */
+  #watched(client: ShardClient): ShardClient {
+    const note = (level: string | undefined, from: readonly Provenance[]): void => {
+      if (level === "strong") for (const one of from) this.#world.checks.strongReadShown(one);
+    };
+    const noted = <Reply extends ReadResult>(reply: Reply): Reply => {
+      if (reply.status === "ok") note(reply.level, [reply.from]);
+      return reply;
+    };
+    return {
+      ...client,
+      read: (read) => client.read(read).then(noted),
+      fill: (options) => client.fill(options).then(noted),
+      async batch(operations, options) {
+        const answer = await client.batch(operations, options);
+        note(answer.level, answer.from);
+        return answer;
+      },
+    };
+  }
+
+  #quorumRead(caller: EdgeInstance, host: ReplicaHost, request: QuorumReadRequest): Promise<QuorumReadReply> {
+    const { checks, coverage, rpc } = this.#world;
+    const answer = (instance: Instance): QuorumReadReply => {
+      const reply = instance.replica.quorumRead(request);
+      if (reply.status !== "ok") return reply;
+      checks.quorumReads.answered(instance);
+      if (reply.hasLease === true) coverage.count("quorum answer under a lease");
+      if (reply.result?.isPending === true) coverage.count("quorum answer with an uncommitted change");
+      return this.#ignoresLeases ? { ...reply, askLeaderMs: 0 } : reply;
+    };
+    return this.#unlessOverloaded(host, () =>
+      rpc.call(caller, host, {
+        label: `quorum read ${request.keys[0]?.key}`,
+        kind: "read",
+        isRepeatable: true,
+        run: (instance) => instance.atEpoch(request.epoch, () => answer(instance)),
+        ifRetired: ({ refusing }) => refusing.quorumRead(request),
+        onReplyLeaves: (_, by) => checks.told(by),
+      }),
+    );
   }
 
   #readDirectory(caller: EdgeInstance): Promise<unknown> {
@@ -278,6 +326,7 @@ export class Edge {
         if (batcher === undefined || request.after !== undefined) return alone();
         return batcher.call(request, alone, (requests) => this.#readTogether(caller, host, requests));
       },
+      quorumRead: (address, request) => this.#quorumRead(caller, hostOf(address), request),
       write: (address, request) => {
         const host = hostOf(address);
         const id = request.mutation.idempotency?.id;

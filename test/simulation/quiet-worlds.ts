@@ -53,3 +53,40 @@ export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     muteCandidateProbability: random.chance(0.2) ? random.between(0.1, 0.5) : 0,
   };
 }
+
+/**
+ * Worlds of quorum reads (`--workload quorum`): every read is strong and asks the followers too. Writes often wait for
+ * their commit, so the logs that answer differ. Some worlds have little else but purges, zombies or damaged rows.
+ */
+export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmConfig {
+  const quiet = quieting(world, random.fork("quiet"));
+  const reading: SwarmConfig = {
+    ...quiet,
+    levels: ["strong"],
+    ignoresLeases: true,
+    thinkMs: random.logarithmic(30, 300),
+    writeShare: random.between(0.15, 0.4),
+    stormMs: 15_000,
+    limits: { ...quiet.limits, quiescentRequestsMax: 1_000 },
+    network: {
+      ...quiet.network,
+      slowKind: { kind: random.pick(["append", "append_reply", "read"]), probability: random.between(0.05, 0.3) },
+      stragglerMsMax: random.logarithmic(50, 600),
+    },
+  };
+  const focus = random.pick(["all", "all", "purges", "zombies", "damage"] as const);
+  if (focus === "all") return { ...reading, leaderCrashProbability: random.between(0, 0.4) };
+  if (focus === "purges") return { ...reading, purgesOften: true, stormMs: 8_000 };
+  const calm: SwarmConfig = {
+    ...reading,
+    cluster: { ...reading.cluster, replicas: 3 },
+    thinkMs: random.logarithmic(20, 60),
+    writeShare: 0.1,
+    network: { ...reading.network, lossProbability: 0, slowKind: { kind: "read", probability: 0.2 } },
+    disk: { ...reading.disk, crashProbability: 0, crashAtVoteProbability: 0 },
+    leaderCrashProbability: 0,
+    muteCandidateProbability: 0,
+  };
+  if (focus === "zombies") return { ...calm, faults: { zombie: random.logarithmic(300, 1_000) }, faultMsMax: 4_000 };
+  return { ...calm, faults: { evict: random.logarithmic(100, 400) }, disk: { ...calm.disk, rotProbability: 0.9 } };
+}

@@ -21,6 +21,7 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "leap of hours": "ages",
   "leader cut off as it changes the members": "members",
   "new leader left with half of the voters": "members",
+  "quorum read of an entry that no replica has applied": "quorum",
   "home lost": "lost_home",
   "lost home returned": "lost_home",
   "edge killed in a transaction": "transactions",

@@ -125,7 +125,9 @@ class SimulationRun {
     } finally {
       this.#world.dispose();
     }
-    const { loop, checks, view } = this.#world;
+    const { calls, checks, coverage, loop, view } = this.#world;
+    coverage.count("quorum read", calls.quorumReads);
+    coverage.count("quorum read that fell back", calls.quorumFallbacks);
     const simulatedMs = loop.nowMs - loop.skippedMs - this.#idleMs;
     return {
       seed: this.#config.seed,
@@ -171,7 +173,8 @@ class SimulationRun {
     if (this.#hasFailed) return;
     if (this.#config.ages !== undefined) {
       const probe = (): void => {
-        for (const key of this.#firstKeys().values()) this.#probers[0]?.read(key, "strong");
+        // A quorum read stores nothing, so only a request that needs the leader collects garbage.
+        for (const shard of this.#shardsInUse) void this.#edges[0]?.client.leader(shard);
       };
       await demandTidiness(this.#world, probe, checks.reportOf("nothing dead is kept"));
       if (this.#hasFailed) return;

@@ -31,7 +31,7 @@ import { MESSAGE_KINDS, type NetworkConfig } from "./network.ts";
 import { type AgesConfig, ageing } from "./old-worlds.ts";
 import type { CallLimits } from "./platform.ts";
 import { DEFAULT_PLATFORM, onPlatform, type PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
-import { quieting } from "./quiet-worlds.ts";
+import { quieting, readingQuorums } from "./quiet-worlds.ts";
 import { SeededRandom } from "./random.ts";
 import { observed } from "./reader-worlds.ts";
 import { maybeStoring, storing } from "./sqlite-worlds.ts";
@@ -169,6 +169,8 @@ export interface SwarmConfig {
   readonly hotKeyPerSecond: number | undefined;
   /** Edges send calls of the same moment together. */
   readonly gathersCalls: boolean;
+  /** Every other edge tries quorum reads even while the leader has a lease, as one does that seldom asks the shard. */
+  readonly ignoresLeases?: boolean | undefined;
   /** Edges start with an older epoch, in which the keys had other owners. */
   readonly edgesStartStale: boolean;
   /** The Directory never answers them, not even when the storm is over. */
@@ -240,6 +242,7 @@ export const WORKLOADS = [
   "limits",
   "standby",
   "boundaries",
+  "quorum",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 /** Those that are made from a world without a theme. */
@@ -263,6 +266,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
   limits: limiting,
   standby: withDistantStandby,
   boundaries: atBoundaries,
+  quorum: readingQuorums,
 };
 /**
  * Without `--workload`, every third seed stands for the next of these, in turn. So any 100 consecutive seeds include every
@@ -270,7 +274,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
  */
 const ROTATION: readonly WorkloadName[] = [
   ...WORKLOADS,
-  ...Array<WorkloadName>(5).fill("transactions"),
+  ...Array<WorkloadName>(4).fill("transactions"),
   ...Array<WorkloadName>(4).fill("reshard"),
 ];
 const ROTATION_STEP = 3;
@@ -288,6 +292,8 @@ const REFORM_SHARE = 0.05;
 const HOME_SHARE = 0.3;
 /** Of the worlds in which no replica is destroyed for good. */
 const ROT_SHARE = 0.15;
+/** Of all worlds. */
+const IGNORES_LEASES_SHARE = 0.5;
 
 /** The workload that a seed stands for if none is asked for. Undefined: the seed draws a world of its own. */
 export function workloadOf(seed: number | string): WorkloadName | undefined {
@@ -306,7 +312,9 @@ export function drawSwarm(
   const world =
     platform === null ? drawn : onPlatform(drawn, platform, hasOwnFaults, new SeededRandom(seed, "platform"));
   // Benchmarks name their seeds, and decide on the standby themselves.
-  return typeof seed === "string" ? world : maybeWithStandby(world, new SeededRandom(seed, "has standby"));
+  if (typeof seed === "string") return world;
+  const ignoresLeases = world.ignoresLeases ?? new SeededRandom(seed, "quorum reads").chance(IGNORES_LEASES_SHARE);
+  return maybeWithStandby({ ...world, ignoresLeases }, new SeededRandom(seed, "has standby"));
 }
 
 function drawKind(seed: number | string, workload: WorkloadName | undefined): SwarmConfig {

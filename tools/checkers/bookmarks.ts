@@ -1,9 +1,8 @@
 // Pure. Checks that log positions never go back. Across clients: if an acknowledged write or strong read returned
-// before another one was called, the later one has at least the same log index. Within a session: the reply to a read
+// before a write was called, that write has at least the same log index. Within a session: the reply to a read
 // is at least as new as the bookmark that the client sent, and bookmarks only grow. Also checks that no read is
 // answered at a weaker level than requested.
 
-import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { ClientOperation, ConsistencyName } from "./client-operation.ts";
 import { type Violation, violation } from "./violation.ts";
 
@@ -58,9 +57,9 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
       if (highest === undefined || (next.index ?? 0) > (highest.index ?? 0)) highest = next;
     }
     if (highest === undefined || (operation.index ?? 0) >= (highest.index ?? 0)) continue;
-    // A read replica with a lease is current for the key that it reads, but may lack entries about other keys. The
-    // linearizability checker judges its value.
-    if (isReadReplica(operation.replica ?? 0)) continue;
+    // A quorum read, or a read replica with a lease, is current for the key that it reads. Its position may be before
+    // entries about other keys. The linearizability checker judges its value.
+    if (operation.op === "read") continue;
     found.push(
       violation(NAME, `index ${operation.index} after ${highest.index} had been answered`, [highest, operation]),
     );

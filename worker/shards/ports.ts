@@ -20,6 +20,7 @@ import type {
   WriteReply,
   WriteRequest,
 } from "../../durable/wire/protocol.ts";
+import type { QuorumReadReply, QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
 import type { Region } from "../../routing/regions/region.ts";
 
 /** Identifies one replica, and says in which region it is. */
@@ -40,6 +41,8 @@ export interface ReplicaAddress {
  */
 export interface ReplicaPort {
   read(address: ReplicaAddress, request: ReadRequest): Promise<ReadReply>;
+  /** Absent: every strong read goes to the leader. */
+  quorumRead?(address: ReplicaAddress, request: QuorumReadRequest): Promise<QuorumReadReply>;
   write(address: ReplicaAddress, request: WriteRequest): Promise<WriteReply>;
   suspect(address: ReplicaAddress, request: SuspectRequest): Promise<void>;
   status(address: ReplicaAddress, request: StatusRequest): Promise<ReplicaStatus>;

@@ -4,21 +4,19 @@ import { defined } from "../../client/options/given.ts";
 import { namespaceOf } from "../../common/keys/keyspace.ts";
 import type { Listing } from "../../common/keys/listing.ts";
 import { commandOf, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
-import {
-  type BatchItem,
-  type BatchReply,
-  type FillOk,
-  type Freshness,
-  type PartReply,
-  PROTOCOL_VERSION,
-  type PurgeRequest,
-  type ScanOk,
-  type ScanRequest,
+import type {
+  BatchItem,
+  BatchReply,
+  FillOk,
+  Freshness,
+  PartReply,
+  PurgeRequest,
+  ScanOk,
+  ScanRequest,
 } from "../../durable/wire/protocol.ts";
 import { SLOT_COUNT } from "../../routing/slots.ts";
 import type { TopologyView } from "../../routing/topology/topology-view.ts";
 import { READ_LEASE_MS } from "../../settings/read-lease.ts";
-import { urgencyField } from "../http/priority.ts";
 import type { CallContext, CallPlan } from "./call/call-plan.ts";
 import type { ReplicaOrder } from "./call/replica-order.ts";
 import { ShardCall } from "./call/shard-call.ts";
@@ -34,7 +32,10 @@ import type {
   WriteOptions,
   WriteResult,
 } from "./operations.ts";
-import type { ReplicaAddress, ReplicaPort } from "./ports.ts";
+import type { ReplicaPort } from "./ports.ts";
+import { QuorumFirst } from "./quorum-first.ts";
+import { header } from "./request-header.ts";
+import { TOPOLOGY_UNSTABLE } from "./shard-answers.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
 export interface ShardRequestDeps {
@@ -84,13 +85,25 @@ const COORDINATING = { rarelyWaitsMs: 3_000, waitsForOthers: true } as const;
  */
 export class ShardRequests {
   readonly #deps: ShardRequestDeps;
+  readonly #strong: QuorumFirst;
 
   constructor(deps: ShardRequestDeps) {
     this.#deps = deps;
+    this.#strong = new QuorumFirst(deps);
   }
 
   read(read: ClientRead): Promise<ReadResult> {
-    const { context, port, order } = this.#deps;
+    const { slot, key, maxStaleMs, omitValue, omitValueOfVersions } = read;
+    const query = { keys: [{ slot, key }], maxStaleMs, omitValue, omitValueOfVersions };
+    return this.#strong.read<ReadResult>(
+      { options: read, query },
+      ({ items, ...reply }) => ({ ...reply, entry: items[0]?.entry }),
+      (context) => this.#readFromOne(context, read),
+    );
+  }
+
+  #readFromOne(context: CallContext, read: ClientRead): Promise<ReadResult> {
+    const { port, order } = this.#deps;
     const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits } = read;
     const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits };
     const isForLeader = level === "strong" && !order.isReadEverywhere([read]);
@@ -140,13 +153,13 @@ export class ShardRequests {
     options: ShardCallOptions,
     replyBytesMax: number,
   ): Promise<ShardBatchResult> {
-    const { context, port } = this.#deps;
+    const { context, port, topology } = this.#deps;
     const mutations = operations.filter((operation) => operation.kind !== "get");
     const plan =
       mutations.length === 0
         ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""), operations)
         : writePlan(mutations.every(hasIdempotency));
-    return ShardCall.run<ShardBatchResult>(context, {
+    const call: CallPlan<ShardBatchResult> = {
       ...plan,
       ...this.#target(shard, view),
       urgency: options.urgency,
@@ -160,7 +173,14 @@ export class ShardRequests {
           omitValues: options.omitValues,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
-    });
+    };
+    if (mutations.length > 0) return ShardCall.run(context, call);
+    const query = { keys: operations, omitValue: options.omitValues, valueBytesMax: replyBytesMax };
+    return this.#strong.read<ShardBatchResult>(
+      { options, query, shard },
+      (reply) => reply,
+      async (rest) => (topology.view === view ? ShardCall.run(rest, call) : TOPOLOGY_UNSTABLE),
+    );
   }
 
   scan(shard: number, view: TopologyView, query: ShardScan): Promise<ScanOk | FinalRefusal> {
@@ -209,14 +229,23 @@ export class ShardRequests {
 
   fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
-    return ShardCall.run<FillOk | FinalRefusal>(context, {
-      slot: options.slot,
+    const { slot, key, isEarly } = options;
+    const call: CallPlan<FillOk | FinalRefusal> = {
+      slot,
       order: leaderOnly,
       // If the reply that grants the lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
       waitsMs: options.waitMs,
       send: (address, epoch) => port.fill(address, { ...header(address, epoch), ...options }),
-    });
+    };
+    if (isEarly) return ShardCall.run(context, call);
+    return this.#strong.read<FillOk | FinalRefusal>(
+      { options: { level: "strong" }, query: { keys: [{ slot, key }], counts: "hits" } },
+      // Only the leader grants fill leases, so a missing or stale value goes there.
+      ({ items: [item], ...reply }) =>
+        item?.entry === undefined || item.entry.stale ? undefined : { ...reply, entry: item.entry },
+      (rest) => ShardCall.run(rest, call),
+    );
   }
 
   async part(slot: number, key: string, upload: string, part: number): Promise<Uint8Array | undefined | FinalRefusal> {
@@ -263,10 +292,6 @@ function writePlan(isRepeatable: boolean) {
 
 function leaderOnly(): undefined {
   return undefined;
-}
-
-function header(address: ReplicaAddress, epoch: number, { urgency, trace }: WriteOptions = {}) {
-  return defined({ v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace });
 }
 
 function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number): Freshness {

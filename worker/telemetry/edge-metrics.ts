@@ -34,6 +34,11 @@ export class CallCounts {
   hedge = 0;
   retry = 0;
   redirect = 0;
+  /** Calls of quorum reads. */
+  quorum = 0;
+  /** Quorum reads that proved a result, and those that did not. */
+  quorumReads = 0;
+  quorumFallbacks = 0;
   silent = 0;
   refused = 0;
   /** Calls that the replica or the platform shed. */
@@ -88,12 +93,14 @@ export class EdgeMetrics {
   ): void {
     this.#addRequests(set);
     const { calls } = this;
-    for (const kind of ["first", "hedge", "retry", "redirect"] as const) {
+    for (const kind of ["first", "hedge", "retry", "redirect", "quorum"] as const) {
       set.add("halo_edge_calls_total", { kind }, calls[kind]);
     }
     for (const kind of ["silent", "refused", "overloaded"] as const) {
       set.add("halo_edge_calls_failed_total", { kind }, calls[kind]);
     }
+    set.add("halo_edge_quorum_reads_total", { result: "proven" }, calls.quorumReads);
+    set.add("halo_edge_quorum_reads_total", { result: "fallback" }, calls.quorumFallbacks);
     set.add("halo_edge_shed_total", {}, calls.shed);
     set.add("halo_edge_near_cache_hits_total", {}, calls.nearCacheHits);
     for (const { shard, replica, state } of breakers) {

@@ -28,10 +28,10 @@ interface Subscription {
   next: number;
   inFlight: number;
   /**
-   * The last `subscribe`, until a fresh append answers it. `term`: this replica's term when it arrived. `readId`: the
+   * The last `subscribe`, until a fresh append answers it. `readId`: the
    * ReadIndex request that confirms the leadership for it, once there is one.
    */
-  request: { readonly clockMs: number; readonly term: number; readId?: number } | undefined;
+  request: { readonly clockMs: number; readId?: number } | undefined;
   /** Like `Watermark.freshAsOfMs`, for a leader without a lease. */
   confirmedMs: number;
   /** Whether the next append is the reply to the subscriber's own call. */
@@ -193,7 +193,7 @@ export class LogShipper {
   // --- subscriptions ---
 
   #subscribe({ from, index, clockMs, instance, silentLeader, wantsLease }: Subscribe, nowMs: number): void {
-    const { id, likelyLeader: leader, role, suspectsLeader, term } = this.#core.status;
+    const { id, likelyLeader: leader, role, suspectsLeader } = this.#core.status;
     if (leader !== undefined && leader !== id && !suspectsLeader) {
       // The host checks a silent leader. The read replica subscribes again, and by then there may be another.
       if (leader !== silentLeader) this.#send({ kind: "ship_redirect", to: from, leader });
@@ -210,7 +210,7 @@ export class LogShipper {
       instance,
       next: index + 1,
       inFlight: 0,
-      request: { clockMs, term },
+      request: { clockMs },
       confirmedMs: Number.NEGATIVE_INFINITY,
       isCalling: role === "leader",
       wantsLease,
@@ -228,7 +228,7 @@ export class LogShipper {
     for (const { request } of this.#subscriptions.values()) {
       if (request === undefined || request.readId !== undefined) continue;
       request.readId = --this.#lastReadId;
-      this.#core.readIndex(request.readId, nowMs, request.term, false);
+      this.#core.readIndex(request.readId, nowMs, false);
     }
   }
 

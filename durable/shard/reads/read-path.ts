@@ -251,7 +251,6 @@ export class ReadPath {
 
   async #fromLeader<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
-    const { term } = core.status;
     if (core.status.role !== "leader") {
       const elsewhere = await this.#deps.leadership.require(ports.timers.now() + LEADER_WAIT_MS);
       if (elsewhere !== undefined) return elsewhere;
@@ -260,7 +259,7 @@ export class ReadPath {
     // Race: the leadership may end again before this line runs.
     if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
     const { id, applied } = this.#queue.waitForReadIndex(ports.timers.now() + READ_INDEX_WAIT_MS);
-    driver.turn((nowMs) => core.readIndex(id, nowMs, term));
+    driver.turn((nowMs) => core.readIndex(id, nowMs));
     if (!(await applied)) {
       if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
       return this.#deps.leadership.unavailable("no majority confirmed the leadership in time");
@@ -341,7 +340,7 @@ function isWithoutLifetime(entry: Entry | undefined): boolean {
   return entry?.expiresMs === undefined && entry?.extras?.staleMs === undefined;
 }
 
-function isOmitted(entry: Entry, request: ReadRequest): boolean {
+export function isOmitted(entry: Entry, request: Pick<ReadRequest, "omitValue" | "omitValueOfVersions">): boolean {
   return request.omitValue === true || request.omitValueOfVersions?.includes(entry.version) === true;
 }
 

@@ -101,7 +101,11 @@ function keysIn({ mutations }: Batch): ReadonlySet<string> {
 }
 
 /** Whether the reader would see the entry differently at its own time than at `sinceMs`. */
-function changesAfter(sinceMs: number, entry: Omit<Entry, "value"> | undefined, time: ReadTime): boolean {
+export function changesAfter(
+  sinceMs: number,
+  entry: Omit<Entry, "value"> | undefined,
+  time: Omit<ReadTime, "level">,
+): boolean {
   if (entry === undefined) return false;
   const { staleMs = Number.POSITIVE_INFINITY, staleWhileRevalidateMs = 0 } = entry.extras ?? {};
   const tooStaleMs = staleMs + (time.maxStaleMs ?? -1) + 1;

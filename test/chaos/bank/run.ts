@@ -36,7 +36,7 @@ export interface BankFigures {
   readonly intents: number;
 }
 
-type Options = Omit<ChaosOptions, "keys">;
+type Options = Omit<ChaosOptions, "keys" | "idlePeriods">;
 
 export async function runBank(cluster: RegionCluster, network: FaultNetwork, options: Options): Promise<BankFigures> {
   const { seed, recorder, signal, clients } = options;

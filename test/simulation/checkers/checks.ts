@@ -29,6 +29,7 @@ import { LogModel } from "./log-model.ts";
 import { checkLogPositions } from "./log-positions.ts";
 import { PlacementChecker } from "./placement.ts";
 import { PurgeChecker } from "./purges.ts";
+import { QuorumReadChecker } from "./quorum-reads.ts";
 import { ReplacementChecker } from "./replacements.ts";
 import type { Report, Violation } from "./report.ts";
 import { checkEntrySize, checkMessageSize } from "./sizes.ts";
@@ -38,6 +39,7 @@ import { StateMachineChecker } from "./state-machine.ts";
 export class Checks {
   readonly distance: DistanceChecker;
   readonly idle = new IdleChecker(this.reportOf("an idle cluster costs nothing"));
+  readonly quorumReads = new QuorumReadChecker(this.reportOf("quorum reads show committed entries"));
   readonly violations: Violation[] = [];
   /** Names of the former replicas that were marked to be wiped. */
   readonly #retiredFormer = new Set<string>();
@@ -191,16 +193,27 @@ export class Checks {
       if (core.status.quiescent) this.#world.coverage.count("leader elected in its sleep");
       this.#world.onLeader(instance);
     }
-    if (hasGrown || core.status.role === "leader") {
-      const leaders: Instance[] = [];
-      for (const { zombies, current } of this.#world.hostsOf(shard)) {
-        for (const zombie of zombies) if (zombie.role === "leader") leaders.push(zombie);
-        if (current?.role === "leader") leaders.push(current);
-      }
-      if (hasGrown) this.#completeness.committed(leaders, truth);
-      // Nobody else has a lease.
-      this.#leases.check(leaders, this.#world.loop.nowMs, truth);
+    if (hasGrown || core.status.role === "leader") this.#checkLeaders(truth, hasGrown);
+  }
+
+  #checkLeaders(truth: GroundTruth, hasGrown: boolean): void {
+    const { nowMs } = this.#world.loop;
+    const leaders: Instance[] = [];
+    for (const { zombies, current } of this.#world.hostsOf(truth.shard)) {
+      for (const zombie of zombies) if (zombie.role === "leader") leaders.push(zombie);
+      if (current?.role === "leader") leaders.push(current);
     }
+    if (hasGrown) this.#completeness.committed(leaders, truth);
+    this.#leases.check(leaders, nowMs, truth);
+    for (const leader of leaders) this.quorumReads.leads(leader, nowMs);
+  }
+
+  /** An edge has returned a strong read. */
+  strongReadShown(from: Provenance): void {
+    const truth = this.truthOf(from.shard);
+    if (!this.quorumReads.shown(from, truth)) return;
+    this.#world.coverage.count("quorum read of an entry that no replica has applied");
+    this.#checkLeaders(truth, true);
   }
 
   #noteSleep(instance: Instance): void {

@@ -7,6 +7,7 @@ import { MEMBERSHIP } from "./membership.ts";
 import { MIGRATION } from "./migration.ts";
 import type { Mutant } from "./mutate.ts";
 import { PURGES } from "./purges.ts";
+import { QUORUM_READS } from "./quorum-reads.ts";
 import { RAFT } from "./raft.ts";
 import { READ_REPLICAS } from "./read-replicas.ts";
 import { RECOVERY } from "./recovery.ts";
@@ -16,6 +17,7 @@ import { TRANSACTIONS } from "./transactions.ts";
 export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = {
   Raft: RAFT,
   "Leases and reads": LEASES,
+  "Quorum reads": QUORUM_READS,
   Membership: MEMBERSHIP,
   "Slot migration": MIGRATION,
   Transactions: TRANSACTIONS,

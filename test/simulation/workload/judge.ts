@@ -2,6 +2,7 @@
 // against the log.
 
 import { slotOf } from "../../../routing/slots.ts";
+import { CLOCK_SKEW_MS_MAX } from "../../../settings/timing.ts";
 import { checkLinearizability, type Model } from "../../../tools/checkers/wing-gong-lowe.ts";
 import {
   CELLS_MODEL,
@@ -53,7 +54,8 @@ export function judge(
 
 /**
  * Once a strong read has missed a value because it had expired, no later strong read shows it. This holds within one term:
- * the next leader's clock may be behind (docs/use/consistency.md).
+ * the next leader's clock may be behind. So may that of a quorum read, by more than CLOCK_SKEW_MS_MAX
+ * (docs/use/consistency.md).
  */
 function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }: World, report: Report): void {
   const reads = commands.filter(({ command, met }) => command.kind === "get" && met === "strong");
@@ -62,7 +64,8 @@ function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }
     const version = checks.truthOf(from.shard).model.expiredAt(command.key, from.index, clockMs);
     if (version === undefined) continue;
     const later = reads.filter((read) => read.invokedMs > returnedMs && read.from?.term === from.term);
-    if (later.some((read) => read.command.key === command.key && read.entry?.version === version))
+    const isShown = (read: CommandOperation) => read.command.key === command.key && read.entry?.version === version;
+    if (later.some((read) => isShown(read) && (read.clockMs ?? clockMs) >= clockMs - CLOCK_SKEW_MS_MAX))
       report(`version ${version} of ${command.key} had expired at ${returnedMs.toFixed(1)}, and was read afterwards`);
   }
 }

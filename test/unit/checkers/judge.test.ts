@@ -151,8 +151,8 @@ describe("a bad history", () => {
     ],
     [
       "monotonic bookmarks",
-      "a strong read from before an acknowledged write",
-      [write(0, 1, "a", { shard: 0, index: 7 }), read(2, 3, "a", { shard: 0, index: 6 })],
+      "a write from before a strong read",
+      [read(0, 1, null, { shard: 0, index: 7 }), write(2, 3, "a", { shard: 0, index: 6 })],
     ],
     [
       "monotonic bookmarks",

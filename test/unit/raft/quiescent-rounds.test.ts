@@ -24,7 +24,6 @@ function quiescentGroup(voters = ["a", "b", "c"], quiescentRequestsMax = 1_000):
 
 /** A client's strong read, as a replica treats it that may have to be elected first. */
 function read(node: Node): void {
-  const arrivalTerm = node.core.status.term;
   if (node.core.status.role !== "leader") {
     node.act((core, nowMs) => {
       core.wake(nowMs);
@@ -32,7 +31,7 @@ function read(node: Node): void {
     });
     node.group.deliver();
   }
-  node.act((core, nowMs) => core.readIndex(1, nowMs, arrivalTerm));
+  node.act((core, nowMs) => core.readIndex(1, nowMs));
   node.group.deliver();
 }
 
@@ -52,6 +51,23 @@ describe("a leader that kept its memory", () => {
     expect(group.node("a").reads).toHaveLength(1);
     expect(journals(group)).toEqual(["a: send append b", "a: check fence", "b: check fence", "b: send append_reply a"]);
     expectQuiescence(group);
+  });
+
+  test.each(["a round", "a new lease"])("serves no read by %s before its own last entry is committed", (way) => {
+    const group = quiescentGroup();
+    const leader = group.node("a");
+    const before = leader.core.status.lastIndex;
+    leader.propose("y");
+    if (way === "a new lease") leader.act((core, nowMs) => core.wake(nowMs));
+    leader.act((core, nowMs) => core.readIndex(1, nowMs));
+    // Race: a quorum read may already have shown the entry, while the leader's appends confirm only earlier ones.
+    group.deliver(({ kind }) => kind === "append_reply");
+    const replies = group.take("append_reply");
+    for (const reply of replies) leader.step({ ...reply, success: true, index: before });
+    expect(leader.reads).toEqual([]);
+    expect(leader.core.leaderStatus(leader.nowMs)?.leaseHeld).toBe(false);
+    for (const reply of replies) leader.step(reply);
+    expect(leader.reads).toEqual([{ id: 1, index: before + 1 }]);
   });
 
   test("of five replicas asks two", () => {
@@ -147,7 +163,7 @@ describe("a leader that kept its memory", () => {
 });
 
 describe("a leader that restarted", () => {
-  test("gets the confirmation with the vote: one call, and a row for each of the two votes", () => {
+  test("asks one voter, and stores nothing but the two votes", () => {
     const group = quiescentGroup();
     const leader = group.node("a");
     leader.restart();
@@ -157,8 +173,12 @@ describe("a leader that restarted", () => {
     expect(journals(group).filter((line) => !line.includes("apply"))).toEqual([
       "a: send vote b",
       "a: persist state",
+      "a: send append b",
+      "a: check fence",
       "b: persist state",
       "b: send vote_reply a",
+      "b: check fence",
+      "b: send append_reply a",
     ]);
     expectQuiescence(group);
   });

@@ -131,6 +131,9 @@ describe("an idle group", () => {
     );
     await evictAllDurableObjects();
     expect(await text("hibernated")).toBe("before");
+    // A strong read needs no leader.
+    expect((await statusesOf(shard)).map(({ role }) => role)).toEqual(["follower", "follower", "follower"]);
+    expect((await put("hibernated", "after")).status).toBe(204);
     const woken = await statusesOf(shard);
     expect(woken.filter(({ role }) => role === "leader")).toHaveLength(1);
   });

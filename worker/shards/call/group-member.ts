@@ -19,6 +19,8 @@ export interface GroupMember {
   readonly spreadMs: number;
   /** When the replica last acknowledged a write of this edge. It led then, and reached a majority. */
   committedMs: number;
+  /** When the replica last answered a quorum read of this edge. Negative infinity: never, or it has been late since. */
+  heardMs: number;
   /** Until `untilMs`, the replica sheds requests whose urgency value is `fromUrgency` or higher (less urgent). */
   shedding: { readonly untilMs: number; readonly fromUrgency: number } | undefined;
 }
@@ -44,6 +46,7 @@ export function createMember(address: ReplicaAddress, voters: readonly Region[],
     roundTripMs,
     spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
     committedMs: Number.NEGATIVE_INFINITY,
+    heardMs: Number.NEGATIVE_INFINITY,
     shedding: undefined,
   };
 }

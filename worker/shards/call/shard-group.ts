@@ -1,7 +1,8 @@
-// What this isolate knows about one shard: its leader, and the health of its replicas. All of it is a hint: a wrong
-// hint costs an extra hop, and never a wrong answer.
+// What this isolate knows about one shard: its leader, and the health of its replicas. Except for the committed
+// position, all of it is a hint: a wrong hint costs an extra hop, and never a wrong answer.
 
 import { type LogPosition, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { InFlight } from "../../../routing/health/in-flight.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import { readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
@@ -55,6 +56,9 @@ export class ShardGroup {
   readonly members: readonly GroupMember[];
   /** When a replica last served a request of this edge. */
   servedMs = Number.NEGATIVE_INFINITY;
+  readonly quorumReads = new InFlight(AWAKE_MS);
+  /** Until then, strong reads go to the leader alone, because it has a lease or should get one. */
+  askLeaderUntilMs = Number.NEGATIVE_INFINITY;
   /**
    * The replica that leads, as far as the edge knows. At first it is the preferred leader, as a guess. Undefined: no
    * leader is known.
@@ -119,7 +123,11 @@ export class ShardGroup {
     return this.#leaderTerm;
   }
 
-  /** Notes that the entry at this position is committed: the leader has acknowledged a write with it. */
+  askLeaderUntil(untilMs: number): void {
+    this.askLeaderUntilMs = Math.max(this.askLeaderUntilMs, untilMs);
+  }
+
+  /** Notes that the entry at this position is committed, as the reply to a write or a quorum read has shown. */
   noteAcknowledged({ term, index }: LogPosition): void {
     const last = this.#acknowledged;
     const isNewer = last === undefined || term > last.term || (term === last.term && index > last.index);
@@ -127,8 +135,8 @@ export class ShardGroup {
   }
 
   /**
-   * Whether the entry at this position is certainly committed: a leader has told this edge of a committed entry of the
-   * same term at this or a later position.
+   * Whether the entry at this position is certainly committed: this edge knows of a committed entry of the same term at
+   * this or a later position.
    */
   isAcknowledged({ term, index }: LogPosition): boolean {
     const last = this.#acknowledged;

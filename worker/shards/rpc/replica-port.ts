@@ -83,6 +83,7 @@ export function createReplicaPort(
       batchers.set(address.name, batcher);
       return batcher.call(request, readAlone, (requests) => readBatch(address, requests));
     },
+    quorumRead: (address, request) => ask(address, "quorumRead", request),
     write: (address, request) => ask(address, "write", request),
     batch: (address, request) => ask(address, "batch", request),
     fill: (address, request) => ask(address, "fill", request),

@@ -1,0 +1,182 @@
+// A voter's answer to a quorum read (wire/quorum-read.ts). It runs no turn: it stores nothing, starts no timer and wakes
+// no group. Entries that may be uncommitted are applied to a fork of the store, so every kind of command counts, and
+// this file needs no list of them. Platform-free.
+
+import { CLOCK_SKEW_MS_MAX } from "../../../settings/timing.ts";
+import { isNearGroup } from "../../raft/config.ts";
+import { decodeBatch } from "../../store/codec/codec.ts";
+import { aliveAt } from "../../store/commands/target.ts";
+import { shownBytes } from "../../store/sizes.ts";
+import type { Store } from "../../store/store.ts";
+import { BATCH_OPERATIONS_MAX, type Refusal } from "../../wire/protocol.ts";
+import type { QuorumReadReply, QuorumReadRequest, QuorumResult } from "../../wire/quorum-read.ts";
+import { replicaOf } from "../ownership.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
+import { readClaim } from "../transactions/lock-queue.ts";
+import { BATCH_REPLY_BYTES_MAX } from "../writes/batch-path.ts";
+import { changesAfter } from "../writes/expiry-guard.ts";
+import { isOmitted, shown } from "./read-path.ts";
+
+/** Limits of the entries after the commit index that a read applies. Any single write fits. */
+export const TAIL_ENTRIES_MAX = 8;
+const TAIL_BYTES_MAX = 2 * 1024 * 1024;
+
+/** Time over which strong reads are counted. */
+const WINDOW_MS = 1_000;
+
+/** The state to read, and the time at which to read it. */
+interface View {
+  readonly state: Store;
+  readonly isPending: boolean;
+  /** Entries that have expired by this time are absent. */
+  readonly sinceMs: number;
+  /** The leader's clock shows this time at the most. Entries that change between the two times have no result. */
+  readonly untilMs: number;
+}
+
+type QuorumPathDeps = Ports<"storage" | "timers"> &
+  Services<"isReadReplica" | "core" | "driver" | "store" | "guard" | "leadership" | "clock"> &
+  Services<"telemetry" | "eviction" | "hotKeys" | "hits" | "held" | "locks" | "expiry">;
+
+export class QuorumPath {
+  readonly #deps: QuorumPathDeps;
+  #reads = { sinceMs: Number.NEGATIVE_INFINITY, count: 0 };
+  #busyUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: QuorumPathDeps) {
+    this.#deps = deps;
+  }
+
+  /** Counts a strong read of any kind. At the rate that wakes a group, a lease is cheaper than quorum reads. */
+  noteStrongRead(): void {
+    const nowMs = this.#deps.ports.timers.now();
+    if (nowMs >= this.#reads.sinceMs + WINDOW_MS) this.#reads = { sinceMs: nowMs, count: 0 };
+    if (++this.#reads.count > this.#deps.core.status.config.quiescentRequestsMax) this.#busyUntilMs = nowMs + WINDOW_MS;
+  }
+
+  answer(request: QuorumReadRequest): QuorumReadReply {
+    const { core, driver, leadership, ports } = this.#deps;
+    const refusal = this.#refusalOf(request);
+    if (refusal !== undefined) return refusal;
+    // Race: a newer instance may have acknowledged entries that this one lacks.
+    ports.storage.assertNotFenced();
+    this.noteStrongRead();
+    const nowMs = ports.timers.now();
+    const hasLease = driver.serveFromLease(nowMs);
+    const view = hasLease ? this.#leasedView(request, nowMs) : this.#wholeLogView(request, nowMs);
+    const result = view && this.#read(request, view, nowMs);
+    if (result !== undefined) this.#count(request, result, nowMs);
+    const { appliedIndex, config, id, isEndReleased, lastIndex, lastTerm, likelyLeader, term } = core.status;
+    // A far group keeps a lease for any traffic, because its majority is further from most edges than its leader.
+    const wantsLease = nowMs < this.#busyUntilMs || !isNearGroup(core.status);
+    const leaseMs = hasLease ? (core.leaderStatus(nowMs)?.leaseRemainingMs ?? 0) : 0;
+    return {
+      status: "ok",
+      member: id,
+      last: { term: lastTerm, index: lastIndex },
+      lastState: appliedIndex === lastIndex ? "committed" : isEndReleased ? "released" : undefined,
+      hasLease: hasLease || undefined,
+      result,
+      askLeaderMs: wantsLease ? config.quiesceAfterMs : leaseMs,
+      role: leadership.role,
+      term,
+      leader: replicaOf(likelyLeader),
+    };
+  }
+
+  /** The guard refuses for a learner, and for a replica that has lost entries. */
+  #refusalOf(request: QuorumReadRequest): Refusal | undefined {
+    const { core, guard, isReadReplica, leadership } = this.#deps;
+    const { keys } = request;
+    if (keys.length === 0 || keys.length > BATCH_OPERATIONS_MAX) {
+      return { status: "invalid", reason: `keys: expected 1 to ${BATCH_OPERATIONS_MAX}, got ${keys.length}` };
+    }
+    // The log of a read-only replica may end with entries that are not stored.
+    if (isReadReplica || core.status.isReadOnly) return leadership.notLeader();
+    return guard.shardRefusal(request) ?? keys.map(({ slot, key }) => guard.slotRefusal(slot, key)).find(Boolean);
+  }
+
+  /** The applied state by the leader's clock. Undefined: an ordinary read would wait. */
+  #leasedView({ keys, maxStaleMs }: QuorumReadRequest, nowMs: number): View | undefined {
+    const { clock, expiry, locks, store } = this.#deps;
+    const clockMs = clock.at(nowMs);
+    const names = keys.map(({ key }) => key);
+    const isUndecided = names.some((key) => expiry.isUndecided(key, { level: "strong", clockMs, maxStaleMs }));
+    if (isUndecided || !locks.isFree(readClaim(names, "strong"))) return undefined;
+    return { state: store, isPending: false, sinceMs: clockMs, untilMs: clockMs };
+  }
+
+  /** The state after the last entry. Undefined: the unapplied entries are too many, or change members or slots. */
+  #wholeLogView({ keys }: QuorumReadRequest, nowMs: number): View | undefined {
+    const { clock, core, store } = this.#deps;
+    const { appliedIndex, lastIndex } = core.status;
+    const length = lastIndex - appliedIndex;
+    const tail = length > TAIL_ENTRIES_MAX ? undefined : core.entries(appliedIndex + 1, lastIndex, TAIL_BYTES_MAX);
+    if (tail?.length !== length || tail.some(({ kind }) => kind === "config")) return undefined;
+    const batches = tail.filter(({ kind }) => kind === "batch");
+    const state = batches.length === 0 ? store : store.fork();
+    let isPending = false;
+    if (state !== store) {
+      const before = summaryOf(store, keys);
+      for (const { data } of batches) {
+        state.apply(decodeBatch(data));
+        // Race: a later entry may undo this one, and only this one may be committed.
+        isPending ||= summaryOf(state, keys) !== before;
+      }
+      if (state.shardMetadata.slots.dirty > 0) return undefined;
+    }
+    const untilMs = Math.max(nowMs, clock.at(nowMs), state.clockMs) + CLOCK_SKEW_MS_MAX;
+    return { state, isPending, sinceMs: store.clockMs, untilMs };
+  }
+
+  #read(
+    request: QuorumReadRequest,
+    { state, isPending, sinceMs, untilMs }: View,
+    nowMs: number,
+  ): QuorumResult | undefined {
+    const { core, guard, held } = this.#deps;
+    const { maxStaleMs } = request;
+    const clockMs = Math.max(nowMs, state.clockMs);
+    const items: QuorumResult["items"][number][] = [];
+    let bytesLeft = Math.min(request.valueBytesMax, BATCH_REPLY_BYTES_MAX);
+    for (const { slot, key } of request.keys) {
+      // Race: the intent's transaction may be committed, and visible in another shard.
+      if (state.shardMetadata.transactions.locks.has(key)) return undefined;
+      // Race: a read replica with a lease may still show the old value, and only the leader knows.
+      if (held.isServedEverywhere(key)) return undefined;
+      const stored = state.read(slot, key, sinceMs);
+      if (changesAfter(sinceMs, stored, { clockMs: untilMs, maxStaleMs })) return undefined;
+      const entry = stored && shown(stored, isOmitted(stored, request), maxStaleMs, clockMs);
+      bytesLeft -= entry === undefined ? 0 : shownBytes(entry);
+      if (bytesLeft < 0) return undefined;
+      items.push({ kind: "entry", entry });
+    }
+    return { items, isPending, voters: core.status.membership.voters, clockMs, from: guard.provenance(request.epoch) };
+  }
+
+  #count({ counts, keys }: QuorumReadRequest, { items }: QuorumResult, nowMs: number): void {
+    const { eviction, hits, hotKeys, store, telemetry } = this.#deps;
+    const isRepeated = counts === "hits" && items.some(({ entry }) => entry === undefined || entry.stale !== undefined);
+    if (counts === undefined || isRepeated) return;
+    telemetry.count("reads");
+    for (const [at, { key }] of keys.entries()) {
+      const isHit = items[at]?.entry !== undefined;
+      eviction.noteRead(key, isHit, store.usage.keys);
+      hotKeys.noteRead(key, nowMs);
+      hits.note(key, isHit, nowMs);
+      telemetry.count(isHit ? "reads_hit" : "reads_missed");
+    }
+  }
+}
+
+/** Describes all that decides a read of the keys. A value changes only together with its version. */
+function summaryOf(state: Store, keys: QuorumReadRequest["keys"]): string {
+  return JSON.stringify(
+    keys.map(({ slot, key }) => {
+      const row = state.peek(slot, key);
+      const { version, expiresMs, modifiedMs, extras } = (row && aliveAt(state, row, state.clockMs)) ?? {};
+      return [version, expiresMs, modifiedMs, extras, state.shardMetadata.transactions.locks.has(key)];
+    }),
+  );
+}

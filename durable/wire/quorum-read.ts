@@ -1,0 +1,95 @@
+// Pure. Strong reads from a majority of the voters: the messages, and the rule by which an edge accepts a result. After
+// Charapko, Ailijiang and Demirbas, "Linearizable Quorum Reads in Paxos" (HotStorage 2019). The proof is in
+// docs/understand/replication.md.
+
+import { quorumSize } from "../../routing/topology/quorum.ts";
+import type { LogPosition, Provenance, ReadEntry, ReadRequest, Refusal, ShardHeader } from "./protocol.ts";
+import type { ReplicaRole } from "./status.ts";
+
+export interface QuorumReadRequest
+  extends ShardHeader,
+    Pick<ReadRequest, "maxStaleMs" | "omitValue" | "omitValueOfVersions"> {
+  /** From 1 to BATCH_OPERATIONS_MAX keys of this shard. */
+  readonly keys: readonly { readonly slot: number; readonly key: string }[];
+  /** If the values have more bytes than this, the answer has no result. */
+  readonly valueBytesMax: number;
+  /**
+   * Which reads this replica counts for eviction, hot keys and metrics. `hits`: the edge repeats a miss at the leader.
+   * Absent: none, because another replica counts them.
+   */
+  readonly counts?: "all" | "hits" | undefined;
+}
+
+/** The keys as they are after the replica's whole log, including entries that may be uncommitted. */
+export interface QuorumResult {
+  /** An item for each key, in the same order. `entry` is absent if the key does not exist. */
+  readonly items: readonly { readonly kind: "entry"; readonly entry?: ReadEntry | undefined }[];
+  /** Whether an entry after the replica's commit index changes one of the keys. */
+  readonly isPending: boolean;
+  /** Member ids of the voters, by a committed membership that the log does not change afterwards. */
+  readonly voters: readonly string[];
+  readonly clockMs: number;
+  /** Its `index` is the replica's commit index. */
+  readonly from: Provenance;
+}
+
+/** The answer of a voter that is the live instance, and holds every entry that it has ever acknowledged. */
+export interface QuorumAnswer {
+  readonly status: "ok";
+  readonly member: string;
+  /** Index and term of the last entry in the replica's log. */
+  readonly last: LogPosition;
+  /** What the replica knows about that entry. `released`: see `RaftStatus.isEndReleased`. Absent: nothing. */
+  readonly lastState?: "committed" | "released" | undefined;
+  /** Whether the replica leads with a lease. Its result then covers only committed entries, and needs no majority. */
+  readonly hasLease?: true | undefined;
+  /** Absent: only the leader can decide, or the values are too large. The answer still counts towards a majority. */
+  readonly result?: QuorumResult | undefined;
+  /** For this many milliseconds, strong reads are cheaper at the leader. */
+  readonly askLeaderMs: number;
+  readonly role: ReplicaRole;
+  readonly term: number;
+  /** Number of the replica that probably leads `term`. Absent: not known. */
+  readonly leader?: number | undefined;
+  /** As in `ReadOk`. */
+  readonly tookMs?: number | undefined;
+}
+
+export type QuorumReadReply = QuorumAnswer | Refusal;
+
+export interface QuorumDecision {
+  readonly result: QuorumResult;
+  /** The end of the log that `result` reflects, if that entry is proven to be committed. */
+  readonly committed?: LogPosition | undefined;
+}
+
+/**
+ * Returns a result that is linearizable. Undefined: these answers prove none.
+ *
+ * `answers`: from distinct replicas, each to a request that was sent after the read began. `isAcknowledged`: whether
+ * the edge already knows that an entry is committed.
+ */
+export function decideQuorumRead(
+  answers: readonly QuorumAnswer[],
+  isAcknowledged: (position: LogPosition) => boolean,
+): QuorumDecision | undefined {
+  for (const { hasLease, last, result } of answers) {
+    if (result === undefined) continue;
+    if (hasLease === true) return { result };
+    const needed = quorumSize(result.voters.length);
+    const voters = answers.filter(({ member }) => result.voters.includes(member));
+    // A log that could win an election has every entry that was committed before the read began (Raft, section 5.4.1).
+    if (voters.filter((other) => compareLogs(other.last, last) <= 0).length < needed) continue;
+    const states = voters.filter((other) => compareLogs(other.last, last) === 0).map(({ lastState }) => lastState);
+    // Race: a later leader may replace an entry that a majority holds, unless each received it in its own term (figure 8).
+    const isChosen = states.filter((state) => state === "released").length >= needed;
+    if (isChosen || states.includes("committed") || isAcknowledged(last)) return { result, committed: last };
+    if (!result.isPending) return { result };
+  }
+  return undefined;
+}
+
+/** Positive if the log that ends at `one` is newer than the other. */
+function compareLogs(one: LogPosition, other: LogPosition): number {
+  return one.term - other.term || one.index - other.index;
+}

@@ -1,0 +1,211 @@
+// One strong read from a majority of a shard's voters, in one round trip. durable/wire/quorum-read.ts decides what the
+// answers prove. This file only chooses the replicas and how long to wait, so none of it affects correctness. If the
+// answers prove nothing, the caller asks the leader (shard-call.ts).
+
+import type { ReadOk } from "../../../durable/wire/protocol.ts";
+import {
+  decideQuorumRead,
+  type QuorumAnswer,
+  type QuorumReadReply,
+  type QuorumResult,
+} from "../../../durable/wire/quorum-read.ts";
+import { quorumSize } from "../../../routing/topology/quorum.ts";
+import type { CallContext } from "./call-plan.ts";
+import { HEDGE_AFTER_MS_MIN } from "./call-round.ts";
+import type { GroupMember } from "./group-member.ts";
+import { AWAKE_MS, type ShardGroup } from "./shard-group.ts";
+import { classifyTransportError } from "./transport-errors.ts";
+
+/** Maximum number of quorum reads of one shard that an isolate runs at once. More reads share calls to the leader. */
+export const QUORUM_READS_MAX = 16;
+
+/** If a majority proves nothing, the read waits for the others until it has taken this many times as long. Starts vary. */
+const STRAGGLER_FACTOR = 3;
+
+/** Sends the request to one replica. `isPrimary`: it is the one that counts the read, and sends values of any size. */
+export type SendQuorumRead = (member: GroupMember, isPrimary: boolean) => Promise<QuorumReadReply>;
+
+export type QuorumOk = Omit<ReadOk, "entry"> & Pick<QuorumResult, "items">;
+
+export class QuorumRead {
+  readonly #context: CallContext;
+  readonly #group: ShardGroup;
+  readonly #send: SendQuorumRead;
+  readonly #startedMs: number;
+  readonly #primary: GroupMember | undefined;
+  readonly #outcome = Promise.withResolvers<QuorumOk | undefined>();
+  readonly #answers: QuorumAnswer[] = [];
+  /** The replicas that have not replied, each with the function that ends its call in flight. */
+  readonly #pending = new Map<GroupMember, () => void>();
+  /** The replicas that may still be asked, best first. */
+  readonly #spare: GroupMember[];
+  #cancelTimer: (() => void) | undefined;
+  #isDone = false;
+
+  private constructor(context: CallContext, group: ShardGroup, send: SendQuorumRead, nowMs: number) {
+    this.#context = context;
+    this.#group = group;
+    this.#send = send;
+    this.#startedMs = nowMs;
+    // The leader knows what is committed, and reads keep it in memory for the next write.
+    const rank = (member: GroupMember) => (member === group.leader ? 0 : isAwake(member, nowMs) ? 1 : 2);
+    this.#spare = group.members
+      .filter(({ health }) => health.isAllowed(nowMs))
+      .sort((one, other) => rank(one) - rank(other) || one.health.latency.meanMs - other.health.latency.meanMs);
+    this.#primary = this.#spare[0];
+  }
+
+  /** Returns a linearizable result. Undefined: the caller must ask the leader. Rejects only for a bug. */
+  static async run(context: CallContext, group: ShardGroup, send: SendQuorumRead): Promise<QuorumOk | undefined> {
+    const nowMs = context.now();
+    if (nowMs < group.askLeaderUntilMs || group.quorumReads.count(nowMs) >= QUORUM_READS_MAX) return undefined;
+    const read = new QuorumRead(context, group, send, nowMs);
+    if (read.#spare.length < read.#needed) return undefined;
+    const end = group.quorumReads.begin(nowMs);
+    read.#begin(nowMs);
+    const result = await read.#outcome.promise.finally(end);
+    context.counts[result === undefined ? "quorumFallbacks" : "quorumReads"]++;
+    return result;
+  }
+
+  get #needed(): number {
+    return quorumSize(this.#group.members.length);
+  }
+
+  /** Asks just a majority if it is in memory. Otherwise asks all, so that the slowest start does not count. */
+  #begin(nowMs: number): void {
+    const majority = this.#spare.slice(0, this.#needed);
+    if (majority.length === this.#spare.length || !majority.every((member) => isAwake(member, nowMs))) {
+      this.#askAll(nowMs);
+      return;
+    }
+    const tails = majority.map(({ health: { latency } }) => latency.tailMs(nowMs) ?? latency.timeoutMs(nowMs));
+    this.#ask(majority.length, nowMs);
+    this.#after(Math.max(HEDGE_AFTER_MS_MIN, ...tails), () => {
+      for (const member of this.#pending.keys()) member.heardMs = Number.NEGATIVE_INFINITY;
+      this.#askAll(this.#context.now());
+    });
+  }
+
+  #askAll(nowMs: number): void {
+    this.#ask(this.#spare.length, nowMs);
+    this.#after(this.#context.times.attemptMs, () => this.#finish(undefined));
+  }
+
+  #ask(count: number, nowMs: number): void {
+    for (const member of this.#spare.splice(0, count)) {
+      this.#context.counts.quorum++;
+      this.#pending.set(member, member.health.onCall(nowMs));
+      const isTimed = isAwake(member, nowMs);
+      this.#call(member, nowMs, isTimed).catch((error) => {
+        this.#outcome.reject(error);
+        this.#finish(undefined);
+      });
+    }
+  }
+
+  /** `isTimed`: whether the latency is a fair sample, because the object need not start. */
+  async #call(member: GroupMember, sentMs: number, isTimed: boolean): Promise<void> {
+    const context = this.#context;
+    let reply: QuorumReadReply | undefined;
+    try {
+      reply = await this.#send(member, member === this.#primary);
+    } catch (error) {
+      member.heardMs = Number.NEGATIVE_INFINITY;
+      const kind = classifyTransportError(error).kind === "overloaded" ? "overloaded" : "refused";
+      context.counts[kind]++;
+      if (kind === "refused") this.#group.onFailure(member, { kind, startedMs: sentMs }, context.now(), context.port);
+      else this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
+    }
+    const nowMs = context.now();
+    if (reply !== undefined) {
+      member.health.onReply();
+      member.health.latency.onReply(isTimed ? nowMs - sentMs : undefined, nowMs);
+      this.#learn(member, reply, sentMs, nowMs);
+    }
+    if (this.#isDone) return;
+    this.#pending.get(member)?.();
+    this.#pending.delete(member);
+    // Of several results that are proven, the first counts. The leader's has the shard's own clock.
+    if (reply?.status === "ok") this.#answers[reply.role === "leader" ? "unshift" : "push"](reply);
+    // The caller routes the read again.
+    if (reply?.status === "wrong_owner" && context.groupOfShard(this.#group.view.shard) !== this.#group) {
+      this.#finish(undefined);
+    } else this.#proceed(reply?.status === "ok", nowMs);
+  }
+
+  /** Notes what the reply shows about the group, even if the read has ended. */
+  #learn(member: GroupMember, reply: QuorumReadReply, sentMs: number, nowMs: number): void {
+    const group = this.#group;
+    if (reply.status === "ok") {
+      member.heardMs = nowMs;
+      group.askLeaderUntil(sentMs + reply.askLeaderMs);
+      if (reply.role === "leader") group.confirmLeader(member, reply.term, nowMs);
+      else if (reply.leader !== undefined) group.learnFromRefusal(member, reply.leader, reply.term, nowMs);
+    } else if (reply.status === "overloaded") group.askLeaderUntil(nowMs + reply.retryAfterMs);
+    else if (reply.status === "wrong_owner") {
+      this.#context.maybeInstall(reply.topology);
+      if (reply.moved !== undefined) this.#context.maybeMove(reply.moved);
+    }
+  }
+
+  #proceed(isAnswer: boolean, nowMs: number): void {
+    const answers = this.#answers;
+    const decision = decideQuorumRead(answers, (position) => this.#group.isAcknowledged(position));
+    if (decision !== undefined) {
+      const { result, committed } = decision;
+      if (committed !== undefined) this.#group.noteAcknowledged(committed);
+      const { items, clockMs } = result;
+      const { tookMs } = answers.find((answer) => answer.result === result) ?? {};
+      this.#finish({ status: "ok", items, level: "strong", clockMs, from: { ...result.from, ...committed }, tookMs });
+      return;
+    }
+    const hasMajority = answers.length >= this.#needed;
+    // Only the primary sends large values. For any other reason, the remaining replicas would have no result either.
+    const mayGetResult = this.#primary !== undefined && this.#pending.has(this.#primary);
+    const isForLeader = hasMajority && !mayGetResult && answers.every(({ result }) => result === undefined);
+    const isExhausted = this.#pending.size + this.#spare.length === 0;
+    if (isForLeader || isExhausted || answers.some(({ hasLease }) => hasLease === true)) {
+      this.#finish(undefined);
+      return;
+    }
+    if (this.#spare.length > 0 && (hasMajority || !isAnswer)) this.#askAll(nowMs);
+    if (isAnswer && answers.length === this.#needed) this.#awaitStragglers(nowMs);
+  }
+
+  /** A majority proves nothing. If the others stay silent, the edge reports them, so that the fallback avoids them. */
+  #awaitStragglers(nowMs: number): void {
+    const { counts, now, port } = this.#context;
+    const timeouts = [...this.#pending.keys()].map(({ health }) => health.latency.timeoutMs(nowMs));
+    const takenMs = nowMs - this.#startedMs;
+    this.#after(
+      Math.max(Math.min((STRAGGLER_FACTOR - 1) * takenMs, this.#context.times.attemptMs), ...timeouts),
+      () => {
+        for (const member of this.#pending.keys()) {
+          counts.silent++;
+          this.#group.onFailure(member, { kind: "silent", startedMs: this.#startedMs }, now(), port);
+        }
+        this.#finish(undefined);
+      },
+    );
+  }
+
+  /** Replaces the read's only timer. */
+  #after(delayMs: number, run: () => void): void {
+    this.#cancelTimer?.();
+    if (!this.#context.alwaysAnswers) this.#cancelTimer = this.#context.timers.after(delayMs, run);
+  }
+
+  #finish(result: QuorumOk | undefined): void {
+    this.#isDone = true;
+    this.#cancelTimer?.();
+    for (const release of this.#pending.values()) release();
+    this.#pending.clear();
+    this.#outcome.resolve(result);
+  }
+}
+
+/** Whether the replica's object is certainly in memory. */
+function isAwake({ heardMs }: GroupMember, nowMs: number): boolean {
+  return nowMs - heardMs < AWAKE_MS;
+}

@@ -1,0 +1,83 @@
+// Tries a strong read as a quorum read (call/quorum-read.ts), before the ordinary call to the leader.
+
+import type { QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
+import type { CallContext } from "./call/call-plan.ts";
+import { type QuorumOk, QuorumRead } from "./call/quorum-read.ts";
+import type { ReplicaOrder } from "./call/replica-order.ts";
+import type { ShardGroup } from "./call/shard-group.ts";
+import { REPLY_VALUE_BYTES_MAX, type ShardCallOptions } from "./operations.ts";
+import type { ReplicaPort } from "./ports.ts";
+import { header } from "./request-header.ts";
+
+/** Values up to this size come from every replica, so that any majority is enough. Larger ones come from one. */
+export const SMALL_VALUE_BYTES_MAX = 16 * 1024;
+
+export interface StrongRead {
+  readonly options: Pick<ShardCallOptions, "level" | "trace" | "urgency">;
+  readonly query: Pick<QuorumReadRequest, "keys" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> &
+    Partial<Pick<QuorumReadRequest, "counts" | "valueBytesMax">>;
+  /** The shard to ask. Absent: the owner of the first key, and its next owner if the key has moved. */
+  readonly shard?: number | undefined;
+}
+
+interface QuorumFirstDeps {
+  readonly context: CallContext;
+  readonly port: ReplicaPort;
+  readonly order: ReplicaOrder;
+}
+
+export class QuorumFirst {
+  readonly #deps: QuorumFirstDeps;
+
+  constructor(deps: QuorumFirstDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * `accept` converts the result of a quorum read, or rejects it with undefined. `fallBack` makes the ordinary call, in a
+   * context with the rest of the deadline. Weaker reads, and keys that are read everywhere, go there at once.
+   */
+  read<Result>(
+    read: StrongRead,
+    accept: (reply: QuorumOk) => Result | undefined,
+    fallBack: (context: CallContext) => Promise<Result>,
+  ): Promise<Result> {
+    const { context, order, port } = this.#deps;
+    if (read.options.level !== "strong" || port.quorumRead === undefined) return fallBack(context);
+    const group = this.#groupOf(read);
+    const startedMs = context.now();
+    if (group === undefined || startedMs < group.askLeaderUntilMs) return fallBack(context);
+    if (read.query.keys.some((key) => order.isReadEverywhere([key]))) return fallBack(context);
+    return this.#fromOwner(read, group).then((reply) => {
+      const deadlineMs = context.times.deadlineMs - Math.max(0, context.now() - startedMs);
+      return (reply && accept(reply)) ?? fallBack({ ...context, times: { ...context.times, deadlineMs } });
+    });
+  }
+
+  async #fromOwner(read: StrongRead, group: ShardGroup): Promise<QuorumOk | undefined> {
+    const reply = await this.#fromGroup(read, group);
+    // An isolate starts with the first topology, so its first read often meets former replicas or owners.
+    const next = reply === undefined && read.shard === undefined ? this.#groupOf(read) : undefined;
+    return next === undefined || next === group ? reply : this.#fromGroup(read, next);
+  }
+
+  async #fromGroup({ options, query }: StrongRead, group: ShardGroup): Promise<QuorumOk | undefined> {
+    const { context, port } = this.#deps;
+    const { counts = "all", valueBytesMax = REPLY_VALUE_BYTES_MAX } = query;
+    const send = port.quorumRead?.bind(port);
+    if (send === undefined) return undefined;
+    return await QuorumRead.run(context, group, async ({ address }, isPrimary) =>
+      send(address, {
+        ...header(address, group.epoch, options),
+        ...query,
+        counts: isPrimary ? counts : undefined,
+        valueBytesMax: isPrimary ? valueBytesMax : Math.min(valueBytesMax, SMALL_VALUE_BYTES_MAX),
+      }),
+    );
+  }
+
+  #groupOf({ query, shard }: StrongRead): ShardGroup | undefined {
+    const { context } = this.#deps;
+    return shard === undefined ? context.groupOf(query.keys[0]?.slot ?? 0) : context.groupOfShard(shard);
+  }
+}

@@ -1,0 +1,11 @@
+// The fields that every request to a replica has.
+
+import { defined } from "../../client/options/given.ts";
+import { PROTOCOL_VERSION } from "../../durable/wire/protocol.ts";
+import { urgencyField } from "../http/priority.ts";
+import type { WriteOptions } from "./operations.ts";
+import type { ReplicaAddress } from "./ports.ts";
+
+export function header(address: ReplicaAddress, epoch: number, { urgency, trace }: WriteOptions = {}) {
+  return defined({ v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace });
+}
