@@ -30,7 +30,7 @@ export const TRAFFIC = {
 } as const satisfies Record<string, Traffic>;
 
 /** Of GETs and of PUTs, at least. */
-const SAMPLES = 500;
+export const SAMPLES = 500;
 /** Clusters over which the samples with drawn data centres are spread. */
 const DRAWN_CLUSTERS = 50;
 /** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
@@ -66,7 +66,7 @@ export interface Latency {
   readonly dollars_per_million: number;
 }
 
-const TRAFFIC_NAMES = Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[];
+export const TRAFFIC_NAMES = Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[];
 
 export type Comparison = Awaited<ReturnType<typeof compare>>;
 
@@ -153,7 +153,7 @@ function priceOf(store: Store, traffic: Traffic, isDrawn: boolean, putCount: num
 }
 
 /** Sends so many PUTs, and the GETs that go with them. Half of the GETs read the key that was written last. */
-async function serve(subject: Subject, traffic: Traffic, putCount: number) {
+export async function serve(subject: Subject, traffic: Traffic, putCount: number) {
   const { random, world } = subject;
   let lastKey = random.pick(world.keys);
   const get = () => subject.get(random.chance(0.5) ? lastKey : random.pick(world.keys));
@@ -247,7 +247,7 @@ function idleHour() {
   });
 }
 
-function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
+export function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
   const config = healthy([HOME], 0, shards);
   const platform = isDrawn ? PLATFORM : config.platform;
   return {
@@ -270,7 +270,7 @@ function create(store: Measured, config: SwarmConfig): Subject {
   return halo;
 }
 
-async function measured<S extends Subject, T>(subject: S, measure: (subject: S) => Promise<T>): Promise<T> {
+export async function measured<S extends Subject, T>(subject: S, measure: (subject: S) => Promise<T>): Promise<T> {
   try {
     await subject.warmUp();
     return await measure(subject);
@@ -288,7 +288,7 @@ function since(before: Usage, after: Usage): Usage {
   };
 }
 
-function msAt(timings: readonly Timing[], share: number): number {
+export function msAt(timings: readonly Timing[], share: number): number {
   return round(
     percentile(
       timings.map(({ ms }) => ms),
@@ -297,7 +297,7 @@ function msAt(timings: readonly Timing[], share: number): number {
   );
 }
 
-async function each<Name extends string, T>(
+export async function each<Name extends string, T>(
   names: readonly Name[],
   of: (name: Name) => Promise<T>,
 ): Promise<Record<Name, T>> {

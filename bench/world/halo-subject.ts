@@ -12,11 +12,14 @@ import { type Fault, HOME, LOST_DATA_CENTRE, Subject } from "./subject.ts";
 
 export class HaloSubject extends Subject {
   readonly #bill: Bill;
+  readonly #reader: Edge | undefined;
   #edge: Edge;
   #writes = 0;
 
-  constructor(config: SwarmConfig) {
+  /** `readsFromNewIsolates`: each GET comes from an isolate that knows nothing about the shard. */
+  constructor(config: SwarmConfig, { readsFromNewIsolates = false } = {}) {
     super(config);
+    if (readsFromNewIsolates) this.#reader = new Edge(this.world, 1, this.random.fork("reader"), HOME);
     this.#edge = new Edge(this.world, 0, this.random.fork("edge"), HOME);
     this.#bill = new Bill(this.world);
   }
@@ -26,7 +29,8 @@ export class HaloSubject extends Subject {
   }
 
   async get(key: string): Promise<boolean> {
-    return (await this.#edge.client.read({ ...target(key), level: "strong" })).status === "ok";
+    this.#reader?.restart();
+    return (await (this.#reader ?? this.#edge).client.read({ ...target(key), level: "strong" })).status === "ok";
   }
 
   put(key: string): Promise<boolean> {

@@ -21,6 +21,7 @@ import {
 import { OBJECT_REGIONS, PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
+import { measureQuorumReads, quorumReadsText } from "./quorum-reads.ts";
 import * as load from "./scenarios.ts";
 import { measureStartUpCpuMs } from "./start-up.ts";
 import { LOST_DATA_CENTRE } from "./subject.ts";
@@ -52,6 +53,7 @@ interface Section {
 const SECTIONS = {
   regions: measureRegions,
   latency: async () => section(await compareLatency(), latencyTable),
+  quorum: async () => section(await measureQuorumReads(), quorumReadsText),
   faults: async () => section(await compareFaults(), faultTable),
   load: async () => section(await compareLoad(), loadText),
   placement: async () => {
@@ -76,7 +78,7 @@ export const world = command("world", OPTIONS, async ({ voters, only, json, reco
   if (record && only !== undefined) throw new UsageError("--record needs all sections: leave out --only.");
   const first = await SECTIONS[only ?? "regions"](voters);
   console.log(first.text);
-  const sections = only === undefined ? [first, await compareAll(record)] : [first];
+  const sections = only === undefined ? [first, await compareAll(record), await SECTIONS.quorum()] : [first];
   for (const { text } of sections.slice(1)) console.log(`\n${text}`);
   const verdicts = sections.flatMap((each) => each.verdicts);
   const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));

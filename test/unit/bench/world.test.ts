@@ -4,6 +4,7 @@ import { latencyOf as compared, shareWithoutMajority, TRAFFIC, underFault } from
 import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../../bench/world/map.ts";
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
+import { quorumReadsOf } from "../../../bench/world/quorum-reads.ts";
 import { latencyOf } from "../../../bench/world/scenarios.ts";
 import { type Figures, findingsOf, TARGETS } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
@@ -102,6 +103,10 @@ describe("the comparison", () => {
     expect(shareWithoutMajority(true, 300)).toBeLessThanOrEqual(0.03);
     expect((await underFault("halo", "data_centre", 6)).failed_share).toBeGreaterThan(0);
     expect((await underFault("placed", "data_centre", 6)).failed_share).toBe(0);
+  });
+
+  it("serves the GETs of a hibernated group by quorum reads, even from new isolates", async () => {
+    expect(await quorumReadsOf("hibernated", 10)).toMatchObject({ quorum_share: 1, fallback_share: 0 });
   });
 
   it("fails the plain object's requests while its storage stalls", async () => {
