@@ -1,5 +1,5 @@
-// Pure. The slot of a key. A key always stays in its slot, and slots move between shards. If a key begins with a hash
-// tag, as in `{user:42}name`, only the tag determines the slot, so that related keys share one.
+// Pure. The slot of a key. A key always stays in its slot, and slots move between shards. If a key has a hash tag, as
+// in `{user:42}name` or `user:{42}:name`, only the tag determines the slot, so that related keys share one.
 
 import { nameOf } from "../common/keys/keyspace.ts";
 import { hash32 } from "./hash.ts";
@@ -11,11 +11,11 @@ import { hash32 } from "./hash.ts";
 export const SLOT_COUNT = 1024;
 
 /**
- * Matches a name with a hash tag: one word in braces at the start, and no further `{`. Redis Cluster takes the first
- * braces anywhere, which puts all keys made of similar JSON, GraphQL or URL templates into one slot. In doubt, a key has
- * no tag: that costs a transaction a second shard, whereas a false tag overloads one shard.
+ * Matches a name with a hash tag: one word in braces, at the start or after words that end with a colon, and no further
+ * `{`. Redis Cluster takes the first braces anywhere, which puts all keys made of similar JSON, GraphQL or URL templates
+ * into one slot. In doubt, a key has no tag: that costs a transaction a second shard, whereas a false tag overloads one.
  */
-const TAGGED = /^\{([\p{L}\p{N}_][\p{L}\p{N}_.:@/+-]*)\}[^{]*$/u;
+const TAGGED = /^(?:[\w.:-]*:)?\{([\p{L}\p{N}_][\p{L}\p{N}_.:@/+-]*)\}[^{]*$/u;
 
 /** Returns the slot of any stored key. */
 export function slotOf(key: string): number {

@@ -76,10 +76,16 @@ describe("an unknown option", () => {
       async () => op.touch("k", bad),
       async () => op.increment("k", 1, bad),
       async () => op.append("k", "v", bad),
-      async () => new Halo(bad),
     ];
     for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject({ slug: "unknown-option" });
     expect(await halo.count()).toBe(0);
+  });
+
+  test("may be part of a larger configuration that the constructor gets", () => {
+    const configuration = { url: "https://halo.test", token: "token", name: "production", stop() {} };
+    expect(new Halo(configuration)).toBeInstanceOf(Halo);
+    for (const misspelt of [{ ttl: 60 }, { deadline: 100 }])
+      expect(() => new Halo({ ...configuration, ...misspelt })).toThrow("there is no option");
   });
 
   test("does not turn a comparison into none", async () => {

@@ -15,7 +15,7 @@ describe("slotOf", () => {
   test.each(["42", "order:7", "ada+x@example.com", "a/b.c-d_e", "ключ"])(
     "hashes only the tag {%s}, for values, locks and rate limits of any namespace",
     (tag) => {
-      const names = [`{${tag}}`, `{${tag}}state`, `{${tag}}/a}\n\u0001`];
+      const names = [`{${tag}}`, `{${tag}}state`, `app:user:{${tag}}:name`, `{${tag}}/a}\n\u0001`];
       for (const name of names)
         for (const namespace of ["", "shop"]) {
           const keys = [
@@ -28,7 +28,7 @@ describe("slotOf", () => {
     },
   );
 
-  test.each(["{}", "{}{a}", "{a", "a}{b}", "{{a}}", "user:{42}:name", "{a}{b}", "{a b}", "\u0001x\u0001{a}"])(
+  test.each(["{}", "{}{a}", "{a", "a}{b}", "{{a}}", "user{42}", "a b:{42}", "{a}{b}", "{a b}", "\u0001x\u0001{a}"])(
     "hashes the whole of %j, which has no tag",
     (name) => {
       for (const key of [storedKey("", name), storedKey("shop", name)]) expect(slotOf(key)).toBe(untagged(key));
@@ -40,6 +40,7 @@ describe("slotOf", () => {
     ["JSON in a list", (id) => JSON.stringify([{ active: true }, id])],
     ["prefixed JSON", (id) => `users:${JSON.stringify({ active: true })}:${id}`],
     ["JSON before an id", (id) => `${JSON.stringify({ page: 1 })}${id}`],
+    ["JSON with a template in a string", (id) => JSON.stringify(["greeting:{name}", id])],
     ["a GraphQL query", (id) => `query { me { name } user(id: ${id}) { name } }`],
     ["a minified GraphQL query", (id) => `{me{name}user(id:${id}){name}}`],
     ["a GraphQL query with variables", (id) => `{version}${JSON.stringify({ id })}`],
