@@ -283,7 +283,9 @@ export class ReplicaState {
 
   status(): RaftStatus {
     const { contact, id, leader, leaderState, log, membership, quiescent, vote } = this;
-    const isVoteLeader = quiescent && vote !== id && isNearGroup(this);
+    // Race: the candidate may have won and died since.
+    const isWinnerDue = this.nowMs < this.winnerDueMs && vote !== this.lastLeader;
+    const isVoteLeader = vote !== id && (quiescent ? isNearGroup(this) : isWinnerDue);
     return {
       id,
       instance: this.instance,

@@ -48,8 +48,8 @@ export interface RaftStatus extends LeaderContact {
   readonly vote: string | undefined;
   readonly leader: string | undefined;
   /**
-   * The leader, or in a quiescent group the candidate that got this replica's vote, which has probably won. Undefined:
-   * this replica has to find a leader itself.
+   * The leader, or the candidate that got this replica's vote just now or in a quiescent group, and has probably won.
+   * Undefined: this replica has to find a leader itself.
    */
   readonly likelyLeader: string | undefined;
   readonly suspectsLeader: boolean;

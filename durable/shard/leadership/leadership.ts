@@ -55,11 +55,17 @@ export class Leadership {
   }
 
   settle(): void {
-    const { isReadOnly, leader, role, suspectsLeader } = this.#deps.core.status;
+    const { isReadOnly, role } = this.#deps.core.status;
     // A read-only member of a group hears of no election.
     if (isReadOnly && role !== "leader") this.expire(Number.POSITIVE_INFINITY);
-    if (leader === undefined || suspectsLeader) return;
+    if (!this.#knowsLeader) return;
     for (const { settle } of this.#awaiting.splice(0)) settle(true);
+  }
+
+  /** A voter sends its callers to the candidate with its vote. The winner's first append would come two writes later. */
+  get #knowsLeader(): boolean {
+    const { leader, likelyLeader, suspectsLeader } = this.#deps.core.status;
+    return leader === undefined ? likelyLeader !== undefined : !suspectsLeader;
   }
 
   expire(nowMs: number): void {
@@ -77,7 +83,7 @@ export class Leadership {
     if (this.#deps.isReadReplica) return this.notLeader();
     // Race: the limit may have ended. Only a turn finds that out, and a quiescent follower has no other.
     if (this.#deps.driver.limit !== undefined) this.#deps.driver.turn();
-    if (core.status.likelyLeader === undefined || core.status.suspectsLeader) {
+    if (!this.#knowsLeader) {
       const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
       const known = this.await(waitMs);
       this.#deps.driver.turn((nowMs) => {

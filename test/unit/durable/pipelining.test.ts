@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { StorageOptions } from "../../../durable/shard/replica-options.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { restarted, ShardGroup, T, textIn } from "./shard-group.ts";
+import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
 /** More than half of a commit that the leader has measured. */
 const GAP_MS = 11;
@@ -112,6 +112,19 @@ describe("overlapping batches", () => {
     const next = await group.newLeader(group.hosts.slice(1));
     for (const text of ["1", "2", "3"]) expect(textIn(await clock.until(next.read(text)))).toBe(text);
   });
+});
+
+test("a voter sends its waiting writes to the candidate before that has won", async () => {
+  const { group, clock, leader } = await home();
+  await clock.pass(T.leaseMs);
+  await clock.until(leader.put("k", "v"));
+  await clock.pass(T.leaseMs);
+  leader.crash();
+  const [first, second] = [group.host(1), group.host(2)];
+  const report = ({ name, replica }: Host) => replica.suspect({ v: PROTOCOL_VERSION, to: name, leader: 0, evidence: "refused" });
+  await clock.until(Promise.all([first, second].map(report)));
+  const reply = second.put("k", "v").then((refusal) => [refusal, first.replica.status().role]);
+  expect(await clock.until(reply)).toMatchObject([{ status: "not_leader", leader: 1 }, "candidate"]);
 });
 
 describe("after hibernation", () => {
