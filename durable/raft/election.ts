@@ -96,8 +96,9 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
     // Each vote costs a row, so a quiescent election asks no more voters than it needs.
     const asked = kind === "quiescent" ? othersNeeded(replica) : others.length;
     replica.ballot.votersLeft = others.slice(asked);
-    if (replica.ballot.votersLeft.length > 0)
-      replica.electionDeadlineMs = replica.nowMs + answerEstimator(replica.config).timeoutMs(replica.nowMs);
+    if (replica.ballot.votersLeft.length > 0) replica.electionDeadlineMs = voteDueMs(replica);
+    // Race: another client has woken another replica, which must not get this candidate's pre-vote.
+    if (kind === "quiescent") replica.winnerDueMs = voteDueMs(replica);
     askForVotes(replica, others.slice(0, asked));
   }
   replica.outbox.requireFenceCheck();
@@ -107,6 +108,11 @@ export function campaign(replica: ReplicaState, kind: Ballot["kind"]): void {
 /** When the next round starts if no candidate wins this one. The delay is random, so that rivals do not collide again. */
 function retryMs({ config, nowMs }: ReplicaState): number {
   return nowMs + config.campaignMs * (1 + config.random());
+}
+
+/** When a vote that is requested now has been stored and has returned. A woken object has no measurement for that. */
+function voteDueMs({ config, nowMs }: ReplicaState): number {
+  return nowMs + answerEstimator(config).timeoutMs(nowMs);
 }
 
 function askForVotes(replica: ReplicaState, voters: readonly string[]): void {
@@ -350,7 +356,8 @@ function isElectable(replica: ReplicaState): boolean {
  * When this pre-candidate may ask for votes. Race: another voter's pre-vote may arrive before the answer of a leader
  * that lives, and would make a majority.
  */
-function electableFromMs({ ballot: { electableMs, leaderDueMs, votes }, membership }: ReplicaState): number {
-  const hasHeardAll = membership.voters.every((voter) => votes.has(voter));
+function electableFromMs({ ballot, membership }: ReplicaState): number {
+  const { electableMs, lateVoters, leaderDueMs, votes } = ballot;
+  const hasHeardAll = membership.voters.every((voter) => votes.has(voter) || lateVoters.includes(voter));
   return hasHeardAll ? electableMs : Math.max(electableMs, leaderDueMs);
 }

@@ -22,7 +22,7 @@ export class Ballot {
   readonly prefixes = new Map<string, { readonly lastIndex: number; readonly hasEndOfItsTerm: boolean }>();
   /** Voters that are asked only if the others do not answer in time. */
   votersLeft: readonly string[] = [];
-  /** Voters that had not answered by then. */
+  /** Voters that have not answered in time, in this round or in the one that it repeats. */
   lateVoters: readonly string[] = [];
   /** Whether `leasesReleased` holds for this replica and for all that have voted for it. */
   leasesReleased: boolean;

@@ -20,13 +20,14 @@ export function becomeFollower(replica: ReplicaState, term: number, leader: stri
 }
 
 export function becomePreCandidate(replica: ReplicaState): void {
-  // A live leader would have answered the round that this one repeats.
-  const leaderDueMs =
-    replica.role === "pre_candidate" ? replica.ballot.leaderDueMs : replica.nowMs + leaderAnswerMs(replica.config);
+  const { ballot: last, membership, nowMs, role } = replica;
   replica.role = "pre_candidate";
   replica.leader = undefined;
   replica.ballot = new Ballot("pre_vote", replica);
-  if (!replica.missesLeader) replica.ballot.leaderDueMs = leaderDueMs;
+  if (!replica.missesLeader) replica.ballot.leaderDueMs = nowMs + leaderAnswerMs(replica.config);
+  // A live leader would have answered the round that this one repeats.
+  if (role === "pre_candidate" && nowMs >= last.leaderDueMs)
+    replica.ballot.lateVoters = membership.voters.filter((id) => !last.votes.has(id));
 }
 
 export function becomeCandidate(replica: ReplicaState, kind: Ballot["kind"]): void {

@@ -121,7 +121,8 @@ test("a voter sends its waiting writes to the candidate before that has won", as
   await clock.pass(T.leaseMs);
   leader.crash();
   const [first, second] = [group.host(1), group.host(2)];
-  const report = ({ name, replica }: Host) => replica.suspect({ v: PROTOCOL_VERSION, to: name, leader: 0, evidence: "refused" });
+  const report = ({ name, replica }: Host) =>
+    replica.suspect({ v: PROTOCOL_VERSION, to: name, leader: 0, evidence: "refused" });
   await clock.until(Promise.all([first, second].map(report)));
   const reply = second.put("k", "v").then((refusal) => [refusal, first.replica.status().role]);
   expect(await clock.until(reply)).toMatchObject([{ status: "not_leader", leader: 1 }, "candidate"]);

@@ -457,6 +457,17 @@ describe("two clients that wake a group at once", () => {
     expect(voter.view).toMatchObject({ quiescent: true, nextDeadlineMs: NEVER });
   });
 
+  test("cause one election, although the second replica asks the candidate while its vote is under way", () => {
+    const group = quiescentGroup();
+    for (const node of group.nodes.values()) node.restart();
+    wake(group.node("a"));
+    const vote = only(group.take("vote"));
+    group
+      .node("a")
+      .step({ v: 1, kind: "pre_vote", from: "c", to: "a", term: vote.term + 1, lastIndex: 2, lastTerm: 1 });
+    expect(only(group.take("pre_vote_reply"))).toMatchObject({ granted: false });
+  });
+
   test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
     const group = quiescentGroup(undefined, 0);
     for (const node of group.nodes.values()) node.restart();
