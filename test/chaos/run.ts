@@ -42,7 +42,7 @@ export interface ChaosOptions {
   readonly seed: number;
   /** The duration of the faults. Start, healing and final reads take additional time. */
   readonly durationMs: number;
-  /** The number of idle periods (idle.ts), each after an equal share of the faults. Each adds about 20 s. */
+  /** The number of idle periods (idle.ts), each after an equal share of the faults. Each adds about 15 s. */
   readonly idlePeriods: number;
   readonly clients: number;
   readonly keys: number;

@@ -100,7 +100,7 @@ describe("a chaos run", () => {
     for (const kind of KINDS) expect(figures.fault_counts).toHaveProperty(kind);
   });
 
-  test("has read hibernated shards without electing a leader", () => {
+  test("has read idle shards that lost their memory without electing a leader", () => {
     expect(run.leaderlessShards).toHaveLength(1);
     expect(run.leaderlessShards[0]).toBeGreaterThan(0);
   });

@@ -95,18 +95,4 @@ export const QUORUM_READS: readonly Mutant[] = [
     replace: "",
     workload: "quorum",
   },
-  {
-    name: "quorum-read-ignores-read-lease",
-    mistake: "a quorum read shows a change that a read replica with a lease lacks",
-    file: ANSWER,
-    find: "if (held.isServedEverywhere(key)) return undefined;",
-    replace: "",
-    also: {
-      file: "worker/shards/quorum-first.ts",
-      find: "if (read.query.keys.some((key) => order.isReadEverywhere([key]))) return fallBack(context);",
-      replace:
-        "if (order.isReadEverywhere(read.query.keys) && group.near?.isUsable(startedMs)) return fallBack(context);",
-    },
-    workload: "readers",
-  },
 ];

@@ -20,7 +20,7 @@ import { classifyTransportError } from "./transport-errors.ts";
 export const QUORUM_READS_MAX = 16;
 
 /** If a majority proves nothing, the read waits for the others until it has taken this many times as long. Starts vary. */
-const STRAGGLER_FACTOR = 3;
+const STRAGGLER_FACTOR = 6;
 
 /** Sends the request to one replica. `isPrimary`: it is the one that counts the read, and sends values of any size. */
 export type SendQuorumRead = (member: GroupMember, isPrimary: boolean) => Promise<QuorumReadReply>;
@@ -139,6 +139,8 @@ export class QuorumRead {
     const group = this.#group;
     if (reply.status === "ok") {
       member.heardMs = nowMs;
+      // A far group may still have to wake, and calls to its leader must allow for that.
+      if (member.spreadMs === 0) group.servedMs = nowMs;
       group.askLeaderUntil(sentMs + reply.askLeaderMs);
       if (reply.role === "leader") group.confirmLeader(member, reply.term, nowMs);
       else if (reply.leader !== undefined) group.learnFromRefusal(member, reply.leader, reply.term, nowMs);
