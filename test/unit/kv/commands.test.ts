@@ -90,6 +90,7 @@ test("the commands open only their binding, in the application's account", () =>
     services: [{ ...serviceOf("app"), remote: true }],
   });
   expect(() => proxyConfigOf(config, "X", true)).toThrow("init --replace-kv X");
+  expect(() => proxyConfigOf(config, "SESSIONS_KV", true)).toThrow("pass SESSIONS, which replaces it");
 });
 
 describe("kv backfill", () => {

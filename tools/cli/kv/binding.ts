@@ -5,10 +5,10 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { KVJob, KVProgress } from "../../../client/kv/jobs.ts";
-import { usageError } from "../exit.ts";
-import { kvServiceIn } from "../init/replace-kv.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { bindingsIn, KV_ENTRYPOINT, kvServiceIn } from "../init/replace-kv.ts";
 import { DATE_TESTED } from "../init/requirements.ts";
-import type { Config } from "../project/change.ts";
+import { type Config, isObject } from "../project/change.ts";
 import { findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { loadWrangler, readWithWrangler } from "../project/wrangler.ts";
@@ -43,7 +43,15 @@ export async function withBinding(
     // Miniflare would otherwise download an example of `request.cf`, which no call here needs.
     process.env.CLOUDFLARE_CF_FETCH_ENABLED ??= "false";
     // The empty name selects the top level, whatever CLOUDFLARE_ENV says.
-    const { env, dispose } = await wrangler.getPlatformProxy({ configPath, environment: "", persist: false });
+    const { env, dispose } = await wrangler
+      .getPlatformProxy({ configPath, environment: "", persist: false })
+      .catch((error: Error) => {
+        if (options.local === true) throw error;
+        throw new CliError(
+          EXIT.failed,
+          `cannot reach the deployment (for \`wrangler dev\`, pass --local): ${error.message}`,
+        );
+      });
     try {
       await work(env[name] as MigrationService);
     } finally {
@@ -57,8 +65,16 @@ export async function withBinding(
 /** Returns a configuration with only that binding, so that Wrangler opens no other resource of the account. */
 export function proxyConfigOf(config: Config, name: string, isRemote: boolean): Config {
   const service = kvServiceIn(config, undefined, name);
-  if (service === undefined)
-    throw usageError(`${name} is not a binding to HaloKV: run \`npx halo-cache init --replace-kv ${name}\` first`);
+  if (service === undefined) {
+    const replacement = bindingsIn(config, undefined, "services").find(
+      ({ entrypoint, props }) => entrypoint === KV_ENTRYPOINT && isObject(props) && props.kv === name,
+    );
+    const advice =
+      replacement === undefined
+        ? `run \`npx halo-cache init --replace-kv ${name}\` first`
+        : `pass ${replacement.binding}, which replaces it`;
+    throw usageError(`${name} is not a binding to HaloKV: ${advice}`);
+  }
   return {
     name: "halo-kv-command",
     compatibility_date: DATE_TESTED,

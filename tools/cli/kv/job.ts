@@ -77,7 +77,7 @@ async function nextStep(
       // RPC keeps only the name and the message of an error. A TypeError says that the request is wrong.
       const { name, message } = error as Error;
       if (name === "TypeError") throw new CliError(EXIT.usage, message);
-      if (attempt === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, `${message}; ${RESUME}`);
+      if (attempt === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, `${message.replace(/\.$/, "")}; ${RESUME}`);
       bar.note(`retrying: ${printable(message)}`);
       await pause(PAUSE_MS * 2 ** (attempt - 1), undefined, { signal });
     }
