@@ -257,7 +257,9 @@ export function learnFromReply<Result extends CallResult>(
   if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
   else if (boundMs !== undefined) member.lag.onServed(boundMs);
   if ("hasReadReplica" in reply) group.near?.begin();
-  if (!isWrite(plan)) return;
+  // Race: a follower answers a retry with its current term. The leader of that term may have another, uncommitted entry
+  // at the follower's commit index (Raft, figure 8). Reads would take that entry for committed.
+  if (!isWrite(plan) || from.role !== "leader") return;
   group.noteAcknowledged(from);
-  if (from.role === "leader") member.committedMs = nowMs;
+  member.committedMs = nowMs;
 }

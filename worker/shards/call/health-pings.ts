@@ -65,7 +65,8 @@ export class HealthPings {
     if (wakes) schedule.wokenMs = nowMs;
     const due = group.members.filter((member) => {
       const { health } = member;
-      if (health.state(nowMs) === "closed") return isAllDue || (wakes && member !== group.leader);
+      const mustStart = wakes && member !== group.leader && nowMs - member.heardMs >= HIBERNATE_AFTER_MS;
+      if (health.state(nowMs) === "closed") return isAllDue || mustStart;
       return (
         health.isAllowed(nowMs) && nowMs >= Math.max(schedule.endedMs, health.failedMs) + PING_UNHEALTHY_INTERVAL_MS
       );

@@ -10,6 +10,7 @@ import {
 } from "../../../../worker/shards/call/health-pings.ts";
 import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/call/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
+import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
 import { createShardClient } from "../../../../worker/shards/shard-client.ts";
 import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
 
@@ -79,6 +80,21 @@ describe("pings", () => {
     await clock.advance(HIBERNATE_AFTER_MS);
     await write();
     expect(pings).toEqual([1, 2, 1, 2]);
+  });
+
+  it("do not start a follower that has just answered a quorum read", async () => {
+    const { client, port, pings } = setUp();
+    const result = { items: [{ kind: "entry" }], isPending: false, voters: ["0", "1", "2"], clockMs: 0 } as const;
+    const quorumRead: ReplicaPort["quorumRead"] = async ({ replica }) => {
+      if (replica === 2) return new Promise(() => {});
+      const state = { status: "ok", role: "follower", term: 1, last: { term: 1, index: 1 }, askLeaderMs: 0 } as const;
+      return { ...state, member: String(replica), result: { ...result, from: from(replica, "follower") } };
+    };
+    Object.assign(port, { quorumRead });
+    port.onWrite = () => ({ status: "ok", outcome: { kind: "deleted", existed: true }, from: from(0), clockMs: 0 });
+    expect(await client.read(STRONG)).toMatchObject({ from: { role: "follower" } });
+    await client.write({ kind: "delete", key: KEY, slot: STRONG.slot });
+    expect(pings).toEqual([2]);
   });
 
   it("wait for enough requests that pay for them", async () => {

@@ -877,6 +877,15 @@ describe("a bookmark of a write that was acknowledged here", () => {
     ).toEqual([false, false, false]);
   });
 
+  it("is not confirmed by a follower's answer to a retry, whose term may not be that of the entry", async () => {
+    const { client, port } = setUp();
+    port.onWrite = () => stored(from(0, "follower", 3, 8));
+    port.onRead = ({ replica }) => readOk(from(replica, "follower"), { level: "session" });
+    await client.write(DELETE);
+    await client.read({ ...read, after: new Map([[0, { term: 3, index: 8 }]]) });
+    expect(port.calls.map(({ request }) => "isAcknowledged" in request)).toEqual([false, false]);
+  });
+
   it("is not confirmed because a client says so", async () => {
     const { client, port } = setUp();
     port.onRead = ({ replica }) => readOk(from(replica, "follower", 3, 8), { level: "session" });
