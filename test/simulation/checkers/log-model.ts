@@ -40,6 +40,8 @@ export class LogModel {
 
   /** A batch of the log at `index`, and what the store made of it. */
   append(index: number, batch: Batch, outcomes: readonly Outcome[]): void {
+    // An empty batch advances the shard's clock too.
+    if (batch.mutations.length === 0) this.#model.apply(batch);
     const expected = batch.mutations.map((mutation) => this.#apply(index, batch.stampMs, mutation));
     for (const [at, mutation] of batch.mutations.entries()) {
       if (!isSame(expected[at], outcomes[at])) {
