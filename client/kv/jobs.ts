@@ -8,6 +8,7 @@ import type { ManyClient } from "../many.ts";
 import { VALUE_BYTES_MAX } from "./arguments.ts";
 import {
   backfillKey,
+  type Comparison,
   compareListed,
   compareUnlisted,
   exportIfMissing,
@@ -53,9 +54,14 @@ export interface KVProgress {
   readonly examples: readonly string[];
 }
 
+interface Saved {
+  readonly read: KVMigration["read"];
+  readonly progress: KVProgress;
+}
+
 interface Pass {
   list(migration: Migration, cursor: string): Promise<KVListResult>;
-  visit(migration: Migration, listed: KVListKey, bytesMax: number, repairs: boolean): Promise<KeyResult>;
+  visit(migration: Migration, listed: KVListKey, bytesMax: number, comparison: Comparison): Promise<KeyResult>;
 }
 
 const inKV: Pass["list"] = ({ kv }, cursor) => kv.list({ limit: STEP_KEYS, cursor: cursor || null });
@@ -66,7 +72,7 @@ const PASSES: Readonly<Record<"copy" | "export" | "export-missing" | "compare" |
   export: { list: (migration, cursor) => migration.listUnconfirmed(STEP_KEYS, cursor), visit: exportKey },
   "export-missing": { list: inHalo, visit: exportIfMissing },
   compare: { list: inKV, visit: compareListed },
-  "compare-halo": { list: inHalo, visit: (migration, key, _, repairs) => compareUnlisted(migration, key, repairs) },
+  "compare-halo": { list: inHalo, visit: compareUnlisted },
 };
 
 const JOBS: Readonly<Record<KVJob["name"], readonly KVProgress["pass"][]>> = {
@@ -87,13 +93,16 @@ export async function migrateKV(halo: ManyClient, options: KVMigration, job: KVJ
   const migration = new Migration(new KVStore(halo), options);
   const passes = checkedPasses(job, migration);
   const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
-  const saved = job.restart ? undefined : await migration.records.get<KVProgress>(key, json);
-  const before = saved ?? { pass: passes[0] ?? "done", keys: 0, cursor: "", counts: NO_COUNTS, examples: [] };
+  const { read } = migration;
+  const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);
+  const start = { pass: passes[0] ?? "done", keys: 0, cursor: "", counts: NO_COUNTS, examples: [] };
+  // A run of another phase says nothing about the writes between its interruption and the deployment.
+  const before = saved?.read === read ? saved.progress : start;
   const { isComplete, ...after } = await step(migration, job, before);
   const next = { pass: passes[passes.indexOf(before.pass) + 1] ?? "done", keys: 0, cursor: "", wait: undefined };
   const progress: KVProgress = { ...before, ...after, ...(isComplete && next) };
   if (progress.pass === "done") await migration.records.delete(key);
-  else await migration.records.set(key, progress, json);
+  else await migration.records.set(key, { read, progress } satisfies Saved, json);
   return progress;
 }
 
@@ -112,7 +121,7 @@ function checkedPasses({ name, waitSeconds = 0, repair }: KVJob, { read }: Migra
 
 async function step(
   migration: Migration,
-  { waitSeconds = KV_STALE_SECONDS, repair = false }: KVJob,
+  { name, waitSeconds = KV_STALE_SECONDS, repair = false }: KVJob,
   { pass, keys, cursor, wait, counts, examples }: KVProgress,
 ): Promise<Partial<KVProgress> & { readonly isComplete: boolean }> {
   if (pass === "wait" || pass === "done") {
@@ -122,16 +131,19 @@ async function step(
   }
   const { list, visit } = PASSES[pass];
   const page = await list(migration, cursor);
-  const results = await visitAll(page.keys, (listed, bytesMax) => visit(migration, listed, bytesMax, false));
+  const staleSeconds = Math.max(waitSeconds, KV_STALE_SECONDS);
+  const visitor = (repairs: boolean) => (listed: KVListKey, bytesMax: number) =>
+    visit(migration, listed, bytesMax, { job: name, staleSeconds, repairs });
+  const results = await visitAll(page.keys, visitor(false));
   const keysThat = (result: KeyResult) => page.keys.filter((listed) => results.get(listed) === result);
   const different = keysThat("different");
   if (different.length > 0) {
     // Race: a write has reached KV, and its marker is on the way. So a key counts as different only the second time.
     await migration.pause(RECHECK_MS);
-    const again = await visitAll(different, (listed, bytesMax) => visit(migration, listed, bytesMax, repair));
+    const again = await visitAll(different, visitor(repair));
     for (const [listed, result] of again) results.set(listed, result);
   }
-  const wrong = [...keysThat("different"), ...keysThat("failed")].map(({ name }) => name);
+  const wrong = [...keysThat("different"), ...keysThat("failed")].map((listed) => listed.name);
   const sums = { ...counts };
   for (const result of results.values()) if (result !== undefined) sums[result]++;
   return {

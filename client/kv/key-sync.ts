@@ -14,6 +14,16 @@ export const KV_STALE_SECONDS = 120;
 const LEASE_MS = 30_000;
 /** How often a copy starts again after its fill lease was revoked. */
 const COPY_ATTEMPTS_MAX = 3;
+/** How long after KV has a write its marker may arrive: twice the client's default deadline. */
+const MARKER_DELAY_SECONDS_MAX = 30;
+
+export interface Comparison {
+  readonly job: "backfill" | "reconcile";
+  /** How long KV may return an old value after a write. */
+  readonly staleSeconds: number;
+  /** Takes KV's entry where the stores differ. */
+  readonly repairs: boolean;
+}
 
 /**
  * `failed`: KV has refused the export, or the key kept changing. `skipped`: the stores differ, but KV may still be stale
@@ -22,14 +32,17 @@ const COPY_ATTEMPTS_MAX = 3;
 export type KeyResult = "copied" | "exported" | "failed" | "equal" | "skipped" | "different" | "repaired" | undefined;
 
 const isUnwritten = ({ kv, halo }: Markers) => kv === undefined && halo === undefined;
-const isRecent = (ms: number | undefined) => ms !== undefined && ms > Date.now() - KV_STALE_SECONDS * 1_000;
+const isWithin = (seconds: number, ms: number | undefined) => ms !== undefined && ms > Date.now() - seconds * 1_000;
+const isExpiring = ({ expiration = Number.POSITIVE_INFINITY }: { readonly expiration?: number | undefined }) =>
+  expiration <= nowSeconds() + TTL_SECONDS_MIN;
 /** Whether KV has the last write of the key, and every read of KV shows it. */
-const isSettledInKV = ({ kv, halo }: Markers) => halo === undefined && !isRecent(kv);
+const isSettledInKV = ({ kv, halo }: Markers, { staleSeconds }: Comparison) =>
+  halo === undefined && !isWithin(staleSeconds, kv);
 
 /** Copies a key of KV's listing to Halo, unless Halo has ever written it. */
 export async function backfillKey(migration: Migration, listed: KVListKey, bytesMax: number): Promise<KeyResult> {
-  // This first check only saves the fill lease.
-  if (!isUnwritten(await migration.markersOf(listed.name))) return undefined;
+  // The request for a fill lease would return an existing value, whatever its size.
+  if ((await migration.store.head(listed.name)) !== undefined) return undefined;
   return (await copyIfAbsent(migration, listed, bytesMax, isUnwritten)) ? "copied" : undefined;
 }
 
@@ -85,7 +98,7 @@ async function existsInKV({ kv }: Migration, key: string): Promise<boolean> {
 }
 
 /**
- * Compares a key of KV's listing with Halo. `repairs`: takes KV's entry if they differ, unless KV may lack a write.
+ * Compares a key of KV's listing with Halo. A repair takes KV's entry if they differ, unless KV may lack a write.
  *
  * Race: old code, which writes only KV, changed the key after new code had marked it. The backfill has skipped it, so
  * only this comparison finds it.
@@ -94,31 +107,34 @@ export async function compareListed(
   migration: Migration,
   listed: KVListKey,
   bytesMax: number,
-  repairs: boolean,
+  comparison: Comparison,
 ): Promise<KeyResult> {
   const entry = await migration.store.readEntry(listed.name, bytesMax);
   const inKV = await readKV(migration, listed, bytesMax);
   // `compareUnlisted` covers a key that only Halo has.
   if (inKV === undefined) return undefined;
   if (entry !== undefined && isSame(entry, inKV)) return "equal";
+  if (isExpiring(listed) && (entry === undefined || isExpiring(entry))) return "skipped";
   const repair = () =>
     entry === undefined
-      ? copyIfAbsent(migration, listed, bytesMax, isSettledInKV)
+      ? copyIfAbsent(migration, listed, bytesMax, (markers) => isSettledInKV(markers, comparison))
       : migration.store.write(inKV, { ifVersion: entry.version });
-  return await resolve(migration, listed, repairs ? repair : undefined);
+  return await resolve(migration, listed.name, comparison, repair);
 }
 
-/** Checks that KV has a key of Halo's listing. `repairs`: deletes it from Halo otherwise, unless KV may lack a write. */
-export async function compareUnlisted(migration: Migration, listed: KVListKey, repairs: boolean): Promise<KeyResult> {
+/** Checks that KV has a key of Halo's listing. A repair deletes it from Halo otherwise, unless KV may lack a write. */
+export async function compareUnlisted(
+  migration: Migration,
+  listed: KVListKey,
+  _bytesMax: number,
+  comparison: Comparison,
+): Promise<KeyResult> {
   const { name } = listed;
   if (await existsInKV(migration, name)) return undefined;
   const entry = await migration.store.head(name);
   if (entry === undefined) return undefined;
-  return await resolve(
-    migration,
-    listed,
-    repairs ? () => migration.store.deleteVersion(name, entry.version) : undefined,
-  );
+  if (isExpiring(listed)) return "skipped";
+  return await resolve(migration, name, comparison, () => migration.store.deleteVersion(name, entry.version));
 }
 
 /**
@@ -127,12 +143,28 @@ export async function compareUnlisted(migration: Migration, listed: KVListKey, r
  */
 async function resolve(
   migration: Migration,
-  { name, expiration = Number.POSITIVE_INFINITY }: KVListKey,
-  repair: (() => Promise<boolean>) | undefined,
+  key: string,
+  comparison: Comparison,
+  repair: () => Promise<boolean>,
 ): Promise<KeyResult> {
-  const markers = await migration.markersOf(name);
-  if (isRecent(markers.kv) || isRecent(markers.halo) || expiration <= nowSeconds() + TTL_SECONDS_MIN) return "skipped";
-  return isSettledInKV(markers) && (await repair?.()) ? "repaired" : "different";
+  const markers = await migration.markersOf(key);
+  if (isSettledInKV(markers, comparison)) return comparison.repairs && (await repair()) ? "repaired" : "different";
+  return (await mayBeStale(migration, key, markers, comparison)) ? "skipped" : "different";
+}
+
+/** Whether a stale read of KV can explain a difference, and no write may be lost if the user goes on. */
+async function mayBeStale(
+  { store, read }: Migration,
+  key: string,
+  { kv, halo, isPut }: Markers,
+  { job, staleSeconds }: Comparison,
+): Promise<boolean> {
+  // Race: a write has left its marker, and then failed. Halo keeps a deleted key, or lacks one that the backfill skipped.
+  if (halo === undefined) return isPut === ((await store.head(key)) !== undefined);
+  if (job === "backfill" || read === "halo") return isWithin(staleSeconds, kv) || isWithin(staleSeconds, halo);
+  // Race: an isolate of the last phase writes after the export, or the export overwrites a write whose marker is late.
+  // So only a write that went to KV after both excuses a difference.
+  return (kv ?? 0) > halo && isWithin(staleSeconds - MARKER_DELAY_SECONDS_MAX, kv);
 }
 
 /** Expiries may be a minute apart: each store starts a TTL at its own time, and KV has a shortest lifetime. */

@@ -12,10 +12,10 @@
 //   isolate of the earlier phase writes it too.
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
-import { text } from "../codec.ts";
+import { fromUtf8, text } from "../codec.ts";
 import { sleep } from "../retry.ts";
 import { nowSeconds, type Put, TTL_SECONDS_MIN, VALUE_BYTES_MAX } from "./arguments.ts";
-import { KVStore, parseMetadata, type StoredEntry, TooLarge } from "./store.ts";
+import { KVStore, parseMetadata, type StoredEntry, storedOf, TooLarge } from "./store.ts";
 import type { KVListResult, KVMethods, KVMigration } from "./types.ts";
 
 /** KV takes one write a second for a key, and refuses others with 429. */
@@ -24,6 +24,8 @@ const KV_WRITE_INTERVAL_MS = 1_000;
 const MIRROR_ATTEMPTS_MAX = 4;
 /** Seconds that a write may take to reach KV, which checks `expiration` against its own clock. */
 const CLOCK_MARGIN_SECONDS = 10;
+/** KV takes an `expiration` only as a 32-bit integer, which ends in 2038. A TTL may lead beyond that. */
+const EXPIRATION_MAX = 2 ** 31 - 1;
 
 /** When this code last began to change a key in Halo, in milliseconds since the Unix epoch. Undefined: never. */
 export interface Markers {
@@ -31,7 +33,11 @@ export interface Markers {
   readonly kv: number | undefined;
   /** By a write that KV may lack. */
   readonly halo: number | undefined;
+  /** Whether the write of the marker `kv` was a put. */
+  readonly isPut: boolean;
 }
+
+type Write = "put" | "delete";
 
 export interface MigrationOptions extends KVMigration {
   /** Waits for this many milliseconds. Tests replace it. */
@@ -61,12 +67,12 @@ export class Migration {
   put(put: Put): Promise<unknown> {
     const { key, value, expiry, metadata } = put;
     const toKV = () => this.kv.put(key, value, { ...expiry, metadata: parseMetadata(metadata) });
-    return this.#both(key, toKV, () => this.store.write(put));
+    return this.#both("put", key, toKV, () => this.store.write(put));
   }
 
   delete(key: string): Promise<unknown> {
     const toKV = () => this.kv.delete(key);
-    return this.#both(key, toKV, () => this.store.delete(key));
+    return this.#both("delete", key, toKV, () => this.store.delete(key));
   }
 
   /** Runs a write in Halo, and mirrors the key afterwards. It does so after a failure too, which may have had an effect. */
@@ -99,8 +105,9 @@ export class Migration {
 
   async markersOf(key: string): Promise<Markers> {
     const found = await this.records.readBatch([this.#markerKey("kv", key), this.#markerKey("halo", key)]);
-    const [kv, halo] = found.map((marker) => (typeof marker === "object" ? marker.modifiedMs : undefined));
-    return { kv, halo };
+    const [kv, halo] = found.map((marker) => (typeof marker === "object" ? marker : undefined));
+    const isPut = kv !== undefined && fromUtf8(storedOf(kv).value) === "put";
+    return { kv: kv?.modifiedMs, halo: halo?.modifiedMs, isPut };
   }
 
   /** Lists the keys with the marker `halo`. */
@@ -110,22 +117,22 @@ export class Migration {
     return { ...page, keys: page.keys.map(({ name }) => ({ name: name.slice(prefix.length) })) };
   }
 
-  #both(key: string, toKV: () => Promise<void>, toHalo: () => Promise<unknown>): Promise<unknown> {
+  #both(write: Write, key: string, toKV: () => Promise<void>, toHalo: () => Promise<unknown>): Promise<unknown> {
     if (this.read === "halo") return this.haloFirst(key, toHalo);
     // KV comes first, so that a write that it refuses leaves neither a value nor a marker.
     const written = toKV()
-      .then(() => this.#mark("kv", key))
+      .then(() => this.#mark("kv", key, write))
       .then(toHalo);
     // Race: the request ends between the two stores.
     this.#waitUntil(written);
     return written;
   }
 
-  async #mark(kind: keyof Markers, key: string): Promise<void> {
-    await this.records.set(this.#markerKey(kind, key), "", text);
+  async #mark(kind: KVMigration["read"], key: string, write?: Write): Promise<void> {
+    await this.records.set(this.#markerKey(kind, key), write ?? "", text);
   }
 
-  #markerKey(kind: keyof Markers, key: string): string {
+  #markerKey(kind: KVMigration["read"], key: string): string {
     return `${this.store.name}/${kind}/${key}`;
   }
 
@@ -142,6 +149,6 @@ export class Migration {
 function expiryInKV({ expiration }: StoredEntry): Put["expiry"] {
   if (expiration === undefined) return {};
   const seconds = expiration - nowSeconds();
-  if (seconds >= TTL_SECONDS_MIN + CLOCK_MARGIN_SECONDS) return { expiration };
+  if (seconds >= TTL_SECONDS_MIN + CLOCK_MARGIN_SECONDS && expiration <= EXPIRATION_MAX) return { expiration };
   return { expirationTtl: Math.max(seconds, TTL_SECONDS_MIN) };
 }

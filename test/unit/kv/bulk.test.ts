@@ -63,6 +63,20 @@ test("the commands of the guide export what was imported, and import that again"
   expect(await copy).toEqual(await original);
 });
 
+test("an import takes a byte order mark, as Wrangler does, and the expiry of an export after 2038", async () => {
+  const { kv, load } = await setUp();
+  await load(`\ufeff${JSON.stringify([{ key: "a", value: "", expiration: 2 ** 31 }])}`);
+  expect((await kv.list()).keys).toEqual([{ name: "a", expiration: 2 ** 31 }]);
+});
+
+test("an export warns of metadata that Wrangler refuses", async () => {
+  const { kv, file, run } = await setUp();
+  await Promise.all([kv.put("a", "", { metadata: "text" }), kv.put("b", "", { metadata: [1] }), kv.put("c", "")]);
+  expect((await run("export", file, "--format", "wrangler")).stderr).toContain(
+    "the metadata of 1 key is not an object",
+  );
+});
+
 test("an import keeps existing keys unless it overwrites, and leaves out expired ones", async () => {
   const { kv, load } = await setUp();
   await kv.put("a", "kept");

@@ -105,6 +105,33 @@ describe("the backfill", () => {
     expect(await onlyHalo.get("a")).toBeNull();
   });
 
+  test("reports a key that it has left to a recent write which Halo then missed", async () => {
+    const { readsKV, onlyHalo, faults, run } = await createWorld({ a: "old" });
+    faults.unavailable({ key: "a", times: 1 });
+    await expect(readsKV.put("a", "new")).rejects.toThrow("503");
+    expect(await run({ ...REPAIR, waitSeconds: 0 })).toEqual({ different: 1, examples: ["a"] });
+    expect([await run(REPAIR), await onlyHalo.get("a")]).toEqual([{ repaired: 1 }, "new"]);
+  });
+
+  test("reports a recent delete that Halo has missed", async () => {
+    const { readsKV, faults, run } = await createWorld({ a: "signed in" });
+    await run(BACKFILL);
+    faults.unavailable({ key: "a", times: 1 });
+    await expect(readsKV.delete("a")).rejects.toThrow("503");
+    expect(await run({ ...BACKFILL, waitSeconds: 0 })).toEqual({ different: 1, examples: ["a"] });
+  });
+
+  test("downloads no value that an earlier run has copied, because that read has no limit", async () => {
+    const { hooks, halo, step, run } = await createWorld({ a: "1" });
+    await run(BACKFILL);
+    const calls: string[] = [];
+    hooks.once("before Halo GET /v1/kv/a", () => calls.push("read"));
+    await step({ ...BACKFILL, waitSeconds: 0 });
+    calls.push((await step(BACKFILL)).pass);
+    await halo.get("a");
+    expect(calls).toEqual(["compare", "read"]);
+  });
+
   test("resumes at the step that failed, and can start anew", async () => {
     const { hooks, step, run, onlyHalo } = await createWorld(manyKeys(230));
     const job = { ...BACKFILL, waitSeconds: 0 };
@@ -164,6 +191,26 @@ describe("old code beside new code", () => {
     expect(await onlyHalo.get("a")).toBe("3");
   });
 
+  test("a session that is about to expire in KV does not stay in Halo for ever", async () => {
+    const { kv, readsKV, onlyHalo, run } = await createWorld();
+    await readsKV.put("a", "session");
+    pass(1);
+    await kv.put("a", "session", { expirationTtl: 150 });
+    expect(await run(REPAIR)).toEqual({ repaired: 1 });
+    pass(60);
+    expect(await onlyHalo.get("a")).toBeNull();
+  });
+
+  test("a repair distrusts KV for as long as it was told to wait", async () => {
+    const { kv, readsKV, onlyHalo, step, run } = await createWorld({ a: "signed in" });
+    const job = { ...REPAIR, waitSeconds: 3_600 };
+    await step(job);
+    pass(3_000);
+    kv.freezeReads();
+    await readsKV.delete("a");
+    expect([await run(job), await onlyHalo.get("a")]).toEqual([{ skipped: 1 }, null]);
+  });
+
   test("a repair does not trust KV for a key that was written recently", async () => {
     const { kv, readsKV, onlyHalo, run } = await createWorld({ a: "old" });
     kv.freezeReads();
@@ -208,6 +255,13 @@ describe("while Halo answers the reads", () => {
     await idle();
     const lifetimes = (await kv.list()).keys.map(({ name, expiration = 0 }) => [name, expiration - now()]);
     expect(Object.fromEntries(lifetimes)).toEqual({ count: 60, lock: 600 });
+  });
+
+  test("a lifetime that ends after 2038 is mirrored", async () => {
+    const { kv, readsHalo, idle } = await createWorld();
+    await readsHalo.put("a", "1", { expirationTtl: 999_999_999 });
+    await idle();
+    expect(kv.rows.get("a")?.expiration).toBe(now() + 999_999_999);
   });
 
   test("a write whose reply is lost is mirrored too", async () => {
@@ -288,6 +342,50 @@ describe("going back", () => {
     expect([kv.text("written"), await run(RECONCILE)]).toMatchObject(["new", { examples: ["written"] }]);
     await run(RECONCILE);
     expect(kv.text("written")).toBe("newest");
+  });
+
+  test("a run that was interrupted before the deployment starts anew after it", async () => {
+    const { kv, readsHalo, idle, step, run } = await createWorld();
+    while ((await step(RECONCILE, "halo")).wait === undefined);
+    pass(600);
+    kv.isDown = true;
+    await readsHalo.put("a", "1");
+    await idle();
+    kv.isDown = false;
+    expect([await run(RECONCILE), kv.text("a")]).toEqual([{ exported: 1, equal: 1 }, "1"]);
+  });
+
+  test("a late isolate's write that KV has missed is reported, although it is recent", async () => {
+    const { kv, readsHalo, idle, step, run } = await createWorld({ a: "signed in" });
+    await run(BACKFILL);
+    while ((await step(RECONCILE)).wait === undefined);
+    pass(30);
+    kv.isDown = true;
+    await readsHalo.delete("a");
+    await idle();
+    expect(await run(RECONCILE)).toEqual({ different: 1, examples: ["a"] });
+  });
+
+  test("a write that the export overwrites is reported even if its marker is late", async () => {
+    const { kv, readsKV, hooks, step, run } = await afterOutageOfKV();
+    kv.isDown = false;
+    hooks.once("after KV delete written", async () => {
+      pass(1);
+      while ((await step(RECONCILE)).wait === undefined);
+      pass(10);
+    });
+    await readsKV.delete("written");
+    expect([kv.text("written"), await run(RECONCILE)]).toMatchObject(["new", { examples: ["written"] }]);
+  });
+
+  test("a key that the application writes to KV during the wait is not reported", async () => {
+    const { kv, readsKV, step, run } = await afterOutageOfKV();
+    kv.isDown = false;
+    while ((await step(RECONCILE)).wait === undefined);
+    pass(100);
+    kv.freezeReads();
+    await readsKV.put("written", "newest");
+    expect(await run(RECONCILE)).toEqual({ exported: 3, equal: 1, skipped: 1 });
   });
 
   test("a reconciliation before the backfill deletes nothing from KV", async () => {

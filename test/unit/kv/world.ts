@@ -80,6 +80,7 @@ class ModelKV {
 
   put(key: string, value: string | Uint8Array, { expiration, expirationTtl, metadata }: KVPutOptions = {}) {
     return this.#write("put", key, () => {
+      if ((expiration ?? 0) >= 2 ** 31) throw new TypeError("Value out of range.");
       const end = expirationTtl === undefined ? expiration : now() + expirationTtl;
       if (end !== undefined && end < now() + 60) throw new Error("KV PUT failed: 400 Invalid expiration");
       this.rows.set(key, { value: Buffer.from(value), expiration: end, metadata: metadata ?? undefined });

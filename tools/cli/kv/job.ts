@@ -94,12 +94,12 @@ function report(session: Session, name: KVJob["name"], { counts, examples }: KVP
   const moved = name === "backfill" ? (["copied", "repaired"] as const) : (["exported", "failed"] as const);
   const shown = [...moved, ...(["equal", "skipped", "different"] as const)];
   out.line(shown.map((count) => `${formatCount(counts[count])} ${count}`).join(", "));
-  if (counts.skipped > 0) out.note("skipped keys were written in the last two minutes, or expire within one");
+  if (counts.skipped > 0) out.note("skipped keys are too new for KV's caches, or expire within a minute");
   for (const key of examples) out.line(`  ${printable(key)}`);
   if (examples.length === 0) return;
   out.note(
     name === "backfill"
-      ? "some code may still write only to KV: stop it, then run the backfill with --repair"
+      ? "a write has failed halfway, or some code still writes only to KV: stop it, then run the backfill with --repair"
       : "KV has refused these keys, or they changed during the export: run the command again",
   );
 }

@@ -1,10 +1,11 @@
 // `halo import` and `halo export` for the JSON of `wrangler kv bulk put`: an array of
 // `{ key, value, base64?, expiration?, expiration_ttl?, metadata? }`. They work on a namespace of `halo-cache/kv`.
 
+import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
 import { open, readFile, rename, rm } from "node:fs/promises";
 import * as z from "zod/mini";
-import { bytes, toWire } from "../../../client/codec.ts";
+import { bytes } from "../../../client/codec.ts";
 import { HaloPreconditionFailedError } from "../../../client/errors.ts";
 import { nowSeconds, type Put, putOf } from "../../../client/kv/arguments.ts";
 import { KVStore, lifetimeOf, parseMetadata, type StoredEntry, storedOf } from "../../../client/kv/store.ts";
@@ -28,13 +29,13 @@ const CALL = { deadlineMs: 300_000 };
  */
 const EXPIRING_SECONDS = 300;
 
-const seconds = z.optional(z.int32().check(z.minimum(1)));
 const itemSchema = z.strictObject({
   key: z.string(),
   value: z.string(),
   base64: z.optional(z.boolean()),
-  expiration: seconds,
-  expiration_ttl: seconds,
+  // A TTL may end after 2038, so an export may have an expiration of more than 32 bits.
+  expiration: z.optional(z.uint32().check(z.minimum(1))),
+  expiration_ttl: z.optional(z.int32().check(z.minimum(1))),
   metadata: z.optional(z.unknown()),
 });
 type Item = z.infer<typeof itemSchema>;
@@ -81,7 +82,9 @@ async function checkedPuts(file: string): Promise<readonly Put[]> {
   const puts = new Map<string, Put>();
   let place = file;
   try {
-    for (const [at, given] of (JSON.parse(await readFile(file, "utf8")) as unknown[]).entries()) {
+    // The decoder removes a byte order mark, as Wrangler does.
+    const items: unknown[] = JSON.parse(new TextDecoder().decode(await readFile(file)));
+    for (const [at, given] of items.entries()) {
       place = `${file}, item ${at}`;
       const put = await putOfItem(given);
       puts.set(put.key, put);
@@ -131,7 +134,7 @@ export async function exportBulk(
     throw new CliError(EXIT.conflict, `${file} exists: pass --force to replace it`);
   const store = new KVStore(await session.halo(undefined, CALL));
   const progress = new Progress(out, "entries");
-  const sum = { entries: 0, expiring: 0 };
+  const sum = { entries: 0, expiring: 0, scalarMetadata: 0 };
   const draft = `${file}.${crypto.randomUUID()}.partial`;
   // Only the owner of the file may read it, because it holds the data of users.
   const handle = await open(draft, "wx", 0o600);
@@ -140,7 +143,10 @@ export async function exportBulk(
     for await (const [key, entry] of entriesOf(store)) {
       signal.throwIfAborted();
       if ((entry.expiration ?? Number.POSITIVE_INFINITY) < nowSeconds() + EXPIRING_SECONDS) sum.expiring++;
-      else await handle.appendFile(`${sum.entries++ === 0 ? "" : ","}\n${JSON.stringify(itemOf(key, entry))}`);
+      else {
+        if (typeof parseMetadata(entry.metadata) !== "object") sum.scalarMetadata++;
+        await handle.appendFile(`${sum.entries++ === 0 ? "" : ","}\n${JSON.stringify(itemOf(key, entry))}`);
+      }
       progress.at(sum.entries);
     }
     await handle.appendFile("\n]\n");
@@ -154,6 +160,10 @@ export async function exportBulk(
   if (out.isJson) return out.json({ file, namespace: store.name, ...sum });
   if (sum.expiring > 0)
     out.note(`left out: ${plural(sum.expiring, "key", "keys")} with less than five minutes to live`);
+  if (sum.scalarMetadata > 0)
+    out.note(
+      `Wrangler will refuse this file: the metadata of ${plural(sum.scalarMetadata, "key", "keys")} is not an object`,
+    );
   out.line(`${plural(sum.entries, "entry", "entries")} of the namespace ${store.name} in ${printable(file)}`);
 }
 
@@ -173,7 +183,7 @@ async function* entriesOf(store: KVStore): AsyncGenerator<readonly [string, Stor
 }
 
 function itemOf(key: string, { value, expiration, metadata }: StoredEntry): Item {
-  const wire = toWire(value);
-  const content = "text" in wire ? { value: wire.text } : { value: wire.base64, base64: true };
+  const buffer = Buffer.from(value);
+  const content = isUtf8(buffer) ? { value: buffer.toString() } : { value: buffer.toString("base64"), base64: true };
   return { key, ...content, expiration, metadata: parseMetadata(metadata) ?? undefined };
 }
