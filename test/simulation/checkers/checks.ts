@@ -211,7 +211,7 @@ export class Checks {
   /** An edge has returned a strong read. */
   strongReadShown(from: Provenance): void {
     const truth = this.truthOf(from.shard);
-    if (!this.quorumReads.shown(from, truth)) return;
+    if (!this.quorumReads.shown(from, truth, this.#world.hostsOf(from.shard))) return;
     this.#world.coverage.count("quorum read of an entry that no replica has applied");
     this.#checkLeaders(truth, true);
   }

@@ -4,14 +4,16 @@
 
 import type { LogEntry } from "../../../durable/raft/log/entry.ts";
 import type { Provenance } from "../../../durable/wire/protocol.ts";
+import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { Instance } from "../instance.ts";
+import type { ReplicaHost } from "../replica-host.ts";
 import type { GroundTruth } from "./ground-truth.ts";
 import type { Report } from "./report.ts";
 
 export class QuorumReadChecker {
   readonly #report: Report;
-  /** The unapplied entries of logs that have answered, by shard and the position of their last entry. */
-  readonly #tails = new Map<string, readonly LogEntry[]>();
+  /** The unapplied entries of logs that have answered, with their number of voters, by shard and last position. */
+  readonly #tails = new Map<string, { readonly tail: readonly LogEntry[]; readonly voters: number }>();
   /** By shard: the highest index that a read has shown before any replica applied it. */
   readonly #proven = new Map<number, number>();
 
@@ -25,17 +27,19 @@ export class QuorumReadChecker {
     if (appliedIndex === lastIndex || this.#tails.has(name)) return;
     const tail: LogEntry[] = [];
     for (let index = appliedIndex + 1; index <= lastIndex; index++) tail.push(...(core.entries(index, index, 0) ?? []));
-    this.#tails.set(name, tail);
+    this.#tails.set(name, { tail, voters: core.status.membership.voters.length });
   }
 
   /** An edge has returned a strong read of this position. Returns whether no replica had applied it. */
-  shown({ shard, term, index }: Provenance, truth: GroundTruth): boolean {
-    const tail = this.#tails.get(`${shard} ${term} ${index}`) ?? [];
+  shown({ shard, term, index }: Provenance, truth: GroundTruth, hosts: readonly ReplicaHost[]): boolean {
+    const { tail = [], voters = 0 } = this.#tails.get(`${shard} ${term} ${index}`) ?? {};
     const [known, last] = [truth.at(index)?.entry, tail.at(-1)];
     if (known !== undefined && last !== undefined && known.term !== last.term) {
       this.#report(`a read shows entry ${index} of term ${last.term}, but that of term ${known.term} is committed`);
     }
     if (known !== undefined || last === undefined) return false;
+    const holders = hosts.filter((host) => host.hasRotted || host.isDestroyed || host.disk.holds(index, last.term));
+    if (holders.length < quorumSize(voters)) this.#report(`a read shows entry ${index}, which a minority has stored`);
     for (const entry of tail) if (entry.index === truth.lastIndex + 1) truth.append(entry, term);
     this.#proven.set(shard, index);
     return true;

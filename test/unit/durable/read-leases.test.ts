@@ -56,6 +56,15 @@ test("a read replica answers strong reads from memory", async () => {
   expect(await readTogether(all, near)).toMatchObject({ status: "ok", level: "strong" });
 });
 
+test("no voter gives a quorum read a result, because a lease holder may still show an older value", async () => {
+  const { group } = await scene();
+  for (const { name, replica } of group.hosts) {
+    const keys = [{ slot: slotOf("key"), key: "key" }];
+    const reply = replica.quorumRead({ v: PROTOCOL_VERSION, to: name, epoch: 0, keys, valueBytesMax: 100 });
+    expect(reply).toMatchObject({ status: "ok", result: undefined });
+  }
+});
+
 test("a read replica grants no right to load a value, although it answers strong reads", async () => {
   const { group, near } = await scene();
   const wish = { slot: slotOf("missing"), key: "missing", leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" };
