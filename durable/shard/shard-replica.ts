@@ -350,6 +350,7 @@ export class ShardReplica {
       if (core.status.role === "leader") {
         telemetry.count("elections");
         writes.leadershipWon();
+        this.#parts.waker.leadershipWon(nowMs);
         // The new leader has to bring the members to what the topology lists, so it needs the newest topology.
         ports.topologySuspected?.();
       } else {

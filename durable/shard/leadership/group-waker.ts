@@ -33,6 +33,7 @@ export class GroupWaker {
   readonly #probe: LeaderProbe;
   #lastWokenMs = Number.NEGATIVE_INFINITY;
   #lastAskedMs = Number.NEGATIVE_INFINITY;
+  #wakesWhenElected = false;
 
   constructor(deps: GroupWakerDeps) {
     this.#deps = deps;
@@ -46,7 +47,18 @@ export class GroupWaker {
    */
   topologyChanged(): void {
     const { transactions } = this.#deps.store.shardMetadata;
-    if (!this.#deps.members.isSettled || !this.#deps.mover.isSettled || !transactions.isEmpty) this.#wake();
+    if (this.#deps.members.isSettled && this.#deps.mover.isSettled && transactions.isEmpty) return;
+    this.#wakesWhenElected = this.#deps.core.status.role !== "leader";
+    this.#wake();
+  }
+
+  /**
+   * Called within a turn. Race: the election of a group that has hibernated leaves its winner quiescent, and no client may
+   * come to wake it for the work of `topologyChanged`.
+   */
+  leadershipWon(nowMs: number): void {
+    if (this.#wakesWhenElected) this.#deps.core.wake(nowMs);
+    this.#wakesWhenElected = false;
   }
 
   /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */

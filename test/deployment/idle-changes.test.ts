@@ -1,0 +1,30 @@
+// A change of the topology finishes by itself on a cluster that has hibernated: without clients or the health check.
+
+import { expect, test } from "vitest";
+import type { ChangeRequest } from "../../tools/cli/admin.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+
+const CHANGES: Readonly<Record<string, ChangeRequest>> = {
+  "a follower is replaced": { kind: "replace_replica", shard: 0, replica: 2, region: "weur" },
+  "the leader is replaced": { kind: "replace_replica", shard: 0, replica: 0, region: "weur" },
+  "voters are added": { kind: "set_replicas", replicas: 5 },
+  "voters are removed": { kind: "set_replicas", replicas: 1 },
+  "a shard is drained": { kind: "drain_shard", shard: 0 },
+};
+
+test.for(Object.entries(CHANGES))("%s", ([, change]) =>
+  withCluster({ HALO_STANDBY: "off", HALO_WEIGHTS: "1,1" }, async ({ halo, operator, time }) => {
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    await halo.setMany(keys.map((key) => [key, key]));
+    await operator.untilHibernated();
+    await operator.publish(change);
+    await time.pass(120_000);
+    expect((await operator.admin.topology()).topology.moves).toBeUndefined();
+    const { shards, underReplicated } = await operator.admin.cluster();
+    expect(underReplicated).toEqual([]);
+    for (const { replicas } of shards) {
+      expect((await operator.status(replicas[0]?.name ?? "")).voters).toHaveLength(replicas.length);
+    }
+    for (const key of keys) expect(await halo.get(key)).toBe(key);
+  }),
+);
