@@ -3,6 +3,7 @@
 import type { Halo, RateLimit } from "../index.ts";
 import { type HitCounter, hitCounter } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
+import { requireClient } from "./own-client.ts";
 
 export interface HaloStoreOptions extends Pick<RateLimit, "algorithm"> {
   /** Separates limiters that have the same limit, window and keys. Default: they share their counts. */
@@ -45,7 +46,7 @@ export class HaloStore {
   readonly #refused = new Map<string, { count: number; readonly untilMs: number }>();
 
   constructor(halo: Halo, { prefix = "", algorithm }: HaloStoreOptions = {}) {
-    this.#halo = halo;
+    this.#halo = requireClient(halo);
     this.prefix = prefix;
     this.#algorithm = algorithm;
   }

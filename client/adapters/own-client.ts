@@ -3,6 +3,13 @@
 
 import { ManyClient } from "../many.ts";
 
+/** Returns `halo`. Throws a TypeError if it is something else, such as the binding from which a client is made. */
+export function requireClient<Client extends ManyClient>(halo: Client): Client {
+  // A binding answers every property access with a stub.
+  if (typeof halo === "object" && halo !== null && Object.hasOwn(halo, "core")) return halo;
+  throw new TypeError("expected a Halo client, as in new Halo({ binding })");
+}
+
 export class OwnClient extends ManyClient {
   /**
    * `store`: the name of a store for sessions and counters. The client then reads strongly, in the namespace `kv.<store>`
@@ -10,7 +17,7 @@ export class OwnClient extends ManyClient {
    * Absent: the client uses the namespace and level of `halo`.
    */
   constructor(halo: ManyClient, store?: string | ((namespace: string | undefined) => string)) {
-    const { core } = halo as OwnClient;
+    const { core } = requireClient(halo) as OwnClient;
     const { namespace } = core.options;
     const own = typeof store === "string" ? `kv.${store}${namespace ? `.${namespace}` : ""}` : store?.(namespace);
     super(

@@ -174,7 +174,11 @@ describe("the store of hono-rate-limiter", () => {
 
   test("remembers the refusals of a bounded number of callers", async () => {
     const rateLimit = vi.fn(async () => ({ allowed: false, remaining: 0, resetMs: Date.now() + 60_000 }));
-    const store = storeOf({ skipSuccessfulRequests: true }, "", { rateLimit } as unknown as Halo);
+    const store = storeOf(
+      { skipSuccessfulRequests: true },
+      "",
+      Object.assign(new Halo({ binding: {} as never }), { rateLimit }) as unknown as Halo,
+    );
     for (let caller = 0; caller <= REFUSED_CALLERS_MAX; caller++) await store.increment(`${caller}`);
     rateLimit.mockClear();
     await store.decrement("1");

@@ -49,7 +49,8 @@ export async function planConfiguration(
 /** For the plan of a new cluster. */
 export const EVICTION_NOTE =
   "Halo is a cache: a full shard evicts the least-used values, even those without a lifetime. " +
-  'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}.';
+  'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}. ' +
+  "The namespaces kv and kv.* always keep theirs.";
 
 /** `before` and `after`: the variables of a cluster that may be deployed. */
 export function jurisdictionNotes(before: Readonly<Record<string, string>>, after: typeof before): readonly string[] {
