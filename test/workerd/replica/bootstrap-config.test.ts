@@ -83,6 +83,12 @@ test("a Worker whose variables are others is told which, by every object of befo
       (found) => found !== 503,
     ),
   ).toBe("here");
+  // The read has elected no leader. A group that is left without one disturbs the next test, despite the reset.
+  await until(
+    () => put("founded", "again"),
+    ({ ok }) => ok,
+  );
+  await statusesOf(shard);
 });
 
 test("an object that comes to be by edited variables learns it from the Directory before it serves anybody", async () => {
