@@ -4,6 +4,7 @@
 
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/maintenance/checkpoint-limits.ts";
 import { DEFAULT_STORAGE_LIMITS } from "../../durable/storage/sql-storage.ts";
+import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { DEFAULT_TIMING } from "../../settings/timing.ts";
 import { Edge } from "../../test/simulation/edge.ts";
@@ -161,6 +162,8 @@ export class Planet {
 
   /** Makes a replica in this region the leader. Call it while the group is awake. */
   async leadFrom(region: Region): Promise<void> {
+    // Such a group may have hibernated, and then has no leader.
+    if (this.#world.hosts.every((host) => isReadReplica(host.options.replica) || regionOf(host) === region)) return;
     const leader = this.#leader;
     if (regionOf(leader) === region) return;
     const successor = this.#world.hosts.find((host) => regionOf(host) === region)?.options.replica;
