@@ -54,7 +54,13 @@ const TARGETS: readonly Target[] = [
   target("strong_get", "strong GET each second, $/day", { most: 0.07 }, ""),
   target("session_get", "session GET each second, $/day", { most: 0.05 }, ""),
   target("eventual_get", "eventual GET each second, $/day", { most: 0.05 }, ""),
-  target("put", "PUT every 10 s, extra $/day", { most: 0.05 }, ""),
+  target(
+    "put",
+    "PUT every 10 s, extra $/day",
+    { most: 0.05 },
+    "",
+    "It was 0.047 before quorum reads; nothing was tried.",
+  ),
   target("idle", "idle, $/day", { most: 0 }, ""),
 ];
 

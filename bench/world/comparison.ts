@@ -31,6 +31,8 @@ export const TRAFFIC = {
 
 /** Of GETs and of PUTs, at least. */
 export const SAMPLES = 500;
+/** Cold starts vary so much that the p99 of SAMPLES is off by a tenth or more. */
+const COLD_SAMPLES = 4 * SAMPLES;
 /** Clusters over which the samples with drawn data centres are spread. */
 const DRAWN_CLUSTERS = 50;
 /** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
@@ -80,7 +82,8 @@ export async function compare() {
 }
 
 export async function compareLatency() {
-  const byStore = (traffic: Traffic, isDrawn: boolean) => each(STORES, (store) => latencyOf(store, traffic, isDrawn));
+  const byStore = (traffic: Traffic, isDrawn: boolean) =>
+    each(STORES, (store) => latencyOf(store, traffic, isDrawn, traffic === TRAFFIC.cold ? COLD_SAMPLES : SAMPLES));
   return {
     latency: await each(TRAFFIC_NAMES, (name) => byStore(TRAFFIC[name], false)),
     drawn: { steady: await byStore(TRAFFIC.steady, true) },
@@ -128,7 +131,7 @@ export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean
 }
 
 async function timesOf(store: Measured, traffic: Traffic, isDrawn: boolean, samples: number) {
-  const clusters = isDrawn ? DRAWN_CLUSTERS : 1;
+  const clusters = isDrawn ? DRAWN_CLUSTERS : Math.ceil(samples / SAMPLES);
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
   for (let seed = 0; seed < clusters; seed++) {
     const subject = create(store, configOf(seed, isDrawn));

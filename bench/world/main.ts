@@ -18,6 +18,7 @@ import {
   loadText,
   placementTable,
 } from "./comparison-report.ts";
+import { judgeComparison, judgeFaults, judgeLatency, judgeLoad, judgePlacement } from "./comparison-targets.ts";
 import { OBJECT_REGIONS, PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
@@ -25,7 +26,7 @@ import { measureQuorumReads, quorumReadsText } from "./quorum-reads.ts";
 import * as load from "./scenarios.ts";
 import { measureStartUpCpuMs } from "./start-up.ts";
 import { LOST_DATA_CENTRE } from "./subject.ts";
-import { type Figures, findingsOf, PLACEMENT_TARGETS, placementFindings, TARGETS } from "./targets.ts";
+import { type Figures, findingsOf, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
 const VOTER_REGIONS: Option<Voters> = {
@@ -52,14 +53,11 @@ interface Section {
 
 const SECTIONS = {
   regions: measureRegions,
-  latency: async () => section(await compareLatency(), latencyTable),
+  latency: async () => section(await compareLatency(), latencyTable, judgeLatency),
   quorum: async () => section(await measureQuorumReads(), quorumReadsText),
-  faults: async () => section(await compareFaults(), faultTable),
-  load: async () => section(await compareLoad(), loadText),
-  placement: async () => {
-    const json = await comparePlacement();
-    return section(json, placementTable, judge(PLACEMENT_TARGETS, placementFindings(json)));
-  },
+  faults: async () => section(await compareFaults(), faultTable, judgeFaults),
+  load: async () => section(await compareLoad(), loadText, judgeLoad),
+  placement: async () => section(await comparePlacement(), placementTable, judgePlacement),
 } satisfies Record<string, (voters: Voters) => Promise<Section>>;
 
 const ONLY: Option<keyof typeof SECTIONS | undefined> = {
@@ -86,8 +84,12 @@ export const world = command("world", OPTIONS, async ({ voters, only, json, reco
   return report("world", verdicts, record);
 });
 
-function section<T extends object>(json: T, textOf: (json: T) => string, verdicts: readonly Verdict[] = []): Section {
-  return { json, text: textOf(json), verdicts };
+function section<T extends object>(
+  json: T,
+  textOf: (json: T) => string,
+  verdictsOf?: (json: T) => readonly Verdict[],
+): Section {
+  return { json, text: textOf(json), verdicts: verdictsOf?.(json) ?? [] };
 }
 
 async function measureRegions(voters: Voters): Promise<Section> {
@@ -115,7 +117,7 @@ async function compareAll(record: boolean): Promise<Section> {
   return {
     text: `${comparisonTables(comparison)}\n\n${comparisonNotes(startUpCpuMs)}`,
     json: { ...comparison, startup_cpu_ms: startUpCpuMs },
-    verdicts: judge(PLACEMENT_TARGETS, placementFindings(comparison)),
+    verdicts: judgeComparison(comparison),
   };
 }
 

@@ -2,8 +2,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { round, spread } from "../harness/statistics.ts";
-import { type Finding, type Findings, found, type Target, target } from "../harness/targets.ts";
-import type { Comparison } from "./comparison.ts";
+import { type Finding, type Findings, type Target, target } from "../harness/targets.ts";
 import { PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { HOUR_JITTER_MS, type Latencies, type Traffic } from "./scenarios.ts";
 import type { Kind } from "./user.ts";
@@ -26,7 +25,13 @@ export const TARGETS: readonly Target[] = [
   target("home_strong_get", "home: strong GET", { most: CALL_MS + MARGIN_MS }, "ms"),
   target("home_put", "home: PUT", { most: CALL_MS + COMMIT_MS + MARGIN_MS }, "ms"),
   target("near_get", "near a replica: weaker GETs", { most: CALL_MS + MARGIN_MS }, "ms"),
-  target("near_first_get", "near a replica: first GET, overhead", { most: 10 }, "ms"),
+  target(
+    "near_first_get",
+    "near a replica: first GET, overhead",
+    { most: 10 },
+    "ms",
+    "It waits for objects that have hibernated; nothing was tried.",
+  ),
   target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
   target("far_put", "remote: PUT, overhead", { most: COMMIT_MS + MARGIN_MS }, "ms"),
   target("everywhere_get", "strong GET, `reads: everywhere`", { most: CALL_MS + MARGIN_MS }, "ms"),
@@ -35,21 +40,12 @@ export const TARGETS: readonly Target[] = [
     "write gap after a kill",
     { most: 250 },
     "ms",
-    "The election and the first commit take several calls and writes.",
+    "The election and the first commit take several calls and writes; waiting for redirected writes gained nothing.",
   ),
   target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
   target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),
   target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),
 ];
-
-export const PLACEMENT_TARGETS: readonly Target[] = [
-  target("placed_without_majority", "data centre lost after `place`: % of shards down", { most: 3 }, ""),
-];
-
-export function placementFindings({ placement }: Pick<Comparison, "placement">): Findings {
-  const { halo, placed } = placement.without_majority;
-  return { placed_without_majority: found(round(100 * placed), `before: ${round(100 * halo)}`) };
-}
 
 export function findingsOf(figures: Figures): Findings {
   const { home, firstReads, replicaRegions, traffic } = figures;

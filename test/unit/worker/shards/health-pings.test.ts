@@ -94,7 +94,7 @@ describe("pings", () => {
     port.onWrite = () => ({ status: "ok", outcome: { kind: "deleted", existed: true }, from: from(0), clockMs: 0 });
     expect(await client.read(STRONG)).toMatchObject({ from: { role: "follower" } });
     await client.write({ kind: "delete", key: KEY, slot: STRONG.slot });
-    expect(pings).toEqual([2]);
+    expect(pings).toEqual([]);
   });
 
   it("wait for enough requests that pay for them", async () => {

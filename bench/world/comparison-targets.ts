@@ -1,0 +1,72 @@
+// Pure. The targets of the comparison with one plain object, section by section.
+
+import { found, judge, type Target, target, type Verdict } from "../harness/targets.ts";
+import type { Comparison, Latency } from "./comparison.ts";
+
+/** The most that three voters may take, as a multiple of the plain object's time. */
+const RATIOS_MAX = {
+  busy: { get: 1.1, getTail: undefined, put: 1.7 },
+  steady: { get: 1.15, getTail: 1.2, put: 1.65 },
+  hibernated: { get: 1.15, getTail: 1, put: 2.2 },
+  cold: { get: 1.1, getTail: 0.9, put: 1.45 },
+} as const;
+
+const FIGURES = {
+  get: { title: "GET p50", of: ({ get }: Latency) => get.p50_ms },
+  getTail: { title: "GET p99", of: ({ get }: Latency) => get.p99_ms },
+  put: { title: "PUT p50", of: ({ put }: Latency) => put.p50_ms },
+} as const;
+
+function verdictOf(one: Target, value: number): readonly Verdict[] {
+  return judge([one], { [one.id]: found(value) });
+}
+
+export function judgeLatency({ latency }: Pick<Comparison, "latency">): readonly Verdict[] {
+  const ofThree = Object.entries(latency).flatMap(([traffic, { halo, plain_object }]) =>
+    Object.entries(FIGURES).flatMap(([figure, { title, of }]) => {
+      const most = RATIOS_MAX[traffic as keyof typeof RATIOS_MAX][figure as keyof typeof FIGURES];
+      if (most === undefined) return [];
+      const ratio = target(`${traffic}_${figure}`, `${traffic}: ${title} ÷ plain object`, { most });
+      return verdictOf(ratio, of(halo) / of(plain_object));
+    }),
+  );
+  const ofOne = Object.values(latency).flatMap(({ one_voter, plain_object }) =>
+    [FIGURES.get, FIGURES.put].map(({ of }) => of(one_voter) / of(plain_object)),
+  );
+  const oneVoter = target("one_voter", "one voter: worst p50 ÷ plain object", { most: 1.1 });
+  return [...ofThree, ...verdictOf(oneVoter, Math.max(...ofOne))];
+}
+
+export function judgeFaults({ faults: { stall, deploy } }: Pick<Comparison, "faults">): readonly Verdict[] {
+  return [
+    verdictOf(target("stall_failed", "stall: share of failed requests", { most: 0 }, ""), stall.halo.failed_share),
+    verdictOf(target("stall_put", "stall: slowest PUT", { most: 900 }, "ms"), stall.halo.slowest_put_ms),
+    verdictOf(
+      target("deploy_put", "deployment: slowest PUT ÷ plain object", { most: 1.5 }),
+      deploy.halo.slowest_put_ms / deploy.plain_object.slowest_put_ms,
+    ),
+  ].flat();
+}
+
+export function judgeLoad({ contended, idle_hour }: Pick<Comparison, "contended" | "idle_hour">): readonly Verdict[] {
+  return [
+    verdictOf(
+      target("contended_commits", "twice the peak: commits ÷ peak", { least: 0.8 }),
+      contended.commits_per_second / contended.peak_commits_per_second,
+    ),
+    verdictOf(
+      target("contended_put", "twice the peak: p99 of other PUTs", { most: 200 }, "ms"),
+      contended.other_put_p99_ms,
+    ),
+    verdictOf(target("idle_hour", "idle hour: calls and rows", { most: 0 }, ""), idle_hour.calls + idle_hour.rows),
+  ].flat();
+}
+
+export function judgePlacement({ placement }: Pick<Comparison, "placement">): readonly Verdict[] {
+  const down = target("placed_without_majority", "data centre lost after `place`: % of shards down", { most: 3 }, "");
+  return verdictOf(down, 100 * placement.without_majority.placed);
+}
+
+export function judgeComparison(comparison: Comparison): readonly Verdict[] {
+  return [judgeLatency, judgeFaults, judgeLoad, judgePlacement].flatMap((judgeSection) => judgeSection(comparison));
+}
