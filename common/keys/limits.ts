@@ -14,8 +14,10 @@ export const STORED_KEY_BYTES_MAX = KEY_BYTES_MAX + KEY_OVERHEAD_BYTES_MAX;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 export const PART_BYTES_MAX = VALUE_BYTES_MAX;
 export const PARTS_MAX = 25;
-/** Maximum number of bytes of a value in parts: 25 MiB, as in Workers KV. */
+/** Maximum number of bytes of a value in parts: 25 MiB, as in Workers KV. Only the namespaces of KV data allow so many. */
 export const LARGE_VALUE_BYTES_MAX = PARTS_MAX * PART_BYTES_MAX;
+/** The same in all other namespaces. */
+export const CACHE_VALUE_BYTES_MAX = 16 * PART_BYTES_MAX;
 /** Maximum number of characters of an upload's id: the length of a UUID. */
 export const UPLOAD_CHARS_MAX = 36;
 

@@ -214,7 +214,7 @@ describe("unstorage", () => {
     const value = new Uint8Array(2_500_000).fill(7);
     await storage.setItemRaw("large", value);
     expect(new Uint8Array((await storage.getItemRaw("large")) as ArrayBuffer)).toEqual(value);
-    const refused = await storage.setItemRaw("large", new Uint8Array(27_000_000)).catch((error) => error);
+    const refused = await storage.setItemRaw("large", new Uint8Array(17_000_000)).catch((error) => error);
     expect(name === "the http driver" ? refused.data.type : refused.slug).toMatch(/value-too-large$/);
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { CACHE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
 import type { BatchItem, ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
 import { clusterTag, encodeBookmark } from "../../../worker/http/bookmark.ts";
@@ -475,7 +475,7 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     ["a malformed content type", "PUT", "/v1/kv/a", { "Content-Type": "text" }, 400, "malformed-content-type"],
     ["a content coding", "PUT", "/v1/kv/a", { "Content-Encoding": "gzip" }, 415, "unsupported-encoding"],
     ["a partial value", "PUT", "/v1/kv/a", { "Content-Range": "bytes 0-1/2" }, 400, "partial-put"],
-    ["a value announced too large", "PUT", "/v1/kv/a", { "Content-Length": "26214401" }, 413, "value-too-large", "x"],
+    ["a value announced too large", "PUT", "/v1/kv/a", { "Content-Length": "16777217" }, 413, "value-too-large", "x"],
     ["a length that is no number", "PUT", "/v1/kv/a", { "Content-Length": "-1" }, 400, "incomplete-body", "x"],
     ["a body shorter than announced", "PUT", "/v1/kv/a", { "Content-Length": "10" }, 400, "incomplete-body", "x"],
     ["an unknown path", "GET", "/v2/kv/a", {}, 404, "unknown-path"],
@@ -497,7 +497,7 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     port.onWrite = () => ({ status: "ok", outcome: { kind: "staged" }, from: from(0), clockMs: 0 });
     const response = await call("PUT", "/v1/kv/a", {}, endlessBody().stream);
     expect([response.status, (await problemOf(response)).type]).toEqual([413, "/problems/value-too-large"]);
-    expect(port.calls.length).toBeLessThanOrEqual(LARGE_VALUE_BYTES_MAX / PART_BYTES_MAX);
+    expect(port.calls.length).toBeLessThanOrEqual(CACHE_VALUE_BYTES_MAX / PART_BYTES_MAX);
     // The parts that had arrived are in the shard, but no entry refers to them.
     expect(new Set(port.calls.map(({ request }) => "mutation" in request && request.mutation.kind))).toEqual(
       new Set(["stage"]),

@@ -25,7 +25,7 @@ function edgeWith(answer: WriteReply, variables?: Record<string, string>) {
 const outcome = (one: Outcome): WriteReply => ({ status: "ok", outcome: one, from: from(0), clockMs: 1 });
 const full: WriteReply = { status: "full", reason: "the quota is used up" };
 const valueTooLarge: WriteReply = { status: "invalid", reason: "the limit", code: "value_too_large" };
-const SURPLUS = new Uint8Array(26 * 1024 * 1024);
+const SURPLUS = new Uint8Array(17 * 1024 * 1024);
 
 describe("a PUT that fills", () => {
   test.each<readonly [string, number, Record<string, string>, Body, string]>([

@@ -22,9 +22,9 @@ async function digest(bytes: ArrayBuffer | Uint8Array<ArrayBuffer>): Promise<str
   return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).join(",");
 }
 
-describe("a value of 25 MiB", () => {
+describe("a value of 16 MiB", () => {
   test("is streamed in and out, whole and in parts", async () => {
-    const value = pattern(25 * MIB);
+    const value = pattern(16 * MIB);
     const written = await call("PUT", "/v1/kv/large", { body: value, headers: { "Content-Type": "video/mp4" } });
     expect(written.status).toBe(201);
     const whole = await call("GET", "/v1/kv/large");
@@ -34,28 +34,28 @@ describe("a value of 25 MiB", () => {
       written.headers.get("ETag"),
     ]);
     // Not chunked: a reply that breaks off is known to be too short.
-    expect(whole.headers.get("Content-Length")).toBe(String(25 * MIB));
+    expect(whole.headers.get("Content-Length")).toBe(String(16 * MIB));
     expect(await digest(await whole.arrayBuffer())).toBe(await digest(value));
     const head = await call("HEAD", "/v1/kv/large");
-    expect(head.headers.get("Content-Length")).toBe(String(25 * MIB));
+    expect(head.headers.get("Content-Length")).toBe(String(16 * MIB));
     // Over the seam of two parts, the end, and one byte.
     for (const [range, first, last] of [
       [`bytes=${MIB - 10}-${MIB + 9}`, MIB - 10, MIB + 9],
-      ["bytes=-5", 25 * MIB - 5, 25 * MIB - 1],
+      ["bytes=-5", 16 * MIB - 5, 16 * MIB - 1],
       ["bytes=0-0", 0, 0],
     ] as const) {
       const part = await call("GET", "/v1/kv/large", { headers: { Range: range } });
-      expect([part.status, part.headers.get("Content-Range")]).toEqual([206, `bytes ${first}-${last}/${25 * MIB}`]);
+      expect([part.status, part.headers.get("Content-Range")]).toEqual([206, `bytes ${first}-${last}/${16 * MIB}`]);
       expect(part.headers.get("Content-Length")).toBe(String(last - first + 1));
       expect(new Uint8Array(await part.arrayBuffer())).toEqual(value.slice(first, last + 1));
     }
-    const beyond = await call("GET", "/v1/kv/large", { headers: { Range: `bytes=${25 * MIB}-` } });
+    const beyond = await call("GET", "/v1/kv/large", { headers: { Range: `bytes=${16 * MIB}-` } });
     await ignore(beyond);
-    expect([beyond.status, beyond.headers.get("Content-Range")]).toEqual([416, `bytes */${25 * MIB}`]);
+    expect([beyond.status, beyond.headers.get("Content-Range")]).toEqual([416, `bytes */${16 * MIB}`]);
   });
 
   test("and one byte is refused, and nothing of it can be seen", async () => {
-    const refused = await call("PUT", "/v1/kv/larger", { body: new Uint8Array(25 * MIB + 1) });
+    const refused = await call("PUT", "/v1/kv/larger", { body: new Uint8Array(16 * MIB + 1) });
     expect(await jsonOf(refused, 413)).toMatchObject({ type: "/problems/value-too-large" });
     expect(await read("larger")).toBe(404);
   });

@@ -41,7 +41,7 @@ export const putValue = route({
   method: "PUT",
   path: "/v1/kv/{key}",
   id: "putValue",
-  summary: "Stores a value of up to 25 MiB.",
+  summary: "Stores a value of up to 16 MiB, or 25 MiB in a KV namespace.",
   scope: "write",
   acceptsSignedUrl: true,
   headers: [...HEADERS, ...LIFETIME, "Cache-Tag", "Halo-Metadata", "Halo-Fill-Token"],

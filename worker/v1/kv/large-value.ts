@@ -4,7 +4,9 @@
 
 import { type Parsed, type Problem, parsed, problem } from "../../../common/http/problem.ts";
 import type { ByteRange } from "../../../common/http/range.ts";
-import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { namespaceOf } from "../../../common/keys/keyspace.ts";
+import { isKVNamespace } from "../../../common/keys/kv-namespace.ts";
+import { CACHE_VALUE_BYTES_MAX, LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Parts } from "../../../durable/wire/commands.ts";
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
 import { sha256Hex } from "../../auth/scoped-tokens.ts";
@@ -43,8 +45,8 @@ export async function receiveValue(
 ): Promise<Parsed<ReceivedValue>> {
   const upload = new Upload(deps, target, request.headers.has("Idempotency-Key"));
   const failure = await receiveBody(deps.memory, request, {
-    bytesMax: LARGE_VALUE_BYTES_MAX,
-    tooLarge: (found) => tooLargeProblem(`${found} bytes`),
+    bytesMax: upload.bytesMax,
+    tooLarge: (found) => tooLargeProblem(`${found} bytes`, upload.bytesMax),
     memoryOf: (length) => Math.min(length, PARTS_IN_FLIGHT_MAX * PART_BYTES_MAX),
     take: (chunk) => upload.add(chunk),
   });
@@ -56,6 +58,7 @@ export async function receiveValue(
  */
 export class Upload {
   bytes = 0;
+  readonly bytesMax: number;
   readonly #deps: RetryingWriter;
   readonly #target: KeyTarget;
   readonly #id = crypto.randomUUID();
@@ -67,6 +70,7 @@ export class Upload {
   #inFlight: Promise<Problem | undefined>[] = [];
 
   constructor(deps: RetryingWriter, target: KeyTarget, isDigested: boolean) {
+    this.bytesMax = isKVNamespace(namespaceOf(target.key)) ? LARGE_VALUE_BYTES_MAX : CACHE_VALUE_BYTES_MAX;
     this.#deps = deps;
     this.#target = target;
     this.#isDigested = isDigested;
@@ -75,7 +79,7 @@ export class Upload {
   /** Resolves when the upload can take another chunk. A problem ends the upload. */
   async add(chunk: Uint8Array): Promise<Problem | undefined> {
     this.bytes += chunk.byteLength;
-    if (this.bytes > LARGE_VALUE_BYTES_MAX) return tooLargeProblem(`more than ${LARGE_VALUE_BYTES_MAX} bytes`);
+    if (this.bytes > this.bytesMax) return tooLargeProblem(`more than ${this.bytesMax} bytes`, this.bytesMax);
     for (let rest = this.#part.add(chunk); rest.byteLength > 0; rest = this.#part.add(rest)) {
       const failure = await this.#send();
       if (failure !== undefined) return failure;
@@ -171,6 +175,6 @@ export async function valueResponse(
   return problemReply(problem("unavailable", "the value was replaced while it was being read; read it again"));
 }
 
-function tooLargeProblem(found: string): Problem {
-  return problem("value-too-large", `the value has ${found}; expected at most ${LARGE_VALUE_BYTES_MAX} bytes`);
+function tooLargeProblem(found: string, bytesMax: number): Problem {
+  return problem("value-too-large", `the value has ${found}; expected at most ${bytesMax} bytes`);
 }

@@ -103,7 +103,7 @@ describe("a request", () => {
         },
         { highWaterMark: 0 },
       );
-      const headers = { "Content-Length": String(26 * 1024 * 1024), Expect: "100-continue" };
+      const headers = { "Content-Length": String(17 * 1024 * 1024), Expect: "100-continue" };
       const reply = await call(method, route, headers, untouched);
       expect(reply.status).toBe(413);
       expect(port.calls).toEqual([]);

@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "vitest";
 import {
+  CACHE_VALUE_BYTES_MAX,
   FILL_LEASE_MS_MAX,
-  LARGE_VALUE_BYTES_MAX,
   METADATA_BYTES_MAX,
   PURGE_SCOPES_MAX,
   TAG_CHARS_MAX,
@@ -63,7 +63,7 @@ const BEYOND: Refused[] = [
     { "Halo-Sliding-TTL": `${TTL_SECONDS_MAX + 1}` },
   ],
   ["a content type", "PUT", "/v1/kv/k", "malformed-content-type", /255/, { "Content-Type": longType }],
-  ["a value", "PUT", "/v1/kv/k", "value-too-large", /26214401/, { "Content-Length": `${LARGE_VALUE_BYTES_MAX + 1}` }],
+  ["a value", "PUT", "/v1/kv/k", "value-too-large", /16777217/, { "Content-Length": `${CACHE_VALUE_BYTES_MAX + 1}` }],
   [
     "an id",
     "PUT",
