@@ -32,6 +32,11 @@ export class OutgoingCalls {
   open = 0;
   /** Each sends a call that waits until fewer are open. */
   readonly waiting: (() => void)[] = [];
+
+  /** Sends the waiting calls that the limit allows. */
+  release(openMax: number | null): void {
+    while (this.open < (openMax ?? Number.POSITIVE_INFINITY) && this.waiting.length > 0) this.waiting.shift()?.();
+  }
 }
 
 /** A stub keeps the depth at which it was made. */
@@ -272,8 +277,7 @@ class Call<T> {
     if (!this.#isOpen || outgoing === undefined) return;
     this.#isOpen = false;
     outgoing.open--;
-    const openMax = this.#rpc.platform.limits.openCallsMax ?? Number.POSITIVE_INFINITY;
-    while (outgoing.open < openMax && outgoing.waiting.length > 0) outgoing.waiting.shift()?.();
+    outgoing.release(this.#rpc.platform.limits.openCallsMax);
   }
 
   #step(): void {

@@ -258,6 +258,7 @@ class SimulationRun {
     network.isCalm = true;
     network.mendAll();
     for (const host of hosts) host.heal();
+    for (const { current } of hosts) current?.outgoing.release(this.#world.platform.limits.openCallsMax);
     for (const edge of this.#edges) edge.overloadedUntil.clear();
     this.#world.clientsSilentUntilMs = 0;
   }
