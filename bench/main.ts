@@ -25,6 +25,13 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
     "peers",
     ["Halo beside a plain Durable Object, etcd and others", async () => (await import("./peers/main.ts")).peers],
   ],
+  [
+    "platform",
+    [
+      "latency ÷ a plain Durable Object, with imposed delays",
+      async () => (await import("./platform/main.ts")).platform,
+    ],
+  ],
   ["guard", ["work per request, against recorded counts", async () => (await import("./guard/main.ts")).guard]],
 ]);
 

@@ -11,7 +11,9 @@ export function keyOf(request: Request): string {
   return decodeURIComponent(new URL(request.url).pathname.slice(PATH_PREFIX.length));
 }
 
-export function* dataSet(): Generator<readonly [key: string, value: Uint8Array]> {
+type Entries = Iterable<readonly [key: string, value: Uint8Array]>;
+
+export function* dataSet(): Entries {
   for (let number = 0; number < DATA_SET_KEYS; number += 1) {
     yield [`${DATA_SET}/${keyName(number)}`, encoder.encode(startValue(number))];
   }
@@ -19,9 +21,10 @@ export function* dataSet(): Generator<readonly [key: string, value: Uint8Array]>
 
 /** An object with a table of entries. A PUT writes one row: `WITHOUT ROWID` avoids a second index. */
 export class TableStore<Env> extends DurableObject<Env> {
-  constructor(state: DurableObjectState, env: Env) {
+  /** `initial`: the entries with which an empty table is filled. */
+  constructor(state: DurableObjectState, env: Env, initial: Entries = dataSet()) {
     super(state, env);
-    state.storage.transactionSync(() => this.#fill(state.storage.sql));
+    state.storage.transactionSync(() => this.#fill(state.storage.sql, initial));
   }
 
   write(key: string, value: ArrayBuffer): void {
@@ -37,10 +40,10 @@ export class TableStore<Env> extends DurableObject<Env> {
     return row?.value;
   }
 
-  #fill(sql: SqlStorage): void {
+  #fill(sql: SqlStorage, initial: Entries): void {
     sql.exec("CREATE TABLE IF NOT EXISTS entries (key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID");
     if (sql.exec<{ present: number }>("SELECT count(*) AS present FROM entries").one().present > 0) return;
-    for (const [key, value] of dataSet()) sql.exec("INSERT INTO entries (key, value) VALUES (?, ?)", key, value);
+    for (const [key, value] of initial) sql.exec("INSERT INTO entries (key, value) VALUES (?, ?)", key, value);
   }
 }
 

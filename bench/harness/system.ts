@@ -11,7 +11,7 @@ import { projectRoot } from "../../tools/local/project.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import { answeringReplicas, readStatus } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
-import { readWorkerConfig } from "../../tools/local/worker-config.ts";
+import { readWorkerConfig, type WorkerConfig } from "../../tools/local/worker-config.ts";
 import { DATA } from "../mixes/catalogue.ts";
 import { KEY_PATHS } from "../mixes/dialect.ts";
 import { Mix } from "../mixes/mix.ts";
@@ -55,8 +55,12 @@ export async function startSystem(name: SystemName, directory: string): Promise<
   return name === "halo" ? await startHalo({ name, directory }) : await startBaseline(name, directory);
 }
 
-/** Starts a baseline with the same compatibility settings as Halo. */
-async function startBaseline(name: BaselineName, directory: string): Promise<System> {
+/** Starts a baseline. `config`: its compatibility settings, by default those of Halo, and its variables. */
+export async function startBaseline(
+  name: BaselineName | "on-platform",
+  directory: string,
+  config: Pick<WorkerConfig, "compatibilityDate" | "compatibilityFlags" | "vars"> = { ...readWorkerConfig(), vars: {} },
+): Promise<System> {
   const workerPath = path.join(directory, `${name}.mjs`);
   await build({
     entryPoints: [path.join(BASELINES, `${name}.ts`)],
@@ -68,11 +72,11 @@ async function startBaseline(name: BaselineName, directory: string): Promise<Sys
     external: ["cloudflare:*"],
     logLevel: "silent",
   });
-  const { compatibilityDate, compatibilityFlags } = readWorkerConfig();
+  const { compatibilityDate, compatibilityFlags, vars } = config;
   const worker = `bench-${name}`;
   const objects = name === "constant" ? [] : [{ binding: "STORE", className: "Store", worker }];
   const logFile = path.join(directory, `${name}.log`);
-  const settings = { compatibilityDate, compatibilityFlags, vars: {}, classes: [], objects, port: 0 };
+  const settings = { compatibilityDate, compatibilityFlags, vars, classes: [], objects, port: 0 };
   const runtime = await Runtime.start(
     { name: worker, workerPath, dataDir: path.join(directory, name), ...settings },
     // If the parent process is killed, the runtime process removes `runDir`. That is fine, because a benchmark's data

@@ -38,7 +38,7 @@ const DRAWN_CLUSTERS = 50;
 /** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
 const DRAWN_SHARDS = 2_000;
 const PRICED_PUTS = 40;
-const KEYS = 5;
+export const KEYS = 5;
 const DEFAULT_SHARDS = 4;
 /** Longer than any request takes. */
 const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;

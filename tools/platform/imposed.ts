@@ -21,6 +21,8 @@ export const FAULT_PATH = "/cdn-cgi/fault";
 /** A GET of this path, with the root token, returns a `ModelledObject` for each object that a stub was made for. */
 export const OBJECTS_PATH = "/cdn-cgi/objects";
 
+export type StartKind = keyof Pick<Profile, "create" | "wake" | "coldStart">;
+
 export interface ModelledObject {
   readonly name: string;
   readonly jurisdiction?: string | undefined;
@@ -29,6 +31,8 @@ export interface ModelledObject {
   readonly dataCentre: string;
   /** Whether it has written to its storage since workerd started. Without a write, an object is not billed for storage. */
   readonly hasWritten: boolean;
+  /** How many of its instances have started in each way since workerd started. */
+  readonly starts: Readonly<Record<StartKind, number>>;
 }
 
 export type Fault =

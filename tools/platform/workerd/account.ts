@@ -5,7 +5,7 @@ import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { SeededRandom } from "../../load/seeded-random.ts";
 import { DailyQuotas } from "../daily-quotas.ts";
-import { IMPOSED_VARIABLE, type Imposed, type ModelledObject } from "../imposed.ts";
+import { IMPOSED_VARIABLE, type Imposed, type ModelledObject, type StartKind } from "../imposed.ts";
 import { drawDataCentre, drawMs, extraRoundTripMs, type Latency, type Profile } from "../profiles.ts";
 import { runtime } from "./runtime.ts";
 
@@ -21,6 +21,7 @@ export interface ObjectRecord {
   /** Whether the last instance was reset. The next one then starts cold. */
   wasReset: boolean;
   stalledUntilMs: number;
+  readonly starts: Record<StartKind, number>;
   /** The class of the object. Undefined until a stub has been made for it. */
   className?: string;
   /** What its first stub was made with. */
@@ -50,7 +51,8 @@ export class Account {
     if (record === undefined) {
       const random = new SeededRandom(Number.parseInt(hex.slice(0, 8), 16));
       const place = { region: startRegionOf(region), dataCentre: drawDataCentre(this.profile, () => random.unit()) };
-      record = { place, lastActiveMs: undefined, wasReset: false, stalledUntilMs: 0 };
+      const starts = { create: 0, wake: 0, coldStart: 0 };
+      record = { place, lastActiveMs: undefined, wasReset: false, stalledUntilMs: 0, starts };
       this.#objects.set(hex, record);
     }
     return record;
@@ -61,16 +63,26 @@ export class Account {
     return this.#objects;
   }
 
+  /** Returns the reply to a GET of OBJECTS_PATH. */
+  list(): ModelledObject[] {
+    return [...this.#objects.values()].flatMap(({ origin, place: { dataCentre }, hasWritten = false, starts }) =>
+      origin === undefined ? [] : [{ ...origin, dataCentre, hasWritten, starts }],
+    );
+  }
+
   roundTripMs(from: Place, to: Place): number {
     if (from.region !== to.region) return regionRoundTripMs(from.region, to.region);
     return draw(this.profile.roundTrip) + extraRoundTripMs(this.profile, from.dataCentre, to.dataCentre);
   }
 
-  /** How long the next instance of an object takes to start. */
-  startMs({ lastActiveMs, wasReset }: ObjectRecord, hasData: boolean): number {
-    const { create, coldStart, wake, evictAfterMs } = this.profile;
-    if (lastActiveMs === undefined) return draw(hasData ? coldStart : create);
-    return draw(wasReset || runtime.now() - lastActiveMs >= evictAfterMs ? coldStart : wake);
+  /** Counts the start of an object's next instance, and returns how many milliseconds it takes. */
+  start({ lastActiveMs, wasReset, starts }: ObjectRecord, hasData: boolean): number {
+    let kind: StartKind = hasData ? "coldStart" : "create";
+    if (lastActiveMs !== undefined) {
+      kind = wasReset || runtime.now() - lastActiveMs >= this.profile.evictAfterMs ? "coldStart" : "wake";
+    }
+    starts[kind]++;
+    return draw(this.profile[kind]);
   }
 
   /** When a write that the object makes now is confirmed. */

@@ -4,7 +4,7 @@
 
 import type { HaloRequest, HaloResponse } from "../../../client/transport.ts";
 import worker, * as halo from "../../../worker/index.ts";
-import { FAULT_PATH, type Fault, type ModelledObject, OBJECTS_PATH } from "../imposed.ts";
+import { FAULT_PATH, type Fault, OBJECTS_PATH } from "../imposed.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";
 import { type Account, accountOf } from "./account.ts";
 import { Context } from "./context.ts";
@@ -38,7 +38,7 @@ export default {
     if (pathname === FAULT_PATH || pathname === OBJECTS_PATH) {
       if (request.headers.get("Authorization") !== `Bearer ${env.HALO_TOKEN}`)
         return new Response(null, { status: 401 });
-      if (pathname === OBJECTS_PATH) return Response.json(objectsOf(account));
+      if (pathname === OBJECTS_PATH) return Response.json(account.list());
       await inject(await request.json<Fault>(), account, ctx.exports as Namespaces);
       return new Response(null, { status: 204 });
     }
@@ -59,12 +59,6 @@ function atEdge<T>(env: object, ctx: ExecutionContext, work: () => T): T {
   const account = accountOf(env);
   const context = new Context(account, account.edge);
   return context.run(modelledExports(context, ctx.exports), work);
-}
-
-function objectsOf({ objects }: Account): ModelledObject[] {
-  return [...objects.values()].flatMap(({ origin, place: { dataCentre }, hasWritten = false }) =>
-    origin === undefined ? [] : [{ ...origin, dataCentre, hasWritten }],
-  );
 }
 
 async function inject(fault: Fault, account: Account, namespaces: Namespaces): Promise<void> {

@@ -27,7 +27,7 @@ export abstract class ObjectHost extends DurableObject<object> implements HostRp
     const account = accountOf(env);
     const record = account.object(state.id);
     const hasData = [...state.storage.kv.list({ limit: 1 })].length > 0;
-    this.#started = sleep(account.startMs(record, hasData));
+    this.#started = sleep(account.start(record, hasData));
     this.#Hosted = Hosted;
     this.#record = record;
     this.#context = new Context(account, record.place, (wasBusy) => this.#noteActivity(wasBusy));

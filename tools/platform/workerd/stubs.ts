@@ -32,7 +32,7 @@ export function modelledId(real: DurableObjectId): Pick<DurableObjectId, "name" 
   return { jurisdiction, name: jurisdiction === undefined ? real.name : real.name?.slice(jurisdiction.length + 1) };
 }
 
-function modelledNamespace(
+export function modelledNamespace(
   context: Context,
   className: string,
   real: DurableObjectNamespace<HostRpc>,
