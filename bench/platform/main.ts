@@ -41,6 +41,8 @@ const WARM_UP_MS = 15_000;
 /** The way in which objects must start for every request. */
 const EXPECTED_START = { busy: undefined, steady: undefined, hibernated: "wake", cold: "coldStart" } as const;
 
+/** Shards that are created at the same time. More can overload the one thread of a slow machine. */
+const CREATIONS_MAX = 4;
 const ERRORS_SHOWN = 5;
 const TOKEN = newToken();
 
@@ -133,9 +135,14 @@ async function measure(
     if (!isRight) stage.errorSamples.push(`${name}: ${method} ${reply.url}: ${reply.status} ${text.trim()}`);
     return ms;
   };
-  const serve = async (shard: number) => {
-    await sleep((shard + (voters ? 0 : 0.5)) * apartMs);
+  const created: Promise<unknown>[] = [];
+  const create = async (shard: number) => {
+    await Promise.all([sleep((shard + (voters ? 0 : 0.5)) * apartMs), created[shard - CREATIONS_MAX]]);
     await Promise.all(Array.from({ length: KEYS }, (_, key) => send(shard, "PUT", key)));
+  };
+  const serve = async (shard: number) => {
+    created[shard] = create(shard);
+    await created[shard];
     const requests = scheduleOf(name, shard).map(async ({ atMs, method, key }) => {
       await sleep(atMs);
       if (atMs >= WARM_UP_MS) cpuSecondsBefore ??= cpuSecondsOf(pids);
