@@ -6,7 +6,7 @@ import { hash32 } from "./hash.ts";
 
 /**
  * The number of slots. It must never change, because nearly every key would then belong to another slot. With 1,024
- * slots, the topology document has a few KiB, and each of 256 shards, the maximum, gets four slots.
+ * slots, the topology document has a few KiB, and 256 shards, the maximum, get four slots on average.
  */
 export const SLOT_COUNT = 1024;
 

@@ -31,7 +31,8 @@ function checkOne(operation: ClientOperation): readonly Violation[] {
   if (op === "read" && outcome === "ok" && met !== undefined && !SUFFICIENT[level].includes(met)) {
     found.push(violation(LEVEL_NAME, `a ${level} read was answered as ${met}`, [operation]));
   }
-  if (op === "read" && level === "session" && index !== undefined && index < after_index) {
+  // A session read that is answered as `strong` may be a quorum read, whose position says nothing about other keys.
+  if (op === "read" && level === "session" && met !== "strong" && index !== undefined && index < after_index) {
     found.push(violation(NAME, `a session read after ${after_index} was answered from ${index}`, [operation]));
   }
   if (bookmark_index !== undefined && bookmark_index < after_index) {

@@ -105,7 +105,7 @@ export function withSessionEpochs(client: ShardClient, deps: SessionEpochDeps): 
   ): Promise<Reply | typeof IMPOSSIBLE> => {
     const check = epochs.isKnown(request) ? "known" : await epochs.find(request);
     if (check === "impossible") return IMPOSSIBLE;
-    // If the epoch is unverified, the leader answers, because it has applied everything that the session can have seen.
+    // If the epoch is unverified, the read becomes strong, which includes everything that the session can have seen.
     return send(check === "known" ? request : { ...request, level: "strong", after: undefined });
   };
   return {
