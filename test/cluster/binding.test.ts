@@ -68,7 +68,7 @@ test.each([
 });
 
 test.each(["/stream", "/blob"])("a value that is too large is refused as such, as a %s", async (how) => {
-  const response = await fetch(`${guestUrl}${how}`, { method: "POST", body: new Uint8Array(17_000_000) });
+  const response = await fetch(`${guestUrl}${how}`, { method: "POST", body: new Uint8Array(27_000_000) });
   expect(await response.text()).toBe("value-too-large");
 });
 
