@@ -7,8 +7,8 @@ export const RAFT: readonly Mutant[] = [
     name: "vote-not-persisted",
     mistake: "the term is persisted without the vote",
     file: "durable/shard/driver.ts",
-    find: "this.#storage.saveHardState(ready.hardState)",
-    replace: "this.#storage.saveHardState({ ...ready.hardState, vote: undefined })",
+    find: "this.#storage.saveHardState(interim ?? ready.hardState)",
+    replace: "this.#storage.saveHardState({ ...(interim ?? ready.hardState), vote: undefined })",
     workload: "elections",
   },
   {
