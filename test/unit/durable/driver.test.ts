@@ -132,7 +132,7 @@ describe("the order of writes and messages", () => {
     const atSend: string[] = [];
     const made = rig((message) => {
       const { hardState, lastIndex } = made.disk.content;
-      atSend.push(`${message.kind} to ${message.to}: voted ${hardState.vote ?? "nobody"}, log ${lastIndex}`);
+      atSend.push(`${message.kind} to ${message.to}: vote ${hardState.vote ?? "none"}, log ${lastIndex}`);
       if (message.kind !== "pre_vote" && message.kind !== "vote") return new Promise(() => undefined);
       const kind = message.kind === "vote" ? "vote_reply" : "pre_vote_reply";
       return Promise.resolve([
@@ -151,12 +151,12 @@ describe("the order of writes and messages", () => {
     await electionOn(made);
     expect(made.driver.core.status.role).toBe("leader");
     expect(atSend).toEqual([
-      "pre_vote to b: voted nobody, log 0",
-      "pre_vote to c: voted nobody, log 0",
-      "vote to b: voted nobody, log 0",
-      "vote to c: voted nobody, log 0",
-      "append to b: voted a, log 0",
-      "append to c: voted a, log 0",
+      "pre_vote to b: vote none, log 0",
+      "pre_vote to c: vote none, log 0",
+      "vote to b: vote none, log 0",
+      "vote to c: vote none, log 0",
+      "append to b: vote a, log 0",
+      "append to c: vote a, log 0",
     ]);
     expect(made.disk.content.lastIndex).toBe(1);
   });
