@@ -11,6 +11,7 @@ import {
   type Comparison,
   compareListed,
   compareUnlisted,
+  confirmKey,
   exportIfMissing,
   exportKey,
   type KeyResult,
@@ -43,6 +44,8 @@ export interface KVJob {
 export interface KVProgress {
   /** The pass of the next step. */
   readonly pass: keyof typeof PASSES | "wait" | "done";
+  /** When this run began, in milliseconds since the Unix epoch. */
+  readonly startedMs: number;
   /** Number of keys that this pass has seen. */
   readonly keys: number;
   /** Where this pass continues. Empty: at its first key. */
@@ -66,18 +69,20 @@ interface Pass {
 
 const inKV: Pass["list"] = ({ kv }, cursor) => kv.list({ limit: STEP_KEYS, cursor: cursor || null });
 const inHalo: Pass["list"] = ({ store }, cursor) => store.list({ limit: STEP_KEYS, prefix: "", cursor });
+const unconfirmed: Pass["list"] = (migration, cursor) => migration.listUnconfirmed(STEP_KEYS, cursor);
 
-const PASSES: Readonly<Record<"copy" | "export" | "export-missing" | "compare" | "compare-halo", Pass>> = {
+const PASSES: Readonly<Record<"copy" | "export" | "export-missing" | "compare" | "compare-halo" | "confirm", Pass>> = {
   copy: { list: inKV, visit: backfillKey },
-  export: { list: (migration, cursor) => migration.listUnconfirmed(STEP_KEYS, cursor), visit: exportKey },
+  export: { list: unconfirmed, visit: exportKey },
   "export-missing": { list: inHalo, visit: exportIfMissing },
   compare: { list: inKV, visit: compareListed },
   "compare-halo": { list: inHalo, visit: compareUnlisted },
+  confirm: { list: unconfirmed, visit: confirmKey },
 };
 
 const JOBS: Readonly<Record<KVJob["name"], readonly KVProgress["pass"][]>> = {
   backfill: ["wait", "copy", "compare", "compare-halo", "done"],
-  reconcile: ["export", "export-missing", "wait", "compare", "compare-halo", "done"],
+  reconcile: ["export", "export-missing", "wait", "compare", "compare-halo", "confirm", "done"],
 };
 
 const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, different: 0, repaired: 0 };
@@ -90,19 +95,34 @@ const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, dif
  * const { pass, counts } = await migrateKV(halo, { kv: env.OLD, read: "kv", waitUntil }, { name: "backfill" });
  */
 export async function migrateKV(halo: ManyClient, options: KVMigration, job: KVJob): Promise<KVProgress> {
-  const migration = new Migration(new KVStore(halo), options);
+  const migration = await new Migration(new KVStore(halo), options).inEffect();
   const passes = checkedPasses(job, migration);
   const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
   const { read } = migration;
   const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);
-  const start = { pass: passes[0] ?? "done", keys: 0, cursor: "", counts: NO_COUNTS, examples: [] };
+  const start = {
+    pass: passes[0] ?? "done",
+    startedMs: Date.now(),
+    keys: 0,
+    cursor: "",
+    counts: NO_COUNTS,
+    examples: [],
+  };
   // A run of another phase says nothing about the writes between its interruption and the deployment.
   const before = saved?.read === read ? saved.progress : start;
   const { isComplete, ...after } = await step(migration, job, before);
-  const next = { pass: passes[passes.indexOf(before.pass) + 1] ?? "done", keys: 0, cursor: "", wait: undefined };
+  const isClean = (after.examples ?? before.examples).length === 0;
+  const hasGoneBack = isClean && job.name === "reconcile" && read === "kv";
+  const rest = passes.slice(passes.indexOf(before.pass) + 1).filter((pass) => pass !== "confirm" || hasGoneBack);
+  const next = { pass: rest[0] ?? "done", keys: 0, cursor: "", wait: undefined };
   const progress: KVProgress = { ...before, ...after, ...(isComplete && next) };
-  if (progress.pass === "done") await migration.records.delete(key);
-  else await migration.records.set(key, { read, progress } satisfies Saved, json);
+  if (progress.pass !== "done") {
+    await migration.records.set(key, { read, progress } satisfies Saved, json);
+    return progress;
+  }
+  if (hasGoneBack) await migration.backfilled.remove();
+  else if (isClean && job.name === "backfill") await migration.backfilled.write();
+  await migration.records.delete(key);
   return progress;
 }
 
@@ -122,7 +142,7 @@ function checkedPasses({ name, waitSeconds = 0, repair }: KVJob, { read }: Migra
 async function step(
   migration: Migration,
   { name, waitSeconds = KV_STALE_SECONDS, repair = false }: KVJob,
-  { pass, keys, cursor, wait, counts, examples }: KVProgress,
+  { pass, startedMs, keys, cursor, wait, counts, examples }: KVProgress,
 ): Promise<Partial<KVProgress> & { readonly isComplete: boolean }> {
   if (pass === "wait" || pass === "done") {
     const untilMs = wait?.untilMs ?? Date.now() + waitSeconds * 1_000;
@@ -133,7 +153,7 @@ async function step(
   const page = await list(migration, cursor);
   const staleSeconds = Math.max(waitSeconds, KV_STALE_SECONDS);
   const visitor = (repairs: boolean) => (listed: KVListKey, bytesMax: number) =>
-    visit(migration, listed, bytesMax, { job: name, staleSeconds, repairs });
+    visit(migration, listed, bytesMax, { job: name, startedMs, staleSeconds, repairs });
   const results = await visitAll(page.keys, visitor(false));
   const keysThat = (result: KeyResult) => page.keys.filter((listed) => results.get(listed) === result);
   const different = keysThat("different");

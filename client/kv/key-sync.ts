@@ -19,6 +19,8 @@ const MARKER_DELAY_SECONDS_MAX = 30;
 
 export interface Comparison {
   readonly job: "backfill" | "reconcile";
+  /** When this run of the job began, in milliseconds since the Unix epoch. */
+  readonly startedMs: number;
   /** How long KV may return an old value after a write. */
   readonly staleSeconds: number;
   /** Takes KV's entry where the stores differ. */
@@ -186,6 +188,20 @@ function isSame({ value, metadata, expiration = 0 }: StoredEntry, inKV: Put): bo
  */
 export async function exportKey(migration: Migration, { name }: KVListKey, bytesMax: number): Promise<KeyResult> {
   return (await migration.mirror(name, bytesMax)) ? "exported" : "failed";
+}
+
+/**
+ * Notes that KV has the key's last write, after an export and a comparison without differences. Otherwise, a later
+ * migration would export the key again, over whatever was written to KV alone in between, and could never repair it.
+ */
+export async function confirmKey(
+  migration: Migration,
+  { name }: KVListKey,
+  _bytesMax: number,
+  { startedMs }: Comparison,
+): Promise<KeyResult> {
+  // Race: an isolate of the last phase has written the key during this run, perhaps after its comparison.
+  return (await migration.confirm(name, startedMs)) ? undefined : "failed";
 }
 
 /** Exports a key that Halo had before the migration began, unless KV has it. */

@@ -9,12 +9,13 @@
 // - A key has a marker before this code changes it in Halo. Markers never expire, so they outlive deleted and expired
 //   keys, which a stale read of KV would otherwise bring back. `kv finish` removes them.
 // - The two kinds of marker are separate keys. So a key whose mirror may have failed keeps its marker `halo`, even if an
-//   isolate of the earlier phase writes it too.
+//   isolate of the earlier phase writes it too. Going back removes that marker once KV has the write.
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { fromUtf8, text } from "../codec.ts";
 import { sleep } from "../retry.ts";
 import { nowSeconds, type Put, TTL_SECONDS_MIN, VALUE_BYTES_MAX } from "./arguments.ts";
+import { BackfillRecord } from "./backfill-record.ts";
 import { KVStore, parseMetadata, type StoredEntry, storedOf, TooLarge } from "./store.ts";
 import type { KVListResult, KVMethods, KVMigration } from "./types.ts";
 
@@ -48,6 +49,7 @@ export class Migration {
   readonly store: KVStore;
   /** The markers and the progress. Their keys start with the name of `store` and a slash. */
   readonly records: KVStore;
+  readonly backfilled: BackfillRecord;
   readonly kv: KVMethods;
   readonly read: KVMigration["read"];
   readonly pause: (ms: number) => Promise<void>;
@@ -58,10 +60,19 @@ export class Migration {
       throw new TypeError('A KV migration expects { kv: a KV binding, read: "kv" or "halo", waitUntil }.');
     this.store = store;
     this.records = new KVStore(store, KV_MIGRATION_NAMESPACE);
+    this.backfilled = new BackfillRecord(this.records, store.name, kv);
     this.kv = kv;
     this.read = read;
     this.pause = pause ?? ((ms) => sleep(ms, undefined));
     this.#waitUntil = (promise) => waitUntil(promise.catch(() => undefined));
+  }
+
+  /** Returns the migration in the phase that is in effect: KV answers the reads until the backfill has succeeded. */
+  async inEffect(): Promise<Migration> {
+    // The isolate of a separate Worker for Halo outlives the application's deployments, and so a way back.
+    if (this.read === "kv") this.backfilled.forget();
+    if (this.read === "kv" || (await this.backfilled.exists())) return this;
+    return new Migration(this.store, { kv: this.kv, read: "kv", waitUntil: this.#waitUntil, pause: this.pause });
   }
 
   put(put: Put): Promise<unknown> {
@@ -115,6 +126,15 @@ export class Migration {
     const prefix = this.#markerKey("halo", "");
     const page = await this.records.list({ limit, prefix, cursor });
     return { ...page, keys: page.keys.map(({ name }) => ({ name: name.slice(prefix.length) })) };
+  }
+
+  /** Removes the marker `halo`. Returns false instead if the key was marked after `untilMs`. */
+  async confirm(key: string, untilMs: number): Promise<boolean> {
+    const markerKey = this.#markerKey("halo", key);
+    const [marker] = await this.records.readBatch([markerKey]);
+    if (typeof marker !== "object") return true;
+    // Race: a late isolate marks the key again. The delete is conditional, so that marker stays.
+    return (marker.modifiedMs ?? 0) <= untilMs && (await this.records.deleteVersion(markerKey, marker.version ?? 0));
   }
 
   #both(write: Write, key: string, toKV: () => Promise<void>, toHalo: () => Promise<unknown>): Promise<unknown> {

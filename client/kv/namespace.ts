@@ -43,23 +43,22 @@ export function haloKV(halo: ManyClient, migration?: KVMigration): HaloKVNamespa
 export class Namespace {
   readonly #store: KVStore;
   readonly #migration: Migration | undefined;
-  /** Workers KV, while it answers the reads. */
-  readonly #source: KVMethods | undefined;
 
   constructor(halo: ManyClient, migration: KVMigration | undefined) {
     this.#store = new KVStore(halo);
     this.#migration = migration && new Migration(this.#store, migration);
-    this.#source = migration?.read === "kv" ? migration.kv : undefined;
   }
 
   async get(key: unknown, options?: unknown): Promise<unknown> {
-    if (this.#source !== undefined) return await this.#source.get(key as string, options as undefined);
+    const source = await this.#source("GET");
+    if (source !== undefined) return await source.get(key as string, options as undefined);
     if (Array.isArray(key)) return await this.#readMany(key, options, (value) => value);
     return (await this.#read(key, options)).value;
   }
 
   async getWithMetadata(key: unknown, options?: unknown): Promise<unknown> {
-    if (this.#source !== undefined) return await this.#source.getWithMetadata(key as string, options as undefined);
+    const source = await this.#source("GET");
+    if (source !== undefined) return await source.getWithMetadata(key as string, options as undefined);
     if (Array.isArray(key)) return await this.#readMany(key, options, (value, metadata) => ({ value, metadata }));
     const { value, metadata, cacheStatus } = await this.#read(key, options);
     return { value, metadata, cacheStatus } satisfies KVEntry<unknown>;
@@ -67,38 +66,41 @@ export class Namespace {
 
   async put(key: unknown, value: unknown, options?: unknown): Promise<void> {
     const put = await putOf(key, value, options);
-    await asKV("PUT", this.#migration?.put(put) ?? this.#store.write(put));
+    const written = this.#migration?.inEffect().then((migration) => migration.put(put));
+    await asKV("PUT", written ?? this.#store.write(put));
   }
 
   async delete(givenKey: unknown): Promise<void> {
     const key = keyOf("DELETE", givenKey);
-    await asKV("DELETE", this.#migration?.delete(key) ?? this.#store.delete(key));
+    const deleted = this.#migration?.inEffect().then((migration) => migration.delete(key));
+    await asKV("DELETE", deleted ?? this.#store.delete(key));
   }
 
   async list(options?: unknown): Promise<KVListResult> {
     const listing = listingOf(options);
     const { cursor } = listing;
     // Race: the phase changes between two pages. A listing continues in the store that has issued its cursor.
-    const kv = cursor === "" ? this.#source : cursor.startsWith(CURSOR_PREFIX) ? undefined : this.#migration?.kv;
+    const issuer = cursor.startsWith(CURSOR_PREFIX) ? undefined : this.#migration?.kv;
+    const kv = cursor === "" ? await this.#source("GET") : issuer;
     return await (kv?.list(options as undefined) ?? asKV("GET", this.#store.list(listing)));
   }
 
   async getWithVersion(key: unknown, type?: unknown): Promise<KVVersionedEntry<unknown>> {
-    this.#assertAtomic("getWithVersion");
+    await this.#assertAtomic("GET", "getWithVersion");
     return await this.#read(key, readOptionsOf(type).type);
   }
 
   async compareAndSet(key: unknown, version: unknown, value: unknown, options?: unknown): Promise<boolean> {
-    this.#assertAtomic("compareAndSet");
     if (version !== null && !Number.isSafeInteger(version))
       throw new TypeError("KV compareAndSet() expects a version from getWithVersion(), or null for a new key.");
     const put = await putOf(key, value, options);
+    await this.#assertAtomic("PUT", "compareAndSet");
     const condition = version === null ? { ifAbsent: true } : { ifVersion: version as number };
     return await this.#change("PUT", put.key, () => this.#store.write(put, condition));
   }
 
   async increment(givenKey: unknown, by: unknown = 1, options?: unknown): Promise<number> {
-    this.#assertAtomic("increment");
+    await this.#assertAtomic("PUT", "increment");
     const key = keyOf("PUT", givenKey);
     if (!Number.isSafeInteger(by)) throw new TypeError("KV increment() expects a safe integer to add.");
     const counter = { ...lifetimeOf(expiryOf(options, 1)), min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
@@ -107,7 +109,7 @@ export class Namespace {
 
   /** Reads first and then deletes that version. So it works for values of any size, and keeps one that cannot be parsed. */
   async getAndDelete(givenKey: unknown, type?: unknown): Promise<unknown> {
-    this.#assertAtomic("getAndDelete");
+    await this.#assertAtomic("DELETE", "getAndDelete");
     const key = keyOf("DELETE", givenKey);
     if (readOptionsOf(type).type === "stream") throw new TypeError("KV getAndDelete() cannot return a stream.");
     for (let attempt = 0; attempt < CONFLICTS_MAX; attempt++) {
@@ -118,8 +120,14 @@ export class Namespace {
     throw contended();
   }
 
-  #assertAtomic(name: string): void {
-    if (this.#source === undefined) return;
+  /** Returns Workers KV, while it answers the reads. */
+  async #source(method: Method): Promise<KVMethods | undefined> {
+    const migration = this.#migration && (await asKV(method, this.#migration.inEffect()));
+    return migration?.read === "kv" ? migration.kv : undefined;
+  }
+
+  async #assertAtomic(method: Method, name: string): Promise<void> {
+    if ((await this.#source(method)) === undefined) return;
     throw new Error(`KV ${name}() needs Halo to answer reads. Finish the backfill, then set "read" to "halo".`);
   }
 

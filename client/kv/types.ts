@@ -117,7 +117,7 @@ export interface HaloKVNamespace extends KVMethods {
 export interface KVMigration {
   /** The binding of the Workers KV namespace. */
   readonly kv: KVMethods;
-  /** The store that answers reads: `kv` until the backfill has ended, then `halo`. */
+  /** The store that answers reads: `kv` at first, then `halo`, which takes effect once a backfill has succeeded. */
   readonly read: "kv" | "halo";
   /** Keeps a write running after the response: pass `ctx.waitUntil`, bound, or that of `cloudflare:workers`. */
   readonly waitUntil: (promise: Promise<unknown>) => void;

@@ -93,8 +93,12 @@ test("the commands open only their binding, in the application's account", () =>
   expect(() => proxyConfigOf(config, "SESSIONS_KV", true)).toThrow("pass SESSIONS, which replaces it");
 });
 
-describe("kv backfill", () => {
-  async function backfill(migrate: Parameters<typeof runJob>[1]["migrate"], options: JobOptions, signal?: AbortSignal) {
+describe("kv backfill and reconcile", () => {
+  type Migrate = Parameters<typeof runJob>[1]["migrate"];
+  const backfill = (migrate: Migrate, options: JobOptions, signal?: AbortSignal) =>
+    command("backfill", migrate, options, signal);
+
+  async function command(name: KVJob["name"], migrate: Migrate, options: JobOptions, signal?: AbortSignal) {
     let printed = "";
     const stream = { write: (text: string) => (printed += text) };
     const surroundings = {
@@ -104,7 +108,7 @@ describe("kv backfill", () => {
       signal: signal ?? new AbortController().signal,
     };
     const session = new Session(surroundings as unknown as Surroundings, {});
-    await runJob(session, { migrate }, "backfill", { wait: 0, ...options });
+    await runJob(session, { migrate }, name, { wait: 0, ...options });
     return { status: session.exitCode, printed };
   }
 
@@ -120,6 +124,21 @@ describe("kv backfill", () => {
     );
     expect([status, (await backfill(step, { repair: true })).status]).toEqual([1, 0]);
   });
+
+  test.each(["backfill", "reconcile"] as const)(
+    "%s announces its wait once, even if it asks too early",
+    async (name) => {
+      const { step } = await createWorld();
+      const migrate = async (job: KVJob) => {
+        const progress = await step(job);
+        if (progress.wait === undefined) return progress;
+        pass(0.6);
+        return { ...progress, wait: { ...progress.wait, leftMs: progress.wait.leftMs / 200 } };
+      };
+      const { printed } = await command(name, migrate, { wait: 1 });
+      expect(printed.match(/waiting.*/g)).toEqual([expect.stringMatching(/to expire: 5/)]);
+    },
+  );
 
   test("says how to resume after Ctrl-C, and restarts only with its first step", async () => {
     const { step } = await createWorld({ a: "1" });

@@ -87,6 +87,7 @@ describe("the backfill", () => {
           ["a delete", null],
         ])("%s wins", async (_, value) => {
           const world = await createWorld({ a: "old" });
+          await world.recordBackfill();
           world.kv.freezeReads();
           world.hooks.once(point, () => (value === null ? world[phase].delete("a") : world[phase].put("a", value)));
           expect(await world.run(BACKFILL)).toEqual({ skipped: 1 });
@@ -280,7 +281,8 @@ describe("while Halo answers the reads", () => {
 
 describe("isolates in different phases", () => {
   test("each sees the writes of the other", async () => {
-    const { readsKV, readsHalo, idle } = await createWorld();
+    const { readsKV, readsHalo, idle, run } = await createWorld();
+    await run(BACKFILL);
     await readsKV.put("a", "1");
     await readsHalo.put("b", "2");
     await idle();

@@ -4,7 +4,8 @@
 import { onTestFinished, vi } from "vitest";
 import { Halo } from "../../../client/halo.ts";
 import { haloKV, type KVJob, type KVProgress, migrateKV } from "../../../client/kv/index.ts";
-import type { MigrationOptions } from "../../../client/kv/migration.ts";
+import { Migration, type MigrationOptions } from "../../../client/kv/migration.ts";
+import { KVStore } from "../../../client/kv/store.ts";
 import type { KVListOptions, KVMethods, KVPutOptions } from "../../../client/kv/types.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { createTestHalo } from "../../../tools/testing/test-halo.ts";
@@ -116,6 +117,12 @@ class ModelKV {
   }
 }
 
+/** Each isolate has a binding of its own. */
+function bindingOf(kv: ModelKV): KVMethods {
+  const methods = ["get", "getWithMetadata", "put", "delete", "list"] as const;
+  return Object.fromEntries(methods.map((name) => [name, kv[name].bind(kv)])) as unknown as KVMethods;
+}
+
 /** `data`: what KV has had for an hour. */
 export async function createWorld(data: Readonly<Record<string, string>> = {}) {
   vi.useFakeTimers({ toFake: ["Date"], now: 1_800_000_000_000 });
@@ -132,7 +139,7 @@ export async function createWorld(data: Readonly<Record<string, string>> = {}) {
   pass(3_600);
   const background: Promise<unknown>[] = [];
   const optionsOf = (read: "kv" | "halo"): MigrationOptions => ({
-    kv: kv as unknown as KVMethods,
+    kv: bindingOf(kv),
     read,
     waitUntil: (promise) => void background.push(promise),
     pause: (ms) => hooks.around("pause", () => pass(ms / 1_000)),
@@ -147,6 +154,10 @@ export async function createWorld(data: Readonly<Record<string, string>> = {}) {
     readsKV: haloKV(halo, optionsOf("kv")),
     readsHalo: haloKV(halo, optionsOf("halo")),
     onlyHalo: haloKV(halo),
+    /** The options of a new isolate. */
+    optionsOf,
+    /** Lets Halo answer reads as if an earlier backfill had succeeded. */
+    recordBackfill: () => new Migration(new KVStore(halo), optionsOf("halo")).backfilled.write(),
     step,
     /** Waits for the mirrors. */
     async idle(): Promise<void> {

@@ -3,7 +3,7 @@
 import { env, exports } from "cloudflare:workers";
 import { describe, expect, test } from "vitest";
 import { Halo } from "../../../client/index.ts";
-import { type HaloKVNamespace, haloKV } from "../../../client/kv/index.ts";
+import { type HaloKVNamespace, haloKV, type KVMigration, migrateKV } from "../../../client/kv/index.ts";
 import type { HaloBinding } from "../../../client/transport.ts";
 import { type Call, outcomeOf } from "../../cluster/support/kv/calls.ts";
 
@@ -55,10 +55,15 @@ describe.each([
   });
 });
 
-test("a migration takes a real KV binding, and mirrors a write to it", async () => {
+test("a migration reads from a real KV binding until the backfill, and then mirrors a write to it", async () => {
   const background: Promise<unknown>[] = [];
   const halo = new Halo({ binding: HaloEntrypoint, namespace: "mirrored" });
-  const kv = haloKV(halo, { kv: KV, read: "halo", waitUntil: (promise) => void background.push(promise) });
+  const migration: KVMigration = { kv: KV, read: "halo", waitUntil: (promise) => void background.push(promise) };
+  const kv = haloKV(halo, migration);
+  await KV.put("uncopied", "1");
+  expect(await HaloKV({ props: { namespace: "mirrored", kv: "KV", read: "halo" } }).get("uncopied")).toBe("1");
+  while ((await migrateKV(halo, migration, { name: "backfill", waitSeconds: 0 })).pass !== "done");
+  expect(await kv.increment("uncopied")).toBe(2);
   await kv.put("mirrored", new Response("Zoë").body as ReadableStream, { expirationTtl: 60, metadata: { a: 1 } });
   await Promise.all(background);
   expect(await KV.getWithMetadata("mirrored")).toMatchObject({ value: "Zoë", metadata: { a: 1 } });

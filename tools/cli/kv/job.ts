@@ -29,6 +29,7 @@ const TITLES: Readonly<Record<Exclude<KVProgress["pass"], "done">, string>> = {
   "export-missing": "exporting keys that KV lacks",
   compare: "comparing KV's keys with Halo",
   "compare-halo": "looking for keys that only Halo has",
+  confirm: "removing the markers of exported keys",
 };
 
 /** Sets the exit code to 1 if the stores differ at the end. */
@@ -41,15 +42,16 @@ export async function runJob(
   const { out, signal } = session;
   const job: KVJob = { name, waitSeconds: wait, repair };
   let bar = new Progress(out, "keys");
-  let title = "";
+  let shown: KVProgress["pass"] | undefined;
   try {
     let progress = await nextStep(session, service, { ...job, restart }, bar);
     for (; progress.pass !== "done"; progress = await nextStep(session, service, job, bar)) {
       const leftMs = progress.wait?.leftMs;
-      const current = TITLES[progress.pass] + (leftMs === undefined ? "" : `: ${formatDuration(leftMs)}`);
-      if (current !== title) {
-        title = current;
-        bar.note(title);
+      // Only the first step of a wait says how long it is.
+      if (progress.pass === "wait" && leftMs === undefined) continue;
+      if (progress.pass !== shown) {
+        shown = progress.pass;
+        bar.note(TITLES[shown] + (leftMs === undefined ? "" : `: ${formatDuration(leftMs)}`));
         bar = new Progress(out, "keys");
       }
       if (leftMs === undefined) bar.at(progress.keys);
