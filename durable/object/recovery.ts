@@ -11,6 +11,7 @@ import type { SnapshotCursor } from "../shard/ports.ts";
 import { completeStandby, type StandbyPart, standbyPart, takeOver } from "../shard/read-replicas/takeover.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
+import { disposed } from "../wire/disposed.ts";
 import type { StoredStandby } from "../wire/status.ts";
 import type { HaloEnv } from "../wire/stubs/namespaces.ts";
 import { standbyIn } from "../wire/stubs/standbys.ts";
@@ -91,7 +92,7 @@ export class StandbyHolder {
     await takeOver(this.#stored(name), successor, async (after) => {
       for (let tries = 1; ; tries++) {
         const standby = standbyIn(env, from, source);
-        const reply = await standby.stub.handOver(standby.name, after).catch((error: unknown) => {
+        const reply = await standby.stub.handOver(standby.name, after).then(disposed, (error: unknown) => {
           if (tries >= PART_TRIES_MAX) throw error;
         });
         if (reply?.status === "ok") return reply;

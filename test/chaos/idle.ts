@@ -1,46 +1,48 @@
-// An idle period of a chaos run. The groups quiesce, take a few single writes, and lose their memory. Strong reads then
-// meet objects that have no leader, and do not know whether their last entry is committed.
-//
-// In a cluster of several processes, workerd keeps idle replicas in memory beyond its usual ten seconds. So the machines
-// restart instead. To a quiescent replica, that is the same as hibernation.
+// An idle period of a chaos run. The groups quiesce, take a few single writes, and hibernate. Strong reads then meet
+// objects that have no leader, and do not know whether their last entry is committed.
 
-import { answeringReplicas, leaderOf, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import { answeringReplicas, leaderOf, readStatus } from "../../tools/local/status.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { until } from "../../tools/local/until.ts";
 import type { ChaosClient } from "./client.ts";
 
-const TIMEOUT_MS = 45_000;
-/** Number of keys that are written before the restart. As many others are only read. */
+/** workerd lets an object hibernate after ten idle seconds. The alarm for its standby can wake it once in between. */
+const WAIT = { timeoutMs: 90_000, everyMs: 250 };
+/** Number of keys that are written before the replicas hibernate. As many others are only read. */
 const WRITES = 6;
 
-/**
- * Pauses the clients for one idle period. `keys` must not be read everywhere. Returns the number of shards that have
- * served the reads after the restart without a leader.
- */
+export interface IdlePeriod {
+  /** The number of voters that have a new instance afterwards, although no process has restarted. */
+  readonly hibernated: number;
+  /** The number of shards that have served the reads afterwards without a leader. */
+  readonly leaderlessShards: number;
+}
+
+/** Pauses the clients for one idle period. `keys` must not be read everywhere. Throws if a voter does not hibernate. */
 export async function beIdle(
   cluster: RegionCluster,
   clients: readonly ChaosClient[],
   keys: readonly string[],
   signal: AbortSignal,
-): Promise<number> {
+): Promise<IdlePeriod> {
   const resumers = await Promise.all(clients.map((client) => client.suspend()));
   try {
     const isQuiescent = async () => answeringReplicas(await readStatus(cluster)).every(({ quiesced }) => quiesced);
-    await until("all groups quiesce", async () => signal.aborted || (await isQuiescent()), {
-      timeoutMs: TIMEOUT_MS,
-      everyMs: 250,
-    });
+    await until("all groups quiesce", async () => signal.aborted || (await isQuiescent()), WAIT);
     for (const [at, key] of keys.slice(0, WRITES).entries()) await clients[at % clients.length]?.write(key);
+    const writtenMs = Date.now();
+    const haveHibernated = () => cluster.machines.every((machine) => cluster.objectsInMemory(machine) === 0);
+    await until("all voters hibernate", () => signal.aborted || haveHibernated(), WAIT);
     signal.throwIfAborted();
-    await Promise.all(cluster.machines.map((machine) => cluster.kill(machine)));
-    await Promise.all(cluster.machines.map((machine) => cluster.restart(machine)));
-    for (const edge of [cluster, ...cluster.edges]) await untilAllAnswer(edge, TIMEOUT_MS);
     // Other clients read, mostly at edges that do not know of the write.
     for (const [at, key] of keys.slice(0, 2 * WRITES).entries()) {
       await clients.at(-1 - (at % clients.length))?.perform({ op: "read", key, level: "strong" });
     }
     const status = await readStatus(cluster);
-    return status.shards.filter(({ shard }) => leaderOf(status, shard) === undefined).length;
+    return {
+      hibernated: answeringReplicas(status).filter(({ startedMs }) => startedMs > writtenMs).length,
+      leaderlessShards: status.shards.filter(({ shard }) => leaderOf(status, shard) === undefined).length,
+    };
   } finally {
     for (const resume of resumers) resume();
   }

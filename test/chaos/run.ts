@@ -12,7 +12,7 @@ import { Dice } from "./dice.ts";
 import { type Episode, type Fault, planEpisodes } from "./episodes.ts";
 import { commitIndexes, untilCaughtUp } from "./failover/rounds.ts";
 import type { FaultNetwork } from "./fault-network.ts";
-import { beIdle } from "./idle.ts";
+import { beIdle, type IdlePeriod } from "./idle.ts";
 import type { Recorder } from "./recorder.ts";
 import { Striker } from "./strike.ts";
 
@@ -42,7 +42,7 @@ export interface ChaosOptions {
   readonly seed: number;
   /** The duration of the faults. Start, healing and final reads take additional time. */
   readonly durationMs: number;
-  /** The number of idle periods (idle.ts), each after an equal share of the faults. Each adds about 15 s. */
+  /** The number of idle periods (idle.ts), each after an equal share of the faults. Each adds about 20 s. */
   readonly idlePeriods: number;
   readonly clients: number;
   readonly keys: number;
@@ -63,8 +63,7 @@ export interface ChaosRun {
    * the limit.
    */
   readonly resumedMs: number | undefined;
-  /** For each idle period: the number of shards that served strong reads after it without a leader. */
-  readonly leaderlessShards: readonly number[];
+  readonly idlePeriods: readonly IdlePeriod[];
   /** Keys whose final read got no reply. */
   readonly unreadKeys: readonly string[];
   readonly unexpected: ReadonlyMap<string, number>;
@@ -92,7 +91,7 @@ export async function runChaos(
   const shards = (await readStatus(cluster)).shards.length;
   const running = clients.map((client) => client.run());
   const ordinaryKeys = keys.filter((key) => !key.startsWith(EVERYWHERE));
-  const leaderlessShards: number[] = [];
+  const idlePeriods: IdlePeriod[] = [];
   let resumedMs: number | undefined;
   try {
     await untilSteady(recorder, signal);
@@ -103,7 +102,7 @@ export async function runChaos(
       resumedMs = await untilWritesResume(recorder, shards);
       if (resumedMs === undefined) break;
       await untilAllCaughtUp(cluster);
-      if (options.idlePeriods > 0) leaderlessShards.push(await beIdle(cluster, clients, ordinaryKeys, signal));
+      if (options.idlePeriods > 0) idlePeriods.push(await beIdle(cluster, clients, ordinaryKeys, signal));
       await untilSteady(recorder, signal);
     }
   } finally {
@@ -118,7 +117,7 @@ export async function runChaos(
     episodes,
     judgement,
     resumedMs,
-    leaderlessShards,
+    idlePeriods,
     unreadKeys,
     unexpected: recorder.unexpected,
     seconds: (judgeStartMs - startMs) / 1000,

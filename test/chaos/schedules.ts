@@ -117,8 +117,8 @@ const registers: Workload = async (cluster, network, options) => {
     `${figures.operations} operations on ${figures.keys} keys, ${figures.faults} faults, ${figures.seconds} s, ` +
       `judged in ${figures.judge_seconds} s; writes resumed ${figures.resumed_ms ?? "too many"} ms after the last fault`,
   );
-  for (const count of run.leaderlessShards)
-    console.log(`after an idle period, ${count} shards were read without a leader`);
+  for (const { hibernated, leaderlessShards } of run.idlePeriods)
+    console.log(`idle period: ${hibernated} voters hibernated, ${leaderlessShards} shards were read without a leader`);
   if (figures.verdict === "bad") console.log(tellViolations(run.judgement));
   return figures;
 };

@@ -61,7 +61,8 @@ describe("a chaos run", () => {
 
   beforeAll(async () => {
     recorder = await Recorder.open(historyFile());
-    const started = await startDistantCluster("home", 3, { vars: CHAOS_VARS });
+    // Race: an alarm for the standby elects a leader, and could do so in every shard just after the idle period.
+    const started = await startDistantCluster("home", 3, { vars: { ...CHAOS_VARS, HALO_STANDBY_SECONDS: "3600" } });
     ({ cluster } = started);
     try {
       run = await runChaos(cluster, started.network, {
@@ -100,9 +101,9 @@ describe("a chaos run", () => {
     for (const kind of KINDS) expect(figures.fault_counts).toHaveProperty(kind);
   });
 
-  test("has read idle shards that lost their memory without electing a leader", () => {
-    expect(run.leaderlessShards).toHaveLength(1);
-    expect(run.leaderlessShards[0]).toBeGreaterThan(0);
+  test("has read shards whose voters had all hibernated, without electing a leader", () => {
+    expect(run.idlePeriods).toMatchObject([{ hibernated: 9 }]);
+    expect(run.idlePeriods[0]?.leaderlessShards).toBeGreaterThan(0);
   });
 
   test("has a history of all operations at all levels", () => {

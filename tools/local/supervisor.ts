@@ -72,6 +72,8 @@ export interface RegionCluster {
   pids(): readonly { readonly name: string; readonly node: number; readonly workerd: number }[];
   processName(place: Place): string;
   isUp(machine: Machine): boolean;
+  /** Returns the number of the machine's objects that are in memory. It calls none, so it keeps none from hibernating. */
+  objectsInMemory(machine: Machine): number;
   /** Kills the machine's Node process and workerd with -9. The machine stays down until `restart`. */
   kill(machine: Machine): Promise<void>;
   /** Kills only workerd with -9. Miniflare respawns it with its data in about 0.3 s. */
@@ -184,6 +186,10 @@ class Supervisor implements RegionCluster {
 
   isUp(machine: Machine): boolean {
     return this.#runtimes.get(machine)?.isUp() ?? false;
+  }
+
+  objectsInMemory(machine: Machine): number {
+    return this.#running(machine).objectsInMemory();
   }
 
   async kill(machine: Machine): Promise<void> {

@@ -2,6 +2,7 @@
 // requests, and edges and replicas that need a newer topology. Reads and writes of values never use it.
 
 import { readSetting, type Settings, type Variables } from "../../../settings/read.ts";
+import { disposed } from "../disposed.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import { directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
@@ -19,15 +20,15 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
       locationHint: settingOf(env, "HALO_REGIONS")?.[0] ?? settingOf(env, "HALO_HOME"),
     }) as unknown as DirectoryRpc;
   return {
-    read: async () => stub().read(),
-    publish: async (topology, expectedEpoch) => stub().publish(topology, expectedEpoch),
-    bootstrap: async (bootstrapConfig) => stub().bootstrap(bootstrapConfig),
-    noteHealthCheck: async (record) => stub().noteHealthCheck(record),
-    pauseBackground: async (forMs) => stub().pauseBackground(forMs),
-    health: async () => stub().health(),
-    settleWiped: async (wiped) => stub().settleWiped(wiped),
-    completeMoves: async (moves) => stub().completeMoves(moves),
-    settleCancelled: async (moves) => stub().settleCancelled(moves),
+    read: async () => disposed(await stub().read()),
+    publish: async (topology, expectedEpoch) => disposed(await stub().publish(topology, expectedEpoch)),
+    bootstrap: async (bootstrapConfig) => disposed(await stub().bootstrap(bootstrapConfig)),
+    noteHealthCheck: async (record) => disposed(await stub().noteHealthCheck(record)),
+    pauseBackground: async (forMs) => disposed(await stub().pauseBackground(forMs)),
+    health: async () => disposed(await stub().health()),
+    settleWiped: async (wiped) => disposed(await stub().settleWiped(wiped)),
+    completeMoves: async (moves) => disposed(await stub().completeMoves(moves)),
+    settleCancelled: async (moves) => disposed(await stub().settleCancelled(moves)),
   };
 }
 

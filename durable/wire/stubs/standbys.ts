@@ -5,6 +5,7 @@ import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
+import { disposed } from "../disposed.ts";
 import type { Standbys, StoredStandby } from "../status.ts";
 import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
@@ -29,7 +30,7 @@ export async function readStandbys(env: HaloEnv, known: Topology, region: Region
     await Promise.all(
       asked.map(async ({ shard }) => {
         const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
-        standbys.set(shard, await stub.storedStandby(name));
+        standbys.set(shard, disposed(await stub.storedStandby(name)));
       }),
     );
     for (const standby of standbys.values()) {

@@ -7,6 +7,7 @@ import { createTimers } from "../../../common/time/timers.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import { disposed } from "../disposed.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../protocol.ts";
 import type { ChangeReply } from "../topology-replies.ts";
 import { createDirectoryClient } from "./directory-client.ts";
@@ -62,6 +63,6 @@ export function statusOn(
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
     const request = { v: PROTOCOL_VERSION, to: replica.name, isolate: isolateId(), ...wanted };
-    return inTime(stubOf(env, replica).status(request), ANSWER_DEADLINE_MS, timers);
+    return inTime(stubOf(env, replica).status(request).then(disposed), ANSWER_DEADLINE_MS, timers);
   };
 }

@@ -1,6 +1,6 @@
 // What the platform limits between objects: the number of open calls, and the depth of a chain of calls.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { FORGET_CALLS_MS, LATE_CALLS_MAX, limitLateCalls } from "../../../durable/shard/late-peers.ts";
 import { CALL_DEADLINE_MS } from "../../../durable/shard/peer-calls.ts";
 import type { Pong } from "../../../durable/shard/ports.ts";
@@ -96,6 +96,12 @@ describe("kept stubs", () => {
       await objects[round % 2]?.call({ name: "other" }, async ({ depth }) => (incomingDepth = depth));
     }
     expect(incomingDepth).toBe(3);
+  });
+
+  test("dispose each reply, because a relayed one would keep the caller from hibernating", async () => {
+    const reply = { [Symbol.dispose]: vi.fn() };
+    expect(await new KeptStubs(() => 1).call({ name: "b" }, async () => reply)).toBe(reply);
+    expect(reply[Symbol.dispose]).toHaveBeenCalledOnce();
   });
 
   test("race: a late failure of a replaced stub does not drop its successor", async () => {

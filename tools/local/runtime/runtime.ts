@@ -2,7 +2,7 @@
 // that Miniflare has started. It sends signals to exactly these two process ids, never to a name or a group.
 
 import { type ChildProcess, fork } from "node:child_process";
-import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Host } from "../network.ts";
@@ -129,6 +129,15 @@ export class Runtime {
 
   isUp(): boolean {
     return !this.#frozen && this.#workerdPids.length > 0 && this.pids.every(isAlive);
+  }
+
+  /**
+   * The number of Durable Objects in memory. SQLite has a `-shm` file beside each open database, and workerd closes the
+   * database of an object that hibernates. An object that was killed counts until it has run again.
+   */
+  objectsInMemory(): number {
+    const files = readdirSync(path.join(this.plan.dataDir, "do"), { recursive: true, encoding: "utf8" });
+    return files.filter((file) => /[0-9a-f]{64}\.sqlite-shm$/.test(file)).length;
   }
 
   /**

@@ -13,7 +13,7 @@ const GOOD: ChaosRun = {
   episodes: planEpisodes(SEED, 60_000, ["weur", "enam", "apac"]),
   judgement: judge(GOOD_HISTORY),
   resumedMs: 12.6,
-  leaderlessShards: [],
+  idlePeriods: [],
   unreadKeys: [],
   unexpected: new Map(),
   seconds: 60,

@@ -1,0 +1,12 @@
+// Pure. Ends the RPC session of a reply. Objects pass every reply through this.
+//
+// A reply that was relayed from another call keeps its session open until it is disposed or garbage-collected, and the
+// calling object cannot hibernate before. Between processes, Miniflare relays every reply.
+
+/// <reference lib="esnext.disposable" />
+
+/** Returns `reply`. Its data stays usable. */
+export function disposed<Reply>(reply: Reply): Reply {
+  (reply as Partial<Disposable> | undefined)?.[Symbol.dispose]?.();
+  return reply;
+}
