@@ -1,7 +1,6 @@
 // Pure. Places the 1,024 slots on shards: consistent hashing with bounded loads (Mirrokni, Thorup, Zadimoghaddam 2018)
-// and with weights. It is deterministic, so every edge computes the same epoch 0 from the same variables. Given the
-// previous placement, it moves a slot only for one of three reasons (see `placeSlots`). Plain bounded loads do not
-// guarantee that: one full shard pushes slots to the next.
+// and with weights. It is deterministic, so every edge computes the same epoch 0 from the same variables. Later changes
+// are planned by rebalance.ts.
 
 import { hash32 } from "../hash.ts";
 import { HashRing } from "../ring.ts";
@@ -11,12 +10,6 @@ export interface WeightedShard {
   readonly shard: number;
   /** Share of the slots relative to the other shards. 0: no slots. */
   readonly weight: number;
-}
-
-export interface Placement {
-  readonly shards: readonly WeightedShard[];
-  /** `slots[slot]` is the number of the shard that owns the slot. */
-  readonly slots: readonly number[];
 }
 
 export type PlacementResult =
@@ -29,25 +22,31 @@ export type PlacementResult =
  */
 export const LOAD_FACTOR = 1.25;
 
-/** The maximum number of slots that each shard may own: its share by weight times `loadFactor`, rounded up. */
-export function slotCapacities(shards: readonly WeightedShard[], loadFactor = LOAD_FACTOR): Map<number, number> {
-  const totalWeight = shards.reduce((sum, { weight }) => sum + weight, 0);
-  const capacityOf = (weight: number) => (weight > 0 ? Math.ceil((loadFactor * SLOT_COUNT * weight) / totalWeight) : 0);
-  return new Map(shards.map(({ shard, weight }) => [shard, capacityOf(weight)]));
+/**
+ * The number of slots that corresponds to each shard's weight, times `factor`. It may be a fraction. A shard with a
+ * positive weight has a share of at least one slot, and the others divide the rest.
+ */
+export function slotShares(shards: readonly WeightedShard[], factor = 1): Map<number, number> {
+  let slotsLeft = SLOT_COUNT;
+  let weightLeft = shards.reduce((sum, { weight }) => sum + weight, 0);
+  const shareOf = (weight: number) => {
+    if (weight <= 0) return 0;
+    if (slotsLeft * weight >= weightLeft) return (factor * slotsLeft * weight) / weightLeft;
+    slotsLeft -= 1;
+    weightLeft -= weight;
+    return factor;
+  };
+  const lightestFirst = shards.toSorted((one, other) => one.weight - other.weight || one.shard - other.shard);
+  return new Map(lightestFirst.map(({ shard, weight }) => [shard, shareOf(weight)]));
 }
 
-/**
- * Assigns each slot to a shard. A slot leaves its owner in `previous` for one of three reasons only:
- *
- * - The owner was removed or drained.
- * - The owner has more slots than its capacity allows.
- * - A shard that is new, or has gained weight, comes before the owner on the slot's walk around the ring.
- */
-export function placeSlots(
-  shards: readonly WeightedShard[],
-  previous: Placement = { shards: [], slots: [] },
-  loadFactor = LOAD_FACTOR,
-): PlacementResult {
+/** The maximum number of slots that each shard may own: its share times `loadFactor`, rounded up. */
+export function slotCapacities(shards: readonly WeightedShard[], loadFactor = LOAD_FACTOR): Map<number, number> {
+  return new Map([...slotShares(shards, loadFactor)].map(([shard, slots]) => [shard, Math.ceil(slots)]));
+}
+
+/** Assigns each slot to a shard. No shard gets more than its capacity, or less than half of its share. */
+export function placeSlots(shards: readonly WeightedShard[], loadFactor = LOAD_FACTOR): PlacementResult {
   const spare = slotCapacities(shards, loadFactor);
   const totalCapacity = [...spare.values()].reduce((sum, capacity) => sum + capacity, 0);
   if (totalCapacity < SLOT_COUNT) {
@@ -60,65 +59,36 @@ export function placeSlots(
     shards.map(({ shard, weight }) => ({ name: String(shard), weight })),
     hash32,
   );
-  const grown = grownShards(shards, previous.shards);
-  const owners = new Map<number, number>();
-  const placeAll = (choose: (slot: number) => Iterable<number | undefined>) => {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!owners.has(slot)) takeFirstWithCapacity(slot, choose(slot), spare, owners);
-    }
-  };
-  // New and grown shards take over slots first. Then the other slots stay with their owners. Each remaining slot goes
-  // to the first shard with spare capacity on its walk around the ring.
-  placeAll((slot) => [firstClaimant(slot, ring, grown, previous.slots[slot])]);
-  placeAll((slot) => [previous.slots[slot]]);
-  placeAll((slot) => walkFrom(slot, ring));
-  return { ok: true, slots: Array.from({ length: SLOT_COUNT }, (_, slot) => ownerIn(owners, slot)) };
-}
-
-function takeFirstWithCapacity(
-  slot: number,
-  candidates: Iterable<number | undefined>,
-  spare: Map<number, number>,
-  owners: Map<number, number>,
-): void {
-  for (const shard of candidates) {
-    if (shard === undefined) return;
+  const take = (shard: number) => {
     const left = spare.get(shard) ?? 0;
-    if (left === 0) continue;
-    spare.set(shard, left - 1);
-    owners.set(slot, shard);
-    return;
+    if (left > 0) spare.set(shard, left - 1);
+    return left > 0;
+  };
+  // Each slot goes to the first shard on its walk around the ring. Then the slots whose shard was full walk on.
+  const firsts = Array.from({ length: SLOT_COUNT }, (_, slot) => firstOnWalk(ring, slot, () => true));
+  const slots = firsts
+    .map(take)
+    .map((isTaken, slot) => (isTaken ? (firsts[slot] ?? 0) : firstOnWalk(ring, slot, take)));
+  raiseToHalfShares(slots, shards);
+  return { ok: true, slots };
+}
+
+function firstOnWalk(ring: HashRing, slot: number, accepts: (shard: number) => boolean): number {
+  for (const name of ring.walk(hash32(`slot ${slot}`))) if (accepts(Number(name))) return Number(name);
+  throw new Error(`slot ${slot} got no shard although there was capacity for all`);
+}
+
+/** With a share of a few slots, the ring may give a shard none. It takes them from the shards with the most to spare. */
+function raiseToHalfShares(slots: number[], shards: readonly WeightedShard[]): void {
+  const loads = [...slotShares(shards, 1 / 2)].map(([shard, least]) => ({
+    shard,
+    surplus: slots.filter((owner) => owner === shard).length - Math.ceil(least),
+  }));
+  for (const to of loads) {
+    for (; to.surplus < 0; to.surplus++) {
+      const from = loads.reduce((most, load) => (load.surplus > most.surplus ? load : most));
+      slots[slots.lastIndexOf(from.shard)] = to.shard;
+      from.surplus--;
+    }
   }
-}
-
-/**
- * The first new or grown shard that comes before the owner on the slot's walk around the ring. Undefined if there is
- * none.
- */
-function firstClaimant(
-  slot: number,
-  ring: HashRing,
-  grown: ReadonlySet<number>,
-  owner: number | undefined,
-): number | undefined {
-  for (const shard of walkFrom(slot, ring)) {
-    if (shard === owner) return undefined;
-    if (grown.has(shard)) return shard;
-  }
-  return undefined;
-}
-
-function grownShards(now: readonly WeightedShard[], before: readonly WeightedShard[]): ReadonlySet<number> {
-  const weightBefore = new Map(before.map(({ shard, weight }) => [shard, weight]));
-  return new Set(now.filter(({ shard, weight }) => weight > (weightBefore.get(shard) ?? 0)).map(({ shard }) => shard));
-}
-
-function* walkFrom(slot: number, ring: HashRing): Generator<number, void, undefined> {
-  for (const name of ring.walk(hash32(`slot ${slot}`))) yield Number(name);
-}
-
-function ownerIn(owners: ReadonlyMap<number, number>, slot: number): number {
-  const owner = owners.get(slot);
-  if (owner === undefined) throw new Error(`slot ${slot} got no shard although there was capacity for all`);
-  return owner;
 }

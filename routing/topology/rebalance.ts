@@ -7,8 +7,7 @@
 
 import { hash32 } from "../hash.ts";
 import { HashRing } from "../ring.ts";
-import { SLOT_COUNT } from "../slots.ts";
-import { slotCapacities, type WeightedShard } from "./placement.ts";
+import { slotCapacities, slotShares, type WeightedShard } from "./placement.ts";
 
 export type MoveReason =
   /** The owner has weight 0. */
@@ -32,7 +31,7 @@ export interface PlannedMove {
 export interface ShardLoad {
   readonly shard: number;
   readonly weight: number;
-  /** The number of slots that corresponds exactly to the shard's weight. May be a fraction. */
+  /** The number of slots that corresponds to the shard's weight (`slotShares`). May be a fraction. */
   readonly share: number;
   readonly slotsBefore: number;
   readonly slotsAfter: number;
@@ -114,14 +113,14 @@ function loadsOf(
   levelled: ReadonlySet<number>,
 ): readonly Load[] {
   const capacities = slotCapacities(shards);
-  const totalWeight = shards.reduce((sum, { weight }) => sum + weight, 0);
+  const shares = slotShares(shards);
   const counts = new Map<number, number>();
   for (const shard of owners) counts.set(shard, (counts.get(shard) ?? 0) + 1);
   // Sorted by number, so that the plan does not depend on the order in the document.
   return [...shards]
     .sort((one, other) => one.shard - other.shard)
     .map(({ shard, weight }) => {
-      const share = (SLOT_COUNT * weight) / totalWeight;
+      const share = shares.get(shard) ?? 0;
       const before = counts.get(shard) ?? 0;
       const isLevelled = levelled.has(shard);
       const limit = isLevelled ? Math.ceil(share) : (capacities.get(shard) ?? 0);

@@ -15,12 +15,13 @@ import { target } from "./requests.ts";
 /** Longer than a client needs for its last operation with all retries, and than a cluster needs to recover intents. */
 const SETTLE_MS = 30_000;
 
-/** Returns keys that belong to the shards in turn. */
+/** Returns keys that belong to the shards in turn. Shards without slots are left out. */
 export function spreadKeys(view: TopologyView, prefix: string, count: number): readonly string[] {
+  const owners = [...new Set(view.topology.slots)].sort((one, other) => one - other);
   const keys: string[] = [];
   for (let number = 0; keys.length < count; number++) {
     const key = `${prefix}-${number}`;
-    if (view.ownerOf(slotOf(key)).shard === keys.length % view.shards.length) keys.push(key);
+    if (view.ownerOf(slotOf(key)).shard === owners[keys.length % owners.length]) keys.push(key);
   }
   return keys;
 }

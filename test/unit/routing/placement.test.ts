@@ -1,22 +1,18 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
-import { LOAD_FACTOR, placeSlots, slotCapacities, type WeightedShard } from "../../../routing/topology/placement.ts";
+import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
+import {
+  LOAD_FACTOR,
+  placeSlots,
+  slotCapacities,
+  slotShares,
+  type WeightedShard,
+} from "../../../routing/topology/placement.ts";
+import { planMoves } from "../../../routing/topology/rebalance.ts";
 
-/** Each example builds one to three rings. This number of examples finds mistakes and is still fast. */
+/** Each example builds one or two rings. This number of examples finds mistakes and is still fast. */
 const RUNS = { numRuns: 40 };
-/** For properties that build four rings. */
-const FEW_RUNS = { numRuns: 15 };
-
-/**
- * Slots that may move in addition to the necessary ones, because a shard exceeded its new bound. 4 in 1,500 random
- * changes.
- */
-const MOVED_SLACK = 16;
-
-/** Shard numbers with gaps, as after the removal of shards. */
-const someShards = (minLength: number) =>
-  fc.uniqueArray(fc.integer({ min: 0, max: 300 }), { minLength, maxLength: 24 });
 
 const someWeightedShards = fc
   .array(fc.constantFrom(0, 0.5, 1, 1, 1, 2, 4), { minLength: 1, maxLength: 16 })
@@ -40,10 +36,6 @@ function placed(...args: Parameters<typeof placeSlots>): readonly number[] {
 
 function countOf(slots: readonly number[], shard: number): number {
   return slots.filter((owner) => owner === shard).length;
-}
-
-function movedSlots(before: readonly number[], after: readonly number[]): number[] {
-  return [...before.keys()].filter((slot) => before[slot] !== after[slot]);
 }
 
 test("epoch 0 of the default cluster never changes, because every edge computes it on its own", () => {
@@ -86,7 +78,7 @@ describe("bounded loads", () => {
   });
 
   test("a bound that cannot hold is returned as a problem, not thrown", () => {
-    const tooTight = placeSlots(equalShards([0, 1, 2, 3]), undefined, 0.9);
+    const tooTight = placeSlots(equalShards([0, 1, 2, 3]), 0.9);
     expect(tooTight).toEqual({
       ok: false,
       problem: "the shards have capacity for 924 slots under the load bound, not 1024",
@@ -96,21 +88,16 @@ describe("bounded loads", () => {
   });
 
   test("the tightest bound that can hold is met exactly", () => {
-    const slots = placed(equalShards([0, 1, 2, 3]), undefined, 1);
+    const slots = placed(equalShards([0, 1, 2, 3]), 1);
     expect([0, 1, 2, 3].map((shard) => countOf(slots, shard))).toEqual([256, 256, 256, 256]);
   });
 
-  test("the order of the shards does not matter, in the new or the previous placement", () => {
-    const reorderedChange = fc
-      .tuple(someWeightedShards, someWeightedShards)
-      .chain(([before, after]) => fc.tuple(reorderingOf(before), reorderingOf(after)));
+  test("the order of the shards does not matter", () => {
     fc.assert(
-      fc.property(reorderedChange, ([before, after]) => {
-        const slots = placed(before.as);
-        expect(placed(before.or)).toEqual(slots);
-        expect(placed(after.or, { shards: before.or, slots })).toEqual(placed(after.as, { shards: before.as, slots }));
+      fc.property(someWeightedShards.chain(reorderingOf), ({ as, or }) => {
+        expect(placed(or)).toEqual(placed(as));
       }),
-      FEW_RUNS,
+      RUNS,
     );
   });
 
@@ -119,7 +106,7 @@ describe("bounded loads", () => {
       fc.property(someWeightedShards, fc.double({ min: 0, max: 1.5, noNaN: true }), (shards, loadFactor) => {
         const capacities = slotCapacities(shards, loadFactor);
         const spare = [...capacities.values()].reduce((sum, capacity) => sum + capacity, 0);
-        const result = placeSlots(shards, undefined, loadFactor);
+        const result = placeSlots(shards, loadFactor);
         expect(result.ok).toBe(spare >= SLOT_COUNT);
         if (!result.ok) expect(result.problem).toContain(`capacity for ${spare} slots`);
         else
@@ -131,114 +118,39 @@ describe("bounded loads", () => {
   });
 });
 
-describe("a change of the shards", () => {
-  test("adding one to N shards moves at most 1.25/(N+1) of the slots, plus rounding", () => {
-    fc.assert(
-      fc.property(someShards(2), (numbers) => {
-        const [added = 0, ...others] = numbers;
-        const shards = equalShards(others);
-        const before = placed(shards);
-        const after = placed([...shards, { shard: added, weight: 1 }], { shards, slots: before });
-        const moved = movedSlots(before, after);
-        const fair = SLOT_COUNT / numbers.length;
-        expect(moved.length).toBeLessThanOrEqual(LOAD_FACTOR * fair + MOVED_SLACK);
-        expect(countOf(after, added)).toBeGreaterThan(0);
-      }),
-      RUNS,
-    );
-  });
+describe("with many shards or tiny weights", () => {
+  const manyShards = fc
+    .array(fc.constantFrom(0, 1e-9, 0.01, 0.25, 1, 1, 1, 8), { minLength: 2, maxLength: SHARDS_MAX, size: "max" })
+    .filter((weights) => weights.some((weight) => weight > 0))
+    .map((weights) => weights.map((weight, shard) => ({ shard, weight })));
+  const withoutSlots = (shards: readonly WeightedShard[], slots: readonly number[]) =>
+    shards.filter(({ shard, weight }) => weight > 0 && !slots.includes(shard));
 
-  test("removing one moves only its own slots", () => {
+  test("every shard has at least half of its share, and a share is at least one slot", () => {
+    const most = equalShards([...Array(SHARDS_MAX).keys()]);
     fc.assert(
-      fc.property(someShards(2), (numbers) => {
-        const [removed = 0, ...others] = numbers;
-        const shards = equalShards(numbers);
-        const before = placed(shards);
-        const after = placed(equalShards(others), { shards, slots: before });
-        expect(movedSlots(before, after)).toEqual([...before.keys()].filter((slot) => before[slot] === removed));
-      }),
-      RUNS,
-    );
-  });
-
-  test("a slot moves only if its owner is gone or full, or its new owner is new or has grown", () => {
-    fc.assert(
-      fc.property(someWeightedShards, someWeightedShards, (shards, changed) => {
-        const before = placed(shards);
-        const after = placed(changed, { shards, slots: before });
-        const capacities = slotCapacities(changed);
-        const weightIn = (of: readonly WeightedShard[], shard?: number) =>
-          of.find((one) => one.shard === shard)?.weight ?? 0;
-        for (const slot of movedSlots(before, after)) {
-          const [from = -1, to = -1] = [before[slot], after[slot]];
-          const hasGrown = weightIn(changed, to) > weightIn(shards, to);
-          // A full owner keeps as many slots as it may, but not necessarily those that it had.
-          const isFull = countOf(after, from) === (capacities.get(from) ?? 0);
-          expect(hasGrown || isFull).toBe(true);
+      fc.property(manyShards, (shards) => {
+        const [slots, shares] = [placed(shards), slotShares(shards)];
+        expect(withoutSlots(shards, slots)).toEqual([]);
+        expect([...shares.values()].reduce((sum, share) => sum + share)).toBeCloseTo(SLOT_COUNT);
+        for (const [shard, share] of shares) {
+          expect(countOf(slots, shard)).toBeGreaterThanOrEqual(share / 2);
+          expect(countOf(slots, shard)).toBeLessThanOrEqual(Math.ceil(LOAD_FACTOR * share + 1e-9));
         }
       }),
-      FEW_RUNS,
+      { numRuns: 8, examples: [[most]] },
     );
   });
 
-  test("a shard that shrinks in weight gives slots away, and no others move", () => {
+  test("an added shard gets a slot, and no other loses its last", () => {
     fc.assert(
-      fc.property(someShards(2), fc.constantFrom(0, 0.25, 0.5), (numbers, weight) => {
-        const shards = equalShards(numbers);
-        const [shrunk = 0] = numbers;
-        const before = placed(shards);
-        const changed = shards.map((one) => (one.shard === shrunk ? { shard: shrunk, weight } : one));
-        const after = placed(changed, { shards, slots: before });
-        for (const slot of movedSlots(before, after)) expect(before[slot]).toBe(shrunk);
+      fc.property(manyShards, fc.constantFrom(1e-9, 1, 8), (shards, weight) => {
+        const [before, all] = [placed(shards), [...shards, { shard: shards.length, weight }]];
+        const { moves } = planMoves(all, before, new Set([shards.length]));
+        const after = moves.reduce((slots, { slot, to }) => slots.with(slot, to), before);
+        expect(withoutSlots(all, after)).toEqual([]);
       }),
-      FEW_RUNS,
-    );
-  });
-
-  test("the slots of a drained shard go to all the others", () => {
-    const shards = equalShards([0, 1, 2, 3]);
-    const before = placed(shards);
-    const after = placed(
-      shards.map(({ shard }) => ({ shard, weight: shard === 2 ? 0 : 1 })),
-      { shards, slots: before },
-    );
-    const heirs = new Set(movedSlots(before, after).map((slot) => after[slot]));
-    expect([...heirs].sort()).toEqual([0, 1, 3]);
-  });
-
-  test("nothing moves when nothing has changed", () => {
-    fc.assert(
-      fc.property(someWeightedShards, (shards) => {
-        const slots = placed(shards);
-        expect(placed(shards, { shards, slots })).toEqual(slots);
-      }),
-      RUNS,
-    );
-  });
-
-  test("a shard that grows in weight takes slots, and hardly any others move", () => {
-    const shards = equalShards([0, 1, 2, 3]);
-    const before = placed(shards);
-    const grown = shards.map(({ shard }) => ({ shard, weight: shard === 1 ? 2 : 1 }));
-    const after = placed(grown, { shards, slots: before });
-    expect(countOf(after, 1)).toBeGreaterThan(countOf(before, 1) * 1.4);
-    const movedElsewhere = movedSlots(before, after).filter((slot) => after[slot] !== 1);
-    expect(movedElsewhere.length).toBeLessThanOrEqual(MOVED_SLACK);
-  });
-
-  test("the bound holds through any series of changes", () => {
-    fc.assert(
-      fc.property(fc.array(someWeightedShards, { minLength: 2, maxLength: 4 }), (series) => {
-        let previous: Parameters<typeof placeSlots>[1];
-        for (const shards of series) {
-          const slots = placed(shards, previous);
-          for (const [shard, capacity] of slotCapacities(shards)) {
-            expect(countOf(slots, shard)).toBeLessThanOrEqual(capacity);
-          }
-          previous = { shards, slots };
-        }
-      }),
-      RUNS,
+      { numRuns: 5, examples: [[equalShards([0, 1]), 1e-9]] },
     );
   });
 });
