@@ -8,7 +8,7 @@ import path from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Halo, text } from "../../client/index.ts";
-import { LOW_DISK_FILE } from "../../tools/container/disk-space.ts";
+import { DISK_CHECK_MS, LOW_DISK_FILE } from "../../tools/container/disk-space.ts";
 import { startOrigin } from "../../tools/local/origin.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Command } from "./support/command.ts";
@@ -81,9 +81,20 @@ test("a runtime that crashes is started again, with its data", async () => {
   expect(await halo.get("before", text)).toBe("the crash");
 });
 
+const marker = path.join(directory, "first", "data/do", LOW_DISK_FILE);
+const failureOfWrite = () => halo.set("grows", "value", text).then(undefined, (error: unknown) => error);
+
+test("race: a follower that last checked a full volume does not stop writes after the leader has found space", async () => {
+  // At this pace, every replica that a write reaches checks the volume.
+  const slowly = { timeout: 60_000, interval: 2 * DISK_CHECK_MS };
+  await writeFile(marker, "");
+  await expect.poll(failureOfWrite, slowly).toMatchObject({ status: 507 });
+  await rm(marker);
+  await expect.poll(failureOfWrite, { timeout: 60_000 }).not.toBeInstanceOf(Error);
+  for (let count = 0; count < 6; count++) expect(await failureOfWrite()).not.toBeInstanceOf(Error);
+});
+
 test("on a nearly full volume, writes get 507, while reads and deletes go on", async () => {
-  const marker = path.join(directory, "first", "data/do", LOW_DISK_FILE);
-  const failureOfWrite = () => halo.set("grows", "value", text).then(undefined, (error: unknown) => error);
   for (const key of ["read", "deleted"]) await halo.set(key, 1);
   await writeFile(marker, "");
   await expect.poll(failureOfWrite, { timeout: 60_000 }).toMatchObject({ status: 507, slug: "storage-full" });

@@ -9,23 +9,32 @@ interface DiskBindings {
   readonly REPLICA_FOLDER: string;
 }
 
+/**
+ * When the newest check began that found space on the volume. All replicas share this isolate, and so this value. Race:
+ * a follower checks only when it is called. With its own old result, it would make the leader refuse writes again.
+ */
+let hadSpaceMs = Number.NEGATIVE_INFINITY;
+
 export class HaloReplica extends CacheReplica {
   #checkedMs = Number.NEGATIVE_INFINITY;
-  /** Size of this object's database file. Undefined: the volume has space. */
-  #fileBytes: number | undefined;
+  /** The last check that found the volume nearly full, with the size of this object's database file. */
+  #low: { readonly checkedMs: number; readonly fileBytes: number } | undefined;
 
   protected override isDiskFull(): boolean {
     if (Date.now() >= this.#checkedMs + DISK_CHECK_MS) {
       this.#checkedMs = Date.now();
-      this.ctx.waitUntil(this.#check());
+      this.ctx.waitUntil(this.#check(this.#checkedMs));
     }
-    return this.#fileBytes !== undefined && !hasFreePages(this.#fileBytes, this.ctx.storage.sql.databaseSize);
+    if (this.#low === undefined || this.#low.checkedMs < hadSpaceMs) return false;
+    return !hasFreePages(this.#low.fileBytes, this.ctx.storage.sql.databaseSize);
   }
 
-  async #check(): Promise<void> {
+  async #check(checkedMs: number): Promise<void> {
     const { DATABASES, REPLICA_FOLDER } = this.env as DiskBindings;
     const head = (file: string) => DATABASES.fetch(`http://databases/${file}`, { method: "HEAD" });
-    const file = (await head(LOW_DISK_FILE)).ok ? await head(`${REPLICA_FOLDER}/${this.ctx.id}.sqlite`) : undefined;
-    this.#fileBytes = file && Number(file.headers.get("Content-Length"));
+    if ((await head(LOW_DISK_FILE)).ok) {
+      const file = await head(`${REPLICA_FOLDER}/${this.ctx.id}.sqlite`);
+      this.#low = { checkedMs, fileBytes: Number(file.headers.get("Content-Length")) };
+    } else hadSpaceMs = Math.max(hadSpaceMs, checkedMs);
   }
 }
