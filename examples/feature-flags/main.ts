@@ -2,12 +2,16 @@
 // conditional on the version, so that two administrators cannot overwrite each other unnoticed. One scan lists all
 // flags, and a transaction changes flags that belong together.
 
+import { setTimeout } from "node:timers/promises";
 import { json, op } from "../../client/index.ts";
 import { connect } from "../connect.ts";
 
 interface Flag {
   readonly percent: number;
 }
+
+/** How old a flag may be when a request reads it. */
+const AGE_MS_MAX = 1_000;
 
 const halo = connect("example-flags");
 await halo.purge({ all: true });
@@ -26,7 +30,9 @@ function isOn({ percent }: Flag, user: string): boolean {
   return hash < percent;
 }
 
-const dark = await halo.get<Flag>("{flags}dark-mode", { consistency: { boundedMs: 5_000 } });
+// Until this time has passed, a bounded read may still miss the new flags.
+await setTimeout(AGE_MS_MAX);
+const dark = await halo.get<Flag>("{flags}dark-mode", { consistency: { boundedMs: AGE_MS_MAX } });
 console.log(`dark mode for ada: ${dark !== undefined && isOn(dark, "ada")}`);
 
 const seen = await halo.getEntry<Flag>("{flags}new-checkout");
