@@ -253,8 +253,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return pong !== undefined;
   }
 
-  async ping(name: string): Promise<Pong> {
-    return (await this.#replica(name)).ping();
+  async ping(name: string, from?: string): Promise<Pong> {
+    return (await this.#replica(name)).ping(from);
   }
 
   async probe(request: ProbeRequest): Promise<ProbeReply> {

@@ -7,7 +7,7 @@ import { SpanExport } from "../../common/telemetry/span-export.ts";
 import type { Span } from "../../common/telemetry/trace-context.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
-import type { ReplicaIdentity } from "../../routing/topology/replica-name.ts";
+import { memberId, type ReplicaIdentity } from "../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { telemetryOf } from "../../settings/telemetry-config.ts";
@@ -62,6 +62,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
   const telemetry = telemetryOf(settings);
   const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to));
   const transport = new RpcTransport(
+    memberId(identity),
     stubs,
     (member) => ownership.peer(identity.shard, member),
     () => ownership.epoch,

@@ -9,15 +9,22 @@ import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
 export type ReplicaStubs = KeptStubs<ReplicaView, ReplicaRpc>;
 
 export class RpcTransport implements ReplicaTransport {
+  readonly #member: string;
   readonly #stubs: ReplicaStubs;
   readonly #peerOf: (member: string) => ReplicaView | undefined;
   readonly #epoch: () => number;
 
   /**
-   * `peerOf`: finds a member's object in the topology. `epoch`: returns the epoch of that topology, which is sent with
-   * each message.
+   * `member`: the caller. `peerOf`: finds a member's object in the topology. `epoch`: returns the epoch of that topology,
+   * which is sent with each message.
    */
-  constructor(stubs: ReplicaStubs, peerOf: (member: string) => ReplicaView | undefined, epoch: () => number) {
+  constructor(
+    member: string,
+    stubs: ReplicaStubs,
+    peerOf: (member: string) => ReplicaView | undefined,
+    epoch: () => number,
+  ) {
+    this.#member = member;
     this.#stubs = stubs;
     this.#peerOf = peerOf;
     this.#epoch = epoch;
@@ -41,7 +48,7 @@ export class RpcTransport implements ReplicaTransport {
   }
 
   ping(to: string): Promise<Pong> {
-    return this.#call(to, (stub, name) => stub.ping(name));
+    return this.#call(to, (stub, name) => stub.ping(name, this.#member));
   }
 
   async #call<T>(to: string, run: (stub: ReplicaRpc, name: string) => Promise<T>): Promise<T> {

@@ -10,7 +10,7 @@ import { Replica } from "../raft/replica.ts";
 import { Store } from "../store/store.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
 import { ReplicaMemory } from "./isolate-memory.ts";
-import { limitLateCalls } from "./late-peers.ts";
+import { type LimitedTransport, limitLateCalls } from "./late-peers.ts";
 import { GroupWaker } from "./leadership/group-waker.ts";
 import { MembershipReconciler } from "./leadership/membership-reconciler.ts";
 import { Checkpoints } from "./maintenance/checkpoints.ts";
@@ -76,7 +76,7 @@ export function assembleReplica(
     },
     fatal: ports.restart,
   });
-  const parts: ReplicaParts = createParts({ ...createServices(options, ports, driver, store), activity });
+  const parts: ReplicaParts = createParts({ ...createServices(options, ports, driver, store), activity, limited });
   return parts;
 }
 
@@ -96,7 +96,7 @@ function raftConfig(options: ShardReplicaOptions, ports: ShardReplicaPorts): Rep
 }
 
 /** Adds the request paths and the background work. */
-function createParts(services: AllServices & { readonly activity: ActivityMeter }) {
+function createParts(services: AllServices & { readonly activity: ActivityMeter; readonly limited: LimitedTransport }) {
   const writes = new WritePath(services);
   const paths = { ...services, reads: new ReadPath(services), writes };
   const members = new MembershipReconciler(services, writes.limits);

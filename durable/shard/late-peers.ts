@@ -4,6 +4,9 @@
 //
 // Invariant: no call to a late peer starts while two are open. A further call waits for the peer's next answer, so a
 // short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
+//
+// Race: the open calls wait at a stalled instance that the platform has replaced. A call from the peer shows that it
+// runs again, so they no longer count. This happens once per silence, because the link may work in one direction only.
 
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { ANSWER_DUE_MS_MIN } from "../raft/config.ts";
@@ -20,6 +23,8 @@ class Peer {
   #open: object[] = [];
   /** Since when the peer owes an answer. */
   #silentSinceMs = 0;
+  /** Whether a call from the peer has cleared the open calls since one last ended. */
+  #wasCleared = false;
   readonly #roundTripMs = new RecentMinimum();
   /** Starts or fails the calls that wait, in order. */
   readonly #waiting: ((error?: unknown) => void)[] = [];
@@ -28,12 +33,10 @@ class Peer {
     const nowMs = timers.now();
     if (nowMs - this.#silentSinceMs >= FORGET_CALLS_MS) this.#open = [];
     if (this.#open.length === 0) this.#silentSinceMs = nowMs;
-    const silentMs = nowMs - this.#silentSinceMs;
-    const usualMs = Number.isFinite(this.#roundTripMs.value) ? this.#roundTripMs.value : 0;
-    if (this.#open.length >= LATE_CALLS_MAX && silentMs >= Math.min(usualMs + ANSWER_DUE_MS_MIN, CALL_DEADLINE_MS)) {
+    if (this.#isAtLimit(nowMs)) {
       return new Promise((resolve, reject) => {
         this.#waiting.push((error) => (error === undefined ? resolve(this.call(timers, start)) : reject(error)));
-        if (silentMs >= CALL_DEADLINE_MS) this.#release(new Error("the replica does not answer"));
+        if (nowMs - this.#silentSinceMs >= CALL_DEADLINE_MS) this.#release(new Error("the replica does not answer"));
       });
     }
     const open = {};
@@ -41,12 +44,14 @@ class Peer {
     this.#open.push(open);
     call.then(
       () => {
+        this.#wasCleared = false;
         this.#silentSinceMs = timers.now();
         this.#roundTripMs.note(this.#silentSinceMs - nowMs);
         this.#open.splice(0, this.#open.indexOf(open) + 1);
         this.#release();
       },
       () => {
+        this.#wasCleared = false;
         this.#open = this.#open.filter((other) => other !== open);
         this.#release(new Error("the connection to the replica broke"));
       },
@@ -54,13 +59,31 @@ class Peer {
     return call;
   }
 
+  calledUs(nowMs: number): void {
+    if (this.#wasCleared || !this.#isAtLimit(nowMs)) return;
+    this.#open = [];
+    this.#release(new Error("the replica has left earlier calls unanswered"));
+    this.#wasCleared = true;
+  }
+
+  #isAtLimit(nowMs: number): boolean {
+    const usualMs = Number.isFinite(this.#roundTripMs.value) ? this.#roundTripMs.value : 0;
+    const dueMs = Math.min(usualMs + ANSWER_DUE_MS_MIN, CALL_DEADLINE_MS);
+    return this.#open.length >= LATE_CALLS_MAX && nowMs - this.#silentSinceMs >= dueMs;
+  }
+
   #release(error?: Error): void {
     for (const proceed of this.#waiting.splice(0)) proceed(error);
   }
 }
 
+export interface LimitedTransport extends ReplicaTransport {
+  /** Records that a call from the member `from` has arrived. */
+  calledBy(from: string): void;
+}
+
 /** Returns the same transport, with the limit for late peers. */
-export function limitLateCalls(transport: ReplicaTransport, timers: ReplicaTimers): ReplicaTransport {
+export function limitLateCalls(transport: ReplicaTransport, timers: ReplicaTimers): LimitedTransport {
   const peers = new Map<string, Peer>();
   const call = <T>(to: string, start: () => Promise<T>): Promise<T> => {
     const peer = peers.get(to) ?? new Peer();
@@ -71,5 +94,6 @@ export function limitLateCalls(transport: ReplicaTransport, timers: ReplicaTimer
     send: (message, trace) => call(message.to, () => transport.send(message, trace)),
     sendSnapshotPart: (part) => call(part.to, () => transport.sendSnapshotPart(part)),
     ping: (to) => call(to, () => transport.ping(to)),
+    calledBy: (from) => peers.get(from)?.calledUs(timers.now()),
   };
 }

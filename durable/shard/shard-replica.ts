@@ -294,7 +294,8 @@ export class ShardReplica {
   // --- the peers' calls ---
 
   receive(message: PeerMessage, trace?: string): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
-    const { checkpoints, core, driver, standby, tracer, waker } = this.#parts;
+    const { checkpoints, core, driver, limited, standby, tracer, waker } = this.#parts;
+    limited.calledBy(message.from);
     const replies = driver.receive(message);
     if (message.kind === "ship_subscribe") {
       waker.subscribed(message);
@@ -325,9 +326,10 @@ export class ShardReplica {
     return this.#parts.transactions.take(request);
   }
 
-  /** Throws if a newer instance of this object has replaced the current one. */
-  ping(): Pong {
+  /** Throws if a newer instance of this object has replaced the current one. `from`: the caller, if it is a member. */
+  ping(from?: string): Pong {
     this.#parts.ports.storage.assertNotFenced();
+    if (from !== undefined) this.#parts.limited.calledBy(from);
     const { term, leader, lastIndex, lost } = this.#parts.core.status;
     return { term, leader, lastIndex, ...(lost === undefined ? {} : { hasLostEntries: true }) };
   }

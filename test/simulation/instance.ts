@@ -467,7 +467,7 @@ export class Instance implements Caller {
           label: "ping",
           kind: "other",
           isRepeatable: false,
-          run: (instance) => instance.replica.ping(),
+          run: (instance) => instance.replica.ping(this.core.status.id),
         }),
     };
   }

@@ -56,7 +56,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    * for a second opinion. Wakes no group.
    */
   reaches(name: string, member: string): Promise<boolean>;
-  ping(name: string): Promise<Pong>;
+  /** `from`: the caller, if it is a member of the group. */
+  ping(name: string, from?: string): Promise<Pong>;
   /** Times one action of the platform. Starts no replica. */
   probe(request: ProbeRequest): Promise<ProbeReply>;
   /**

@@ -29,7 +29,7 @@ function peers() {
       );
     }
   };
-  return { clock, started, results, call };
+  return { clock, started, results, call, calledBy: transport.calledBy };
 }
 
 /** A peer that owes one answer, and five more calls to it. */
@@ -75,6 +75,27 @@ describe("a late peer", () => {
     clock.nowMs = FORGET_CALLS_MS;
     call(1);
     expect(started).toHaveLength(LATE_CALLS_MAX + 1);
+  });
+
+  test("race: is called again when its new instance calls, while the calls to the old one stay open", async () => {
+    const { started, results, call, calledBy } = latePeer();
+    calledBy("c");
+    call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX);
+    calledBy("b");
+    call(1);
+    started.at(-1)?.answer();
+    await settle();
+    expect([started.length, results.at(-1)]).toEqual([LATE_CALLS_MAX + 1, "answered"]);
+  });
+
+  test("gets two further calls and no more if it keeps calling, but never answers", () => {
+    const { clock, started, call, calledBy } = latePeer();
+    for (let at = 0; at < 20; at++, clock.nowMs += LATE_MS) {
+      calledBy("b");
+      call(1);
+    }
+    expect(started).toHaveLength(2 * LATE_CALLS_MAX);
   });
 
   test("is not one that is far away, nor one that has answered after lost calls", async () => {
