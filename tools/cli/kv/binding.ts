@@ -1,6 +1,8 @@
 // Calls the entrypoint HaloKV from this machine, through a binding that Wrangler opens. So a migration needs the user's
 // Wrangler login, but no token and no HTTP route, and the data moves inside Cloudflare.
 
+import { Console } from "node:console";
+import { statSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -34,10 +36,14 @@ export async function withBinding(
   const found = await findConfiguration(options.config);
   if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
   checkEnvironment(found.config, options.env);
+  loadEnvFiles(options.env);
   const proxyConfig = proxyConfigOf(await readWithWrangler(found.file, options.env), name, options.local !== true);
   const wrangler = await loadWrangler(found.file);
   const directory = await mkdtemp(path.join(tmpdir(), "halo-kv-"));
+  const { console } = globalThis;
   try {
+    // Wrangler prints its progress and the link for a login. Standard output is for the result of this command.
+    globalThis.console = new Console(process.stderr) as typeof console;
     const configPath = path.join(directory, "wrangler.json");
     await writeFile(configPath, JSON.stringify(proxyConfig));
     // Miniflare would otherwise download an example of `request.cf`, which no call here needs.
@@ -46,11 +52,7 @@ export async function withBinding(
     const { env, dispose } = await wrangler
       .getPlatformProxy({ configPath, environment: "", persist: false })
       .catch((error: Error) => {
-        if (options.local === true) throw error;
-        throw new CliError(
-          EXIT.failed,
-          `cannot reach the deployment (for \`wrangler dev\`, pass --local): ${error.message}`,
-        );
+        throw options.local === true ? error : unreachable(error);
       });
     try {
       await work(env[name] as MigrationService);
@@ -58,8 +60,28 @@ export async function withBinding(
       await dispose();
     }
   } finally {
+    globalThis.console = console;
     await rm(directory, { recursive: true, force: true });
   }
+}
+
+/**
+ * `wrangler deploy` takes its token and account from these files, but Wrangler's API does not. Without them, the command
+ * could reach a Worker of the same name in another account. A variable that is already set stays.
+ */
+function loadEnvFiles(environment: string | undefined): void {
+  const own = environment === undefined ? [] : [`.env.${environment}.local`, `.env.${environment}`];
+  for (const file of [...own, ".env.local", ".env"])
+    if (statSync(file, { throwIfNoEntry: false })?.isFile()) process.loadEnvFile(file);
+}
+
+/** The innermost cause says what is wrong. The notes of an API error have the reply of Cloudflare's API. */
+function unreachable(error: Error): CliError {
+  let inner: { readonly message?: string; readonly cause?: unknown; readonly notes?: { text: string }[] } = error;
+  while (isObject(inner.cause)) inner = inner.cause;
+  const reason = [inner.message ?? error.message, ...(inner.notes ?? []).map(({ text }) => text)].join(" ");
+  const advice = "check `npx wrangler whoami`, or pass --local for `wrangler dev`";
+  return new CliError(EXIT.unreachable, `cannot reach the deployment (${advice}): ${reason.replaceAll(/\s+/g, " ")}`);
 }
 
 /** Returns a configuration with only that binding, so that Wrangler opens no other resource of the account. */

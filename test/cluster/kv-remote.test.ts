@@ -1,0 +1,71 @@
+// The `kv` commands without --local, against an imitation of Cloudflare's API. It refuses the upload of Wrangler's proxy
+// Worker, because the calls after that would go to workers.dev. test/package/kv-guide.ts runs the commands with --local.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import path from "node:path";
+import { text } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import { EXIT } from "../../tools/cli/exit.ts";
+import { LOOPBACK } from "../../tools/local/ports.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+import { createProject } from "../unit/cli/init-project.ts";
+
+const props = { namespace: "kv.sessions", kv: "SESSIONS_KV", read: "kv" };
+const SERVICE = { service: "app", entrypoint: "HaloKV", props };
+const TEST_TIMEOUT_MS = 120_000;
+
+async function backfill(files: Readonly<Record<string, string>>) {
+  const uploads: object[] = [];
+  const api = createServer(async (request, response) => {
+    const { method, url, headers } = request;
+    const [, metadata] = /name="metadata"\r\n\r\n(.*)\r\n/.exec(await text(request)) ?? [];
+    if (metadata) uploads.push({ url, token: headers.authorization, bindings: JSON.parse(metadata).bindings });
+    const errors = method === "POST" ? [{ code: 10143, message: "Worker 'app'\nwas not found." }] : [];
+    response.writeHead(errors.length === 0 ? 200 : 400, { "Content-Type": "application/json" });
+    response.end(JSON.stringify({ success: errors.length === 0, errors, result: { token: "t", subdomain: "s" } }));
+  });
+  await once(api.listen(0, LOOPBACK), "listening");
+  onTestFinished(() => void api.close());
+  const { directory } = await createProject({ services: [{ binding: "SESSIONS", ...SERVICE }] }, files);
+  const env = {
+    HOME: directory,
+    WRANGLER_SEND_METRICS: "false",
+    CLOUDFLARE_API_BASE_URL: `http://${LOOPBACK}:${(api.address() as AddressInfo).port}`,
+  };
+  const args = [path.join(projectRoot, "tools/cli/main.ts"), "kv", "backfill", "SESSIONS", "--json"];
+  const child = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "pipe", "pipe"] });
+  onTestFinished(() => void child.kill());
+  const [stdout, stderr, [status]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);
+  return { status, stdout, line: /^halo: .*/m.exec(stderr)?.[0], uploads };
+}
+
+test("without a login, the command says so in one line", { timeout: TEST_TIMEOUT_MS }, async () => {
+  expect(await backfill({})).toEqual({
+    status: EXIT.unreachable,
+    stdout: "",
+    line: expect.stringMatching(/wrangler whoami.*--local.*\): In a non-interactive .* CLOUDFLARE_API_TOKEN/),
+    uploads: [],
+  });
+});
+
+test("the binding goes to the account of .env, with its props", { timeout: TEST_TIMEOUT_MS }, async () => {
+  const files = {
+    ".env": "CLOUDFLARE_API_TOKEN=token\nCLOUDFLARE_ACCOUNT_ID=overridden\n",
+    ".env.local": "CLOUDFLARE_ACCOUNT_ID=account\n",
+  };
+  expect(await backfill(files)).toEqual({
+    status: EXIT.unreachable,
+    stdout: "",
+    line: expect.stringContaining("Worker 'app' was not found."),
+    uploads: [
+      {
+        url: expect.stringMatching(/^\/accounts\/account\//),
+        token: "Bearer token",
+        bindings: [{ name: "SESSIONS", type: "service", ...SERVICE }],
+      },
+    ],
+  });
+});
