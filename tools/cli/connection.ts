@@ -1,6 +1,7 @@
 // Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to. So
 // the token of a profile never goes to a URL from an option or a variable.
 
+import type { Running } from "../local/running.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import { checkedToken, checkedUrl, type Environment, type Profile, type Profiles } from "./profiles.ts";
 
@@ -10,6 +11,8 @@ export interface Target {
   readonly namespace: string | undefined;
   /** Where the URL comes from, as messages name it. */
   readonly source: string;
+  /** The clone of Halo that runs the cluster, if the user has chosen none. */
+  readonly clone?: string;
 }
 
 export interface TargetOptions {
@@ -26,7 +29,7 @@ export function chooseTarget(
   options: TargetOptions,
   environment: Environment,
   profiles: Profiles,
-  running?: Profile,
+  running?: Running,
 ): Target {
   const variables = { url: variable(environment.HALO_URL), token: variable(environment.HALO_TOKEN) };
   if (options.profile !== undefined) {
@@ -42,7 +45,8 @@ export function chooseTarget(
   }
   if (profiles.current === undefined) {
     // Uses the running cluster's own token. HALO_TOKEN belongs to the cluster in HALO_URL.
-    if (running !== undefined) return targetOf(running, "running on this machine", options);
+    if (running !== undefined)
+      return { ...targetOf(running, `running in ${running.clone}`, options), clone: running.clone };
     throw usageError(
       "no cluster selected: set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
     );

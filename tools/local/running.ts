@@ -3,11 +3,16 @@
 
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { userDirectory } from "./project.ts";
+import { projectRoot, userDirectory } from "./project.ts";
 import { isAlive } from "./runtime/processes.ts";
 import type { Endpoint } from "./status.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Running extends Endpoint {
+  /** The clone of Halo that has started the cluster. */
+  readonly clone: string;
+}
 
 function directoryOf(environment: Environment): string {
   return path.join(userDirectory(environment), "running");
@@ -23,7 +28,8 @@ export async function announce({ url, token }: Endpoint, environment: Environmen
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     await rm(file, { force: true });
-    await writeFile(file, JSON.stringify({ url, token, startedMs: Date.now() }), { mode: 0o600 });
+    const running = { url, token, clone: path.resolve(projectRoot), startedMs: Date.now() };
+    await writeFile(file, JSON.stringify(running), { mode: 0o600 });
   } catch (error) {
     console.error(
       `halo: \`npx halo-cache\` cannot find this cluster without --url: ${error instanceof Error ? error.message : error}`,
@@ -32,19 +38,23 @@ export async function announce({ url, token }: Endpoint, environment: Environmen
   return () => rm(file, { force: true });
 }
 
-/** Returns the cluster that was started last. Ignores files that killed processes have left behind. */
-export async function findRunning(environment: Environment): Promise<Endpoint | undefined> {
+/**
+ * Returns the cluster that was started last, by the clone that contains `cwd` if there is one. Ignores files that killed
+ * processes have left behind.
+ */
+export async function findRunning(environment: Environment, cwd = process.cwd()): Promise<Running | undefined> {
   const directory = directoryOf(environment);
   const files = await readdir(directory).catch((): string[] => []);
   const alive = files.filter((file) => isAlive(Number.parseInt(file, 10)));
   const found = await Promise.all(alive.map((file) => endpointIn(path.join(directory, file))));
-  return found.filter((one) => one !== undefined).toSorted((one, other) => other.startedMs - one.startedMs)[0];
+  const all = found.filter((one) => one !== undefined).toSorted((one, other) => other.startedMs - one.startedMs);
+  return all.find(({ clone }) => `${cwd}${path.sep}`.startsWith(`${clone}${path.sep}`)) ?? all[0];
 }
 
-async function endpointIn(file: string): Promise<(Endpoint & { readonly startedMs: number }) | undefined> {
+async function endpointIn(file: string): Promise<(Running & { readonly startedMs: number }) | undefined> {
   try {
-    const { url, token, startedMs } = JSON.parse(await readFile(file, "utf8"));
-    return { url: String(url), token: String(token), startedMs: Number(startedMs) };
+    const { url, token, clone, startedMs } = JSON.parse(await readFile(file, "utf8"));
+    return { url: String(url), token: String(token), clone: String(clone), startedMs: Number(startedMs) };
   } catch {
     // Race: the file is incomplete or gone, because its cluster is just starting or ending.
     return undefined;

@@ -58,7 +58,7 @@ describe("the cluster of a command", () => {
   });
 
   test("is by default the one that runs on this machine, with its own token", () => {
-    const running = { url: "http://127.0.0.1:8787", token: "token-of-the-running" };
+    const running = { url: "http://127.0.0.1:8787", token: "token-of-the-running", clone: "/halo" };
     expect(chooseTarget({}, { HALO_TOKEN: "token-of-other" }, NONE, running)).toMatchObject(running);
     expect(chooseTarget({ url: running.url }, {}, NONE, running).token).toBe(running.token);
     expect(chooseTarget({}, {}, PROFILES, running).url).toBe("https://live.example");

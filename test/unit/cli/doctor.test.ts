@@ -1,16 +1,22 @@
 // `halo doctor`: every check passes for a healthy cluster, and explains what is wrong with another.
 
 import { chmod, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import type { Check } from "../../../tools/cli/doctor/check.ts";
 import { type ClusterFindings, checkCluster } from "../../../tools/cli/doctor/cluster.ts";
 import { checkConfiguration } from "../../../tools/cli/doctor/configuration.ts";
 import { checkHome, type PlacementSettings } from "../../../tools/cli/doctor/placement.ts";
 import { checkPlan } from "../../../tools/cli/doctor/plan.ts";
 import { findConfiguration } from "../../../tools/cli/project/configuration.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
+import { announce } from "../../../tools/local/running.ts";
 import type { ClusterView, CostView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
+import { createProject } from "./init-project.ts";
+import { halo } from "./support.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 
 const MINUTE_MS = 60_000;
@@ -339,4 +345,20 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     await writeFile(secrets, "OTHER=1\n");
     expect((await verdicts(SHAPE))["development secrets"]).toMatch(/^warn: .*no HALO_TOKEN/);
   });
+});
+
+test("checks the running cluster of a clone only in that clone, or if the user names it", async () => {
+  const server = createServer((_, response) => response.writeHead(401).end());
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => void server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const project = await createProject({});
+  const environment = { XDG_CONFIG_HOME: project.directory };
+  await announce({ url, token: "token-of-the-running" }, environment);
+  const doctor = async (...args: string[]) =>
+    (await halo(["doctor", "--config", ...args], undefined, environment)).stdout;
+  const running = `${url} (running in ${path.resolve(projectRoot)})`;
+  expect(await doctor(project.file)).toContain(`not checked: ${running} belongs to another project`);
+  expect(await doctor(project.file, "--url", url)).toContain(`  ${url} (--url)`);
+  expect(await doctor(path.join(projectRoot, "wrangler.toml"))).toContain(`  ${running}\n`);
 });

@@ -28,6 +28,18 @@ test("findRunning finds a cluster from its start to its end; only its owner can 
   expect(await findRunning(environment)).toBeUndefined();
 });
 
+test("findRunning prefers the cluster of the clone in which it is called, and otherwise the newest", async () => {
+  const directory = path.join(home, "halo", "running");
+  await mkdir(directory, { recursive: true });
+  for (const [startedMs, pid, clone] of [
+    [1, process.pid, "/halo"],
+    [2, process.ppid, "/other"],
+  ])
+    await writeFile(path.join(directory, `${pid}.json`), JSON.stringify({ ...RUNNING, clone, startedMs }));
+  const found = ["/halo", "/halo/docs", "/halo-2"].map((cwd) => findRunning({ XDG_CONFIG_HOME: home }, cwd));
+  expect((await Promise.all(found)).map((one) => one?.clone)).toEqual(["/halo", "/halo", "/other"]);
+});
+
 test("findRunning ignores the file of a killed process, and files that describe no cluster", async () => {
   const directory = path.join(home, "halo", "running");
   await mkdir(directory, { recursive: true });

@@ -11,7 +11,7 @@ import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.t
 import type { Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
-import { findConfiguration } from "../project/configuration.ts";
+import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
@@ -39,8 +39,9 @@ const BESIDE = path.join("halo", "wrangler.jsonc");
 
 export async function doctor(session: Session, options: DoctorOptions): Promise<void> {
   const { offline, strict } = options;
-  const configured = await checkFiles(options);
-  const remote = offline === true ? [] : await checkDeployment(session, configured, options);
+  const found = await findConfiguration(options.config ?? (existsSync(BESIDE) ? BESIDE : undefined));
+  const configured = await checkFiles(found, options);
+  const remote = offline === true ? [] : await checkDeployment(session, found?.file, configured, options);
   const checks = [...configured.checks, ...remote];
   const { out } = session;
   const failed = checks.filter(({ verdict }) => verdict === "fail" || (strict === true && verdict === "warn"));
@@ -55,8 +56,7 @@ export async function doctor(session: Session, options: DoctorOptions): Promise<
   );
 }
 
-async function checkFiles({ config, env }: DoctorOptions): Promise<Configured> {
-  const found = await findConfiguration(config ?? (existsSync(BESIDE) ? BESIDE : undefined));
+async function checkFiles(found: Configuration | undefined, { env }: DoctorOptions): Promise<Configured> {
   checkEnvironment(found?.config, env);
   if (found !== undefined) return checkConfiguration(found, env);
   return { config: undefined, checks: [skip("configuration", "this folder has no Wrangler configuration")] };
@@ -83,7 +83,12 @@ const healthSchema = z.object({
 /**
  * Checks the deployment step by step. Stops at the first failed step, because each step depends on the previous one.
  */
-async function checkDeployment(session: Session, configured: Configured, options: DoctorOptions): Promise<Check[]> {
+async function checkDeployment(
+  session: Session,
+  file: string | undefined,
+  configured: Configured,
+  options: DoctorOptions,
+): Promise<Check[]> {
   const checks: Check[] = [];
   let target: Target;
   try {
@@ -93,6 +98,11 @@ async function checkDeployment(session: Session, configured: Configured, options
     // The user has named no cluster. That is no failure, because a Worker may use Halo only through its binding.
     if (!hasChosen(session)) return [skip("cluster", "not checked: add a cluster with `npx halo-cache profile add`")];
     return [fail("cluster", error.message, "pass --offline to check only this machine", EXIT.usage)];
+  }
+  // The cluster of a clone says nothing about another project, and would be compared with its configuration.
+  if (target.clone !== undefined && file !== undefined && path.dirname(file) !== target.clone) {
+    const other = `${target.url} (${target.source}) belongs to another project`;
+    return [skip("cluster", `not checked: ${other}; choose a cluster with --url or \`npx halo-cache profile add\``)];
   }
   checks.push(checkUrl(target));
   try {
