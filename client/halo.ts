@@ -16,7 +16,7 @@ import { cachedFetch, match, put, remove } from "./responses/client.ts";
 export interface RateLimit {
   /** The quota of one window, or the size of the token bucket: 1 to 1,000,000,000. */
   readonly limit: number;
-  /** The length of the window, or the time in which an empty token bucket refills: up to a day. */
+  /** The length of the window, or the time in which an empty token bucket refills: up to 31 days. */
   readonly windowMs: number;
   /** Default: 1. With 0, the call only reports what remains. */
   readonly cost?: number | undefined;

@@ -1,5 +1,5 @@
 // Counts requests for the rate limiters of libraries. Halo's rate limits do that where they can, because the edge refuses
-// a flood by itself. They need a known limit and a window of at most a day. A counter serves all other rules: its window
+// a flood by itself. They need a known limit and a window of at most 31 days. A counter serves all other rules: its window
 // begins with the first request, and every request costs a write.
 
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
@@ -30,11 +30,18 @@ export interface HitCounter {
 }
 
 /** `store`: see `OwnClient`. */
-export function hitCounter(halo: Halo, store: string, { limit = 0, windowMs, algorithm }: Rule): HitCounter {
-  const fits = limit >= 1 && limit <= LIMIT_MAX && windowMs <= LIMIT_WINDOW_MS_MAX;
+export function hitCounter(halo: Halo, store: string, { limit, windowMs, algorithm }: Rule): HitCounter {
+  if (limit !== undefined && limit < 1) return refusingAll(windowMs);
+  const fits = limit !== undefined && limit <= LIMIT_MAX && windowMs <= LIMIT_WINDOW_MS_MAX;
   return fits
     ? onRateLimit(halo, { limit: Math.floor(limit), windowMs, algorithm })
     : onCounter(new OwnClient(halo, store), windowMs);
+}
+
+/** A limit of 0 blocks a caller, so there is nothing to count. */
+function refusingAll(windowMs: number): HitCounter {
+  const nothing = async () => undefined;
+  return { add: async (_, cost) => ({ count: cost, resetMs: Date.now() + windowMs }), refund: nothing, reset: nothing };
 }
 
 function onRateLimit(halo: Halo, rule: RateLimit): HitCounter {

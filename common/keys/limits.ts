@@ -58,8 +58,8 @@ export const NAMESPACES_MAX = 2_048;
 /** Maximum number of rows in one `reclaim` mutation. Even with the longest keys it fits easily into a log entry. */
 export const RECLAIM_ROWS_MAX = 1_000;
 
-/** Longest window of a rate limit: a day. */
-export const LIMIT_WINDOW_MS_MAX = 24 * 60 * 60 * 1000;
+/** Longest window of a rate limit: 31 days, for monthly quotas. Its row stores times within a window in 32 bits. */
+export const LIMIT_WINDOW_MS_MAX = 31 * 24 * 60 * 60 * 1000;
 /** Largest budget of a rate limit in one window. */
 export const LIMIT_MAX = 1_000_000_000;
 

@@ -1,6 +1,8 @@
 // What a caller that exceeds its rate limit costs.
 
 import { expect, test } from "vitest";
+import { haloStorage } from "../../client/adapters/better-auth.ts";
+import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const HOUR_MS = 3_600_000;
@@ -18,5 +20,24 @@ test.for(["sliding_window", "token_bucket"] as const)("a flood makes no call to 
     await time.pass(flood[0]?.retryAfterMs ?? 0);
     expect((await take()).allowed).toBe(true);
     expect(calls).toBeGreaterThan(0);
+  }),
+);
+
+test.for([1, 0])("nor does one through the adapters, against a limit of %i in 31 days", (limit) =>
+  withCluster({}, async ({ halo, deployment, time }) => {
+    const windowMs = 31 * 24 * HOUR_MS;
+    // Workers create their adapters in each request.
+    async function allowed(): Promise<boolean[]> {
+      const store = new HaloStore(halo);
+      store.init({ limit, windowMs });
+      const consumed = await haloStorage(halo).consume("ip", { max: limit, window: windowMs / 1_000 });
+      return [consumed.allowed, (await store.increment("ip")).totalHits <= limit];
+    }
+    expect([...(await allowed()), ...(await allowed())]).toEqual([limit > 0, limit > 0, false, false]);
+    await time.pass(HOUR_MS / 2);
+    let calls = 0;
+    deployment.onCall = () => calls++;
+    for (let request = 0; request < 20; request++) expect(await allowed()).toEqual([false, false]);
+    expect(calls).toBe(0);
   }),
 );

@@ -1,7 +1,7 @@
 // Two rate limits under one name, as an address has them, that several clients run into.
 
 import { systemKey } from "../../../common/keys/keyspace.ts";
-import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
+import { LIMIT_MAX } from "../../../common/keys/limits.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
 import { BUCKETS_MAX } from "../../../durable/store/commands/limit.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -10,7 +10,7 @@ import type { Actor, WorkloadObject } from "./actor.ts";
 
 /** For worlds in which time leaps. */
 export const LONG_WINDOWS_MS = [2 * 60_000, 24 * 60 * 60_000];
-export const BOUNDARY_WINDOWS_MS = [1, 500, LIMIT_WINDOW_MS_MAX];
+export const BOUNDARY_WINDOWS_MS = [1, 500, 24 * 60 * 60_000];
 
 export class RateLimit implements WorkloadObject {
   readonly name: string;

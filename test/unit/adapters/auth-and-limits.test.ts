@@ -116,7 +116,7 @@ describe("Better Auth's storage", () => {
     expect(counts).toEqual([1, 2, 1]);
   });
 
-  test.each([60, 7 * 86_400])("limits requests in a window of %i seconds", async (window) => {
+  test.each([60, 7 * 86_400, 365 * 86_400])("limits requests in a window of %i seconds", async (window) => {
     const consume = (max = 1) => haloStorage(halo).consume("ip|/sign-in", { window, max });
     expect(await consume()).toEqual({ allowed: true, retryAfter: null });
     pass(10_000);
@@ -131,6 +131,7 @@ describe("the store of hono-rate-limiter", () => {
     ["a number", { windowMs: 60_000 }],
     ["a function", { windowMs: 1_500, limit: () => 2 }],
     ["a month", { windowMs: 30 * DAY_MS }],
+    ["a year", { windowMs: 365 * DAY_MS }],
   ])("counts, decrements and expires with %s as its rule", async (_, options) => {
     const store = storeOf(options);
     await store.decrement("ada");

@@ -53,7 +53,7 @@ function database(options: HaloCacheOptions = {}, client: Halo = halo) {
     const before = hooks.selects;
     return `${(await query)[0]?.n} ${hooks.selects === before ? "cached" : "loaded"}`;
   }
-  return { db, hooks, errors, ask, set: (n: number) => db.update(users).set({ n }) };
+  return { db, sqlite, hooks, errors, ask, set: (n: number) => db.update(users).set({ n }) };
 }
 
 test("a mutation invalidates the queries of its table only, and they are cached again after mutationMs", async () => {
@@ -222,6 +222,24 @@ test("Drizzle does not report batches and raw SQL, so the application invalidate
   expect(await ask()).toBe("0 cached");
   await db.$cache.invalidate({ tables: users });
   expect(await ask()).toBe("2 loaded");
+});
+
+test("nor does it report a commit, so a late one leaves old rows until the application invalidates them", async () => {
+  const { db, ask, hooks, set, sqlite } = database();
+  // This stands for a mutation that is sent now, and that other connections see only after its commit.
+  await set(0);
+  pass(SETTLED_MS);
+  await ask();
+  sqlite.exec("update users set n = 1");
+  expect(await ask()).toBe("0 cached");
+  await db.$cache.invalidate({ tables: users });
+  pass(SETTLED_MS);
+  // A query that has read before the next late commit returns after the invalidation.
+  hooks.afterSelect = () => {
+    sqlite.exec("update users set n = 2");
+    return db.$cache.invalidate({ tables: users });
+  };
+  expect([await ask(), await ask()]).toEqual(["1 loaded", "2 loaded"]);
 });
 
 test("a table object invalidates the queries that name it with its schema", async () => {

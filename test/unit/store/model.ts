@@ -443,9 +443,9 @@ export class StoreModel {
       lacked += one;
     };
     const firstMs = (most: number) => {
-      // A binary search for the last time that is too early, because a window may have a day.
+      // A binary search for the last time that is too early, because a window may have a month.
       let earlyMs = this.clockMs - 1;
-      for (let stepMs = 2 ** 30; stepMs >= 1; stepMs /= 2) if (usedAt(earlyMs + stepMs) > most) earlyMs += stepMs;
+      for (let stepMs = 2 ** 33; stepMs >= 1; stepMs /= 2) if (usedAt(earlyMs + stepMs) > most) earlyMs += stepMs;
       return earlyMs + 1;
     };
     const isSettled = spent !== undefined && spent.version === current?.version;

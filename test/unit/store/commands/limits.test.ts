@@ -155,6 +155,17 @@ describe("a sliding window", () => {
     expect(shard.row(limitKey(mutation))?.value.byteLength).toBeLessThanOrEqual(8 * (BUCKETS_MAX + 2));
   });
 
+  it.each(ALGORITHMS)("keeps its takes and its allowance at both ends of the longest window, with %s", (algorithm) => {
+    const rule = { limit: 10, windowMs: LIMIT_WINDOW_MS_MAX, algorithm };
+    const firstMs = Math.ceil(START_MS / LIMIT_WINDOW_MS_MAX) * LIMIT_WINDOW_MS_MAX;
+    const lastMs = firstMs + LIMIT_WINDOW_MS_MAX - 2 * ALLOWANCE_MS;
+    shard.apply(firstMs, limit("l", { ...rule, cost: 1 }));
+    shard.apply(lastMs, limit("l", { ...rule, cost: 1, ahead: 3 }));
+    // A token bucket has refilled the first take.
+    const remaining = algorithm === "token_bucket" ? 6 : 5;
+    expect(shard.apply(lastMs, limit("l", { ...rule, cost: 0 }))).toMatchObject([{ remaining }]);
+  });
+
   it("returns the first millisecond at which a refused cost fits", () => {
     const windowMs = fc.oneof(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: LIMIT_WINDOW_MS_MAX }));
     const budget = fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: LIMIT_MAX }));

@@ -246,7 +246,7 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
     /^cost/,
     json({ limit: 1, windowMs: 1, cost: -1 }),
   ],
-  ["a long window", "POST", "/v1/limits/l", 400, "malformed-body", /^windowMs/, json({ limit: 1, windowMs: 1e9 })],
+  ["a long window", "POST", "/v1/limits/l", 400, "malformed-body", /^windowMs/, json({ limit: 1, windowMs: 3e9 })],
   [
     "an algorithm",
     "POST",
