@@ -9,14 +9,14 @@ import path from "node:path";
 import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import type { Fetch } from "../../client/transport.ts";
-import { Connection } from "../../tools/cli/selftest/connection.ts";
-import { PlatformMeter } from "../../tools/cli/selftest/platform.ts";
+import { startTimes, workMs } from "../../tools/cli/selftest/estimates.ts";
+import { SCRATCH_OBJECTS } from "../../tools/cli/selftest/platform.ts";
 import type { Report } from "../../tools/cli/selftest/report.ts";
-import { PHASES } from "../../tools/cli/selftest/selftest.ts";
 import { type LocalOptions, startLocal } from "../../tools/local/local.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
-import { type Profile, parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
+import { parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
+import { experimentReplySchema, experimentSchema } from "../../worker/admin/probe-schemas.ts";
 import { withStaleRead } from "../support/stale-read.ts";
 import { runHalo } from "./support/halo-command.ts";
 
@@ -54,21 +54,30 @@ async function startProxy(origin: string, forward: Fetch): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Returns the figures whose measured median is more than 30 % from the imposed one. */
-function misses(measured: Partial<Profile>, imposed: Profile): string[] {
-  return FIGURES.filter((figure) => !(Math.abs((measured[figure]?.p50Ms ?? 0) / imposed[figure].p50Ms - 1) <= 0.3));
+/** Returns a `fetch` that adds what the probe has timed to `samples`. */
+function sampling(samples: Record<(typeof FIGURES)[number], number[]>): Fetch {
+  return async (url, init) => {
+    const response = await fetch(url, init);
+    if (!url.endsWith("/probe") || !response.ok) return response;
+    const { kind } = experimentSchema.parse(await new Response(init.body).json());
+    const { calls } = experimentReplySchema.parse(await response.clone().json());
+    // Later calls find the objects running.
+    if (kind === "start" && samples.create.length < SCRATCH_OBJECTS) samples.create.push(...startTimes(calls));
+    if (kind === "round_trip") samples.roundTrip.push(...calls.map(workMs));
+    if (kind === "write") samples.write.push(...calls.map(workMs));
+    return response;
+  };
 }
 
-/** Takes only the measurements of FIGURES, on a new cluster. */
-async function measureUnder(platform: Profile): Promise<Partial<Profile>> {
-  const { HALO_URL: url, HALO_TOKEN: token } = await start({ platform, shards: 1, replicas: 1 });
-  const meter = new PlatformMeter(new Connection({ url, token, fetch }, PHASES.work), "test");
-  return { create: await meter.starts(), ...(await meter.network()), write: await meter.write() };
-}
-
-test("under the profile `paid`, it passes and recovers the imposed figures within 30 %", { timeout }, async () => {
+// A busy machine adds to every delay, so no median in real time has an upper bound. The fastest sample has one.
+// test/unit/cli/selftest-figures.test.ts bounds the medians on both sides, on the same distributions.
+test("under `paid`, it passes; no median is 30 % too low, and no fastest sample 30 % too high", {
+  timeout,
+}, async () => {
   const paid = profileNamed("paid");
-  const environment = await start({ platform: paid, shards: 2, replicas: 3, vars: { HALO_CLUSTER: "place-2" } });
+  const direct = await start({ platform: paid, shards: 2, replicas: 3, vars: { HALO_CLUSTER: "place-2" } });
+  const samples = { roundTrip: [], write: [], create: [] };
+  const environment = { ...direct, HALO_URL: await startProxy(direct.HALO_URL, sampling(samples)) };
   const args = ["selftest", "--quick", "--probe", "--json"];
   const { status, stdout, stderr } = await runHalo(args, { environment, timeoutMs: timeout });
   expect(status, stdout + stderr).toBe(0);
@@ -82,12 +91,10 @@ test("under the profile `paid`, it passes and recovers the imposed figures withi
   const dataCentres = [...replicas.map(({ colo }) => colo), ...Object.keys(profile.dataCentres ?? { none: 0 })];
   expect(Object.keys(paid.dataCentres)).toEqual(expect.arrayContaining(dataCentres));
 
-  for (const figure of FIGURES) expect(profile[figure]?.p50Ms, figure).toBeGreaterThan(0.7 * paid[figure].p50Ms);
-  if (misses(profile, paid).length === 0) return;
-  // A busy machine really adds up to 15 ms to each call. Then only larger figures can be recovered within 30 %.
-  const slow = { p50Ms: 80, p99Ms: 120 };
-  const larger = { ...paid, roundTrip: slow, write: slow, create: { p50Ms: 2_000, p99Ms: 2_500 } };
-  expect(misses(await measureUnder(larger), larger)).toEqual([]);
+  for (const figure of FIGURES) {
+    expect(profile[figure]?.p50Ms, figure).toBeGreaterThan(0.7 * paid[figure].p50Ms);
+    expect(Math.min(...samples[figure]), figure).toBeLessThan(1.3 * paid[figure].p50Ms);
+  }
 });
 
 test("it exits with 1 after a planted stale read, and with 130 after Ctrl-C, and cleans up both times", async () => {

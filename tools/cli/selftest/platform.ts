@@ -32,7 +32,7 @@ export const EVICTABLE_AFTER_MS = 70_000;
 export const EVICTED_AFTER_MS = 145_000;
 
 /** The number of scratch objects. The median of their starts has a standard error of about a tenth. */
-const OBJECTS = 36;
+export const SCRATCH_OBJECTS = 36;
 /** The number of scratch objects between which all round trips are measured. */
 const LINKED_OBJECTS = 7;
 /** The number of shards whose round trips are measured. */
@@ -59,7 +59,7 @@ export class PlatformMeter {
   constructor(connection: Connection, id: string) {
     this.#admin = connection.admin();
     this.#adminOnce = connection.admin({ retry: { attemptsMax: 1 } });
-    this.#objects = Array.from({ length: OBJECTS }, (_, at) => `${id}-${at}`);
+    this.#objects = Array.from({ length: SCRATCH_OBJECTS }, (_, at) => `${id}-${at}`);
   }
 
   /** The time since the scratch objects were last called. */
@@ -113,7 +113,7 @@ export class PlatformMeter {
 
   async #callAll(admin: Admin): Promise<TimedCall[]> {
     const calls: TimedCall[] = [];
-    for (let at = 0; at < OBJECTS; at += PROBE_STARTS_MAX) {
+    for (let at = 0; at < SCRATCH_OBJECTS; at += PROBE_STARTS_MAX) {
       const objects = this.#objects.slice(at, at + PROBE_STARTS_MAX);
       calls.push(...(await this.#run({ kind: "start", objects }, admin)));
     }
