@@ -116,7 +116,7 @@ describe("docs/use/start.md", () => {
 
   test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
 
-  test("step 1: the Worker has at most 260 KiB, minified and gzipped, and no part of the HTTP interface", async () => {
+  test("step 1: the Worker has at most 250 KiB, minified and gzipped, and no part of the HTTP interface", async () => {
     const project = await create("start", WORKER);
     await project.write("src/index.ts", blocksOf(1)[1] ?? "");
     await project.run("npx", "halo-cache", "init", "--yes");
@@ -127,7 +127,7 @@ describe("docs/use/start.md", () => {
     const httpParts = (code: string) => HTTP_ONLY.filter((text) => code.includes(text));
     const code = await bundle();
     expect(httpParts(code)).toEqual([]);
-    expect(gzipSync(code).length).toBeLessThanOrEqual(260 * 1024);
+    expect(gzipSync(code).length).toBeLessThanOrEqual(250 * 1024);
     // Shows that the search finds these parts where they exist.
     await project.write(
       "src/index.ts",

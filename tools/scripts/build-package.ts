@@ -77,8 +77,6 @@ const builds = await Promise.all([
     platform: "browser",
     conditions: ["workerd", "worker", "browser"],
     external: ["cloudflare:*", "node:*", "http", "url"],
-    // `process` exists in workerd, and the first access to it evaluates 27 modules. lru-cache only asks whether it exists.
-    define: { ...COMMON.define, process: "undefined" },
     // The users' own build decides about the whitespace. Without it, esbuild would also leave out the marks of pure
     // calls, with which that build finds out what a Worker does not use.
     minifyIdentifiers: true,

@@ -7,7 +7,7 @@
 // `runs` is the manifest. The tree's owner stores it atomically with its own state. Segments that the stored manifest
 // does not list are garbage: they were compacted, or an instance crashed while writing them.
 
-import { LRUCache } from "lru-cache";
+import { LruCache } from "../../../common/lru-cache.ts";
 import { Block } from "./block.ts";
 import { filterHash, mayContain } from "./filter.ts";
 import { type BlockAddress, compareBytes, mergeRows, type Row, successor } from "./row.ts";
@@ -39,7 +39,7 @@ export interface TreeLimits extends SegmentLimits {
   readonly cacheBytes: number;
   readonly indexCacheBytes: number;
   /** A cache of indexes that several trees share. Absent: the tree has its own, of `indexCacheBytes`. */
-  readonly indexes?: LRUCache<BlockAddress, Block> | undefined;
+  readonly indexes?: LruCache<BlockAddress, Block> | undefined;
   /** Number of rows, and size of the blocks, after which one step of a merge ends. */
   readonly mergeRows: number;
   readonly mergeBytes: number;
@@ -107,19 +107,19 @@ interface Merge {
   readonly bytesMax: number;
 }
 
-const sizeCalculation = ({ bytes }: Block) => bytes;
+const sizeOf = ({ bytes }: Block) => bytes;
 
 /** Returns a cache of indexes. It compares addresses by identity, so two trees never find each other's indexes. */
-export function indexCache(maxSize: number): LRUCache<BlockAddress, Block> {
-  return new LRUCache({ maxSize, sizeCalculation });
+export function indexCache(maxSize: number): LruCache<BlockAddress, Block> {
+  return new LruCache(maxSize, sizeOf);
 }
 
 export class Tree {
   readonly #storage: BlockStorage;
   readonly #limits: TreeLimits;
   readonly #content: TreeContent;
-  readonly #blocks: LRUCache<string, Block>;
-  readonly #indexes: LRUCache<BlockAddress, Block>;
+  readonly #blocks: LruCache<string, Block>;
+  readonly #indexes: LruCache<BlockAddress, Block>;
   #runs: readonly Run[];
   #merge: Merge | undefined;
   /** Segments and blobs that can be deleted. */
@@ -139,7 +139,7 @@ export class Tree {
     this.#storage = storage;
     this.#limits = limits;
     this.#content = content;
-    this.#blocks = new LRUCache({ maxSize: limits.cacheBytes, sizeCalculation });
+    this.#blocks = new LruCache(limits.cacheBytes, sizeOf);
     this.#indexes = limits.indexes ?? indexCache(limits.indexCacheBytes);
     this.#runs = runs;
     this.#correction = correction;
@@ -382,7 +382,7 @@ export class Tree {
     return this.#cached(this.#blocks, `${place.id} ${place.page} ${place.start}`, place);
   }
 
-  #cached<Name extends BlockAddress | string>(cache: LRUCache<Name, Block>, name: Name, place: BlockAddress): Block {
+  #cached<Name extends BlockAddress | string>(cache: LruCache<Name, Block>, name: Name, place: BlockAddress): Block {
     let block = cache.get(name);
     if (block === undefined) {
       block = new Block(this.#storage.read(place));
