@@ -51,8 +51,8 @@ export const PURGES_PASS_PAUSE_MS = 1_000;
 export const ORPHAN_GRACE_MS = 10 * 60_000;
 /**
  * Replaces ORPHAN_GRACE_MS while writes find no space. Large values that are often replaced leave many old parts. These
- * would fill the shard, and every write would be refused for ten minutes. An upload or a reader that is still busy gets
- * an error, and starts again.
+ * would fill the shard, and every write would be refused for ten minutes. A reader that is still busy gets an error, and
+ * starts again. So does an upload that has paused (open-uploads.ts).
  */
 export const ORPHAN_GRACE_FULL_MS = 30_000;
 /**
@@ -398,9 +398,11 @@ export class GarbageCollector {
     const loggedMs = isNewOrphan ? clockMs : Math.max(row.modifiedMs, owner?.modifiedMs ?? 0);
     const sinceMs = this.#orphans.get(row.key)?.sinceMs ?? loggedMs;
     this.#forgetOrphan(row.key);
-    if (clockMs - sinceMs >= (this.#deps.admission.hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS))
-      return true;
-    this.#noteOrphan(row.key, sinceMs, accountedBytes(row));
+    const { hasRefusedForSpace, uploads } = this.#deps.admission;
+    const isUploading = uploads.has(part.upload);
+    if (!isUploading && clockMs - sinceMs >= (hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS)) return true;
+    // The parts of an open upload will free nothing. If they counted as removed, nothing would be evicted for the rest.
+    this.#noteOrphan(row.key, sinceMs, isUploading ? 0 : accountedBytes(row));
     return false;
   }
 

@@ -39,6 +39,7 @@ import { LEADER_WAIT_MS } from "../ports.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts, StorageOptions } from "../replica-options.ts";
 import { LIMIT_REASONS } from "../storage-limit.ts";
 import { DatabaseSpace } from "./database-space.ts";
+import { OpenUploads } from "./open-uploads.ts";
 
 export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
@@ -93,11 +94,13 @@ export class Admission {
   #hasRefusedForSpace = false;
   #isCapacityAwaited = false;
   readonly space: DatabaseSpace;
+  readonly uploads: OpenUploads;
 
   constructor(deps: AdmissionDeps) {
     const { storageBytesMax, namespaces, outcomeBytesMax } = deps.options.storage ?? DEFAULT_STORAGE_OPTIONS;
     this.#deps = deps;
     this.space = new DatabaseSpace(deps);
+    this.uploads = new OpenUploads(deps);
     this.#bytesMax = storageBytesMax;
     this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
     this.#namespaces = namespaces;
@@ -109,7 +112,10 @@ export class Admission {
    */
   admit<M extends KeyMutation>(mutation: M, whole: KeyMutation = mutation): Admitted<M> {
     this.#deps.eviction.noteWrite(mutation.key);
-    if (mutation.kind === "stage") this.mayHaveParts = true;
+    if (mutation.kind === "stage") {
+      this.mayHaveParts = true;
+      this.uploads.notePart(mutation.upload);
+    }
     if (
       this.space.isFull() &&
       (growthsOf(mutation).some((one) => !isPinnedKey(one.key) || this.#addedBytes(one) > 0) ||
@@ -200,7 +206,11 @@ export class Admission {
       }
     };
     count(1);
-    return () => count(-1);
+    const upload = mutation.kind === "put" ? mutation.parts?.upload : undefined;
+    return () => {
+      count(-1);
+      if (upload !== undefined) this.uploads.close(upload);
+    };
   }
 
   /** How many bytes must be evicted from the shard. 0: none. `isUnderWay`: whether eviction has started. */

@@ -67,6 +67,7 @@ export class CollectedShard {
       options: { shard: 0, storage },
       ports: {
         storage: this.table,
+        timers: { now: () => this.nowMs },
         ownership: { slotsOf: () => SLOT_COUNT },
         evictionStarted: (namespace: string) => this.evictionReports.push(namespace),
       },
@@ -91,7 +92,11 @@ export class CollectedShard {
   /** Handles a client's write as the leader does: refuses it or applies it. */
   write(mutation: KeyMutation): Outcome | ReturnType<Admission["admit"]> {
     const admitted = this.admission.admit(mutation);
-    return admitted.status === "admitted" ? (this.apply(admitted.mutation)[0] as Outcome) : admitted;
+    if (admitted.status !== "admitted") return admitted;
+    const release = this.admission.reserve(admitted.mutation);
+    const [outcome] = this.apply(admitted.mutation);
+    release();
+    return outcome as Outcome;
   }
 
   checkpoint(): void {
