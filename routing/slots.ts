@@ -14,8 +14,11 @@ export const SLOT_COUNT = 1024;
  * Matches a name with a hash tag: one word in braces, at the start or after words that end with a colon, and no further
  * `{`. Redis Cluster takes the first braces anywhere, which puts all keys made of similar JSON, GraphQL or URL templates
  * into one slot. In doubt, a key has no tag: that costs a transaction a second shard, whereas a false tag overloads one.
+ *
+ * Every character outside ASCII counts as a letter. Unicode's own letters grow with each version, so an update of the
+ * runtime would move stored keys to other slots.
  */
-const TAGGED = /^(?:[\w.:-]*:)?\{([\p{L}\p{N}_][\p{L}\p{N}_.:@/+-]*)\}[^{]*$/u;
+const TAGGED = /^(?:[\w.:-]*:)?\{([\w\P{ASCII}][\w\P{ASCII}.:@/+-]*)\}[^{]*$/u;
 
 /** Returns the slot of any stored key. */
 export function slotOf(key: string): number {

@@ -28,6 +28,11 @@ describe("slotOf", () => {
     },
   );
 
+  test("does not depend on the runtime's version of Unicode, whose next one makes more characters letters", () => {
+    // A letter since Unicode 17, an unassigned code point, and a word with combining marks.
+    for (const tag of ["\u{323b0}", "\u{40000}", "नमस्ते"]) expect(slotOf(`{${tag}}state`)).toBe(untagged(tag));
+  });
+
   test.each(["{}", "{}{a}", "{a", "a}{b}", "{{a}}", "user{42}", "a b:{42}", "{a}{b}", "{a b}", "\u0001x\u0001{a}"])(
     "hashes the whole of %j, which has no tag",
     (name) => {
