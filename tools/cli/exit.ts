@@ -1,4 +1,4 @@
-// The exit codes, which docs/operate/cli.md lists, and the line that a failed command prints.
+// How a command ends: signals, the exit codes, which docs/operate/cli.md lists, and the line that a failed command prints.
 
 import {
   HaloConflictError,
@@ -31,6 +31,24 @@ export const EXIT = {
   interrupted: 130,
 } as const;
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
+
+/** Returns a signal that aborts when the user or the system asks the process to end. */
+export function endSignalOf(host: Pick<NodeJS.Process, "exit" | "on" | "stderr" | "stdout">): AbortSignal {
+  const asked = new AbortController();
+  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+    host.on(name, () => asked.abort(new DOMException(`ended by ${name}`, "AbortError")));
+  }
+  for (const stream of [host.stdout, host.stderr]) {
+    stream.on("error", (error: NodeJS.ErrnoException) => {
+      // Race: Ctrl-C also ends a reader such as `tee`, and a hang-up closes the terminal. The command must still clean up.
+      if (asked.signal.aborted) return;
+      // EPIPE means that the reader, such as `head`, has closed the pipe. That is a normal end.
+      if (error.code !== "EPIPE") throw error;
+      host.exit(EXIT.ok);
+    });
+  }
+  return asked.signal;
+}
 
 /** An error that the user can understand and correct. The message is one line without secrets. */
 export class CliError extends Error {

@@ -1,5 +1,6 @@
 // Runs the CLI as a process: streams, signals and exit code. program.ts defines the commands.
 
+import { endSignalOf } from "./exit.ts";
 import { createProgram } from "./program.ts";
 import { run } from "./run.ts";
 
@@ -13,23 +14,11 @@ Map.groupBy ??= <Key, Item>(items: Iterable<Item>, keyOf: (item: Item, index: nu
   return groups;
 };
 
-const asked = new AbortController();
-for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-  process.on(name, () => asked.abort(new DOMException(`ended by ${name}`, "AbortError")));
-}
-// EPIPE means that the reader, such as `head`, has closed the pipe. That is a normal end.
-for (const stream of [process.stdout, process.stderr]) {
-  stream.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code !== "EPIPE") throw error;
-    process.exit(0);
-  });
-}
-
 const surroundings = {
   stdin: process.stdin,
   stdout: process.stdout,
   stderr: process.stderr,
   environment: process.env,
-  signal: asked.signal,
+  signal: endSignalOf(process),
 };
 process.exitCode = await run(createProgram(surroundings), surroundings, process.argv.slice(2));

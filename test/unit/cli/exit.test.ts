@@ -1,8 +1,9 @@
 // How commands end: with an exit code and one clear line, without secrets.
 
-import { describe, expect, test } from "vitest";
+import { EventEmitter } from "node:events";
+import { describe, expect, test, vi } from "vitest";
 import { errorOf } from "../../../client/errors.ts";
-import { CliError, EXIT, endingOf } from "../../../tools/cli/exit.ts";
+import { CliError, EXIT, endingOf, endSignalOf } from "../../../tools/cli/exit.ts";
 import { usageLine } from "../../../tools/cli/run.ts";
 
 describe("an error", () => {
@@ -51,4 +52,28 @@ test("a usage error is one line, whatever the command line contains", () => {
   expect(usageLine("error: unknown option '\u001b[2J'\n(Did you mean --json?)")).toBe(
     "halo: unknown option '\\x1b[2J' (Did you mean --json?)\n",
   );
+});
+
+describe("a closed output", () => {
+  function started() {
+    const streams = { stdout: new EventEmitter(), stderr: new EventEmitter() };
+    const host = Object.assign(new EventEmitter(), streams, { exit: vi.fn() });
+    return { host, signal: endSignalOf(host as never) };
+  }
+
+  test("ends the process normally", () => {
+    const { host } = started();
+    host.stdout.emit("error", { code: "EPIPE" });
+    expect(host.exit).toHaveBeenCalledWith(EXIT.ok);
+  });
+
+  test.each([
+    ["SIGINT", "EPIPE"],
+    ["SIGHUP", "EIO"],
+  ])("does not cut short the cleanup after %s", (name, code) => {
+    const { host, signal } = started();
+    host.emit(name);
+    host.stderr.emit("error", { code });
+    expect([signal.aborted, host.exit.mock.calls]).toEqual([true, []]);
+  });
 });
