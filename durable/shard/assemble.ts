@@ -54,7 +54,7 @@ export function assembleReplica(
       parts.writes.apply(entry);
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.states.applied(entry.index);
-      parts.standby.applied(entry);
+      parts.standby.noteEntry(entry);
       parts.checkpoints.applied(entry.index, parts.memory?.update());
     },
     readConfirmed: (id, index) => parts.reads.confirm(id, index),

@@ -59,7 +59,7 @@ export class StandbySync {
   }
 
   /** A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. */
-  applied({ index, kind }: LogEntry): void {
+  noteEntry({ index, kind }: LogEntry): void {
     // Race: a sync of a hibernated group causes an election, after which old entries are applied again. The sync
     // covers them, so they need no alarm of their own.
     const coveredUpTo = Math.max(this.#openedAt, this.#syncUpTo);
@@ -73,12 +73,26 @@ export class StandbySync {
     const { tenure } = core.status;
     // A read-only replica ships nothing.
     if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#syncEnded?.();
-    if (this.#backlog === undefined || this.#isScheduled || tenure === undefined) return;
+    if (this.#isScheduled || tenure === undefined) return;
+    this.#noteProposed(tenure.startIndex);
+    if (this.#backlog === undefined) return;
     // An earlier leader has probably shipped its own entries. If not, the standby says so.
     if (this.#backlog.from < tenure.startIndex) {
       this.#backlog = { from: tenure.startIndex, sinceMs: this.#deps.ports.timers.now() };
     }
     this.#schedule(this.#backlog);
+  }
+
+  /**
+   * Race: a leader may restart before it applies its entry. If a majority has the entry, quorum reads show it, and cause no
+   * election that would apply it. So the alarm is set together with the entry.
+   */
+  #noteProposed(startIndex: number): void {
+    const { core } = this.#deps;
+    const { appliedIndex, lastIndex } = core.status;
+    const first = Math.max(startIndex, appliedIndex + 1, this.#syncUpTo + 1);
+    for (let index = first; index <= lastIndex && this.#backlog === undefined; index++)
+      for (const entry of core.entries(index, index, 0) ?? []) this.noteEntry(entry);
   }
 
   /**

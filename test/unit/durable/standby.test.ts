@@ -3,6 +3,8 @@
 import { expect, test } from "vitest";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
 import { completeStandby } from "../../../durable/shard/read-replicas/takeover.ts";
+import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { decideQuorumRead, type QuorumAnswer } from "../../../durable/wire/quorum-read.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -79,8 +81,9 @@ test("a write reaches it even if the leader dies for good right after it", async
 test("the leader says how far it is behind, and it catches up by itself", async () => {
   const all = await scene();
   all.group.network.fault(all.standby.member, "refused");
-  await all.group.clock.until(all.leader.put("key", "first"));
+  const written = all.leader.put("key", "first");
   await all.group.clock.pass(2 * MINUTE);
+  expect(await written).toMatchObject({ status: "ok" });
   expect(all.leader.replica.status().standby).toMatchObject({ region: "eeur", behindMs: 2 * MINUTE });
   all.group.network.fault(all.standby.member, undefined);
   await all.group.clock.pass(MINUTE);
@@ -168,6 +171,24 @@ test("a single write reaches it in time, although no replica knows after hiberna
   all.group.hosts.forEach(restarted);
   await all.group.clock.pass(MINUTE);
   expect(stored(all.standby)).toBe("single");
+});
+
+test("a write that quorum reads show reaches it in time, although its leader restarted before it applied the write", async () => {
+  const all = await scene();
+  const { group, leader } = all;
+  await group.clock.pass(2 * MINUTE);
+  group.network.fault(leader.member, "answers_lost");
+  void leader.put("key", "unacknowledged");
+  await group.clock.pass(5);
+  restarted(leader);
+  group.network.fault(leader.member, undefined);
+  const request = { v: PROTOCOL_VERSION, epoch: 0, keys: [{ slot: slotOf("key"), key: "key" }], valueBytesMax: 100 };
+  const answers = group.hosts.map(({ name, replica }) => replica.quorumRead({ ...request, to: name }) as QuorumAnswer);
+  expect(decideQuorumRead(answers, () => false)?.result.items[0]?.entry).toBeDefined();
+  await group.clock.pass(MINUTE);
+  expect(stored(all.standby)).toBe("unacknowledged");
+  await group.clock.pass(MINUTE);
+  expect(group.clock.pending).toBe(0);
 });
 
 test("a round of log shipping costs it one row, also after it has lost its memory", async () => {
