@@ -321,9 +321,10 @@ export class ShardReplica {
     return this.#parts.target.take(request);
   }
 
-  /** Takes a step of a transaction from the leader of another shard. */
+  /** Takes a step of a transaction from the leader of another shard. That writes last, so it learns of a limit here. */
   transact(request: StepRequest): Promise<WriteReply> {
-    return this.#parts.transactions.take(request);
+    const reply = this.#parts.transactions.take(request);
+    return request.step.kind === "read" ? reply : this.#orLimit(reply);
   }
 
   /** Throws if a newer instance of this object has replaced the current one. `from`: the caller, if it is a member. */

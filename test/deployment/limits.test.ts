@@ -2,6 +2,8 @@
 // (the fixture checks the log), and the cluster recovers by itself.
 
 import { describe, expect, test } from "vitest";
+import { op } from "../../client/index.ts";
+import { READS_MIN } from "../../durable/shard/read-replicas/region-reads.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { HIBERNATE_AFTER_MS, type ObjectHost } from "../support/platform/object-host.ts";
@@ -125,6 +127,26 @@ describe("when the day's rows are used up", () => {
       expect([await halo.get("key"), await halo.get("other")]).toEqual(["value", "written"]);
     }),
   );
+
+  test("a transaction over several shards is refused at once, although its coordinator has not tried to write", () =>
+    withCluster({ ...ONE, HALO_SHARDS: "2" }, async (cluster) => {
+      const transaction = { onSuccess: [..."abcdefgh"].map((key) => op.increment(key)) };
+      await cluster.halo.transaction(transaction);
+      await hibernate(cluster);
+      const reset = useUpQuota(cluster);
+      const refusal = { ...NO_QUOTA, retryAfterMs: expect.any(Number) };
+      expect(await failureOf(cluster.halo.transaction(transaction))).toMatchObject(refusal);
+      reset();
+      expect((await cluster.halo.transaction(transaction)).results).toEqual(new Array(8).fill(2n));
+    }));
+
+  test("a distant region reads from the voter, because its read replica cannot start", () =>
+    withCluster(ONE, async (cluster) => {
+      await cluster.halo.set("key", "value");
+      useUpQuota(cluster);
+      const far = cluster.deployment.client({ consistency: "eventual" }, "apac");
+      for (let count = 0; count < 2 * READS_MIN; count++) expect(await far.get("key")).toBe("value");
+    }));
 
   test("a cluster that was never used names the quota, and starts after the reset", () =>
     withCluster(ONE, async (cluster) => {

@@ -181,9 +181,12 @@ export class ShardCall<Result extends CallResult> {
         return;
       case "invalid":
       case "full":
+        // An object without data cannot start while its storage refuses writes. Another replica may answer the read.
+        if (reply.status === "full" && this.#round.hasAlternative) this.#proceed(this.#context.now());
+        else if (reply.status === "full" && !isWrite(this.#plan) && this.#attempts.length > 0) this.#hedgeAtMs = NEVER;
         // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied. After
         // a cold start it is only late, so the call waits for it.
-        if (this.#mayBeApplied && !this.#isOutcomeUnknown) this.#hedgeAtMs = NEVER;
+        else if (this.#mayBeApplied && !this.#isOutcomeUnknown) this.#hedgeAtMs = NEVER;
         else this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reply.reason) : reply);
         return;
       default:
