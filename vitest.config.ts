@@ -37,6 +37,7 @@ export default defineConfig({
         test: {
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
+          setupFiles: ["test/support/property-seed.ts"],
           environment: "node",
           // The files share their modules. Loading them anew for each file takes longer than most tests.
           isolate: false,

@@ -21,6 +21,9 @@ const members = { voters: ["0.1", "1.1", "2.1"], learners: [] };
 const LIMITS = { sliceRows: 10, sliceBytes: 1_000_000 };
 const ROWS = 100;
 
+// The same inputs in every run, as in test/support/property-seed.ts.
+fc.configureGlobal({ seed: 1 });
+
 afterEach(async () => {
   await reset();
 });

@@ -22,6 +22,9 @@ import { prefix, purge, put, remove, SLOT, stage, tag } from "../../unit/store/o
 const REPLICA = replicaNamespace(env, { region: "weur", replica: 0 });
 const members = { voters: ["0.1", "1.1", "2.1"], learners: [] };
 
+// The same inputs in every run, as in test/support/property-seed.ts.
+fc.configureGlobal({ seed: 1 });
+
 afterEach(async () => {
   await reset();
 });
