@@ -14,6 +14,7 @@
 
 import { systemKey } from "../../common/keys/keyspace.ts";
 import { inTime } from "../../common/time/in-time.ts";
+import type { KeyMutation } from "../../durable/wire/commands.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { DAY_MS } from "../auth/token-limits.ts";
 import type { BatchAnswer, FinalRefusal, ShardClient } from "../shards/operations.ts";
@@ -131,7 +132,9 @@ class RefusalQuota {
     if (own >= AUDIT_REFUSALS_PER_PRINCIPAL_MAX || today.total >= AUDIT_REFUSALS_PER_DAY_MAX) return false;
     today.byPrincipal.set(principal, own + 1);
     today.total += 1;
-    const total = await increment(this.#client, auditKey(this.#log, `refusals/${day}`), DAY_MS).catch(() => undefined);
+    const total = await increment(this.#client, auditKey(this.#log, `refusals/${day}`), { ttlMs: DAY_MS }).catch(
+      () => undefined,
+    );
     if (total === undefined) return false;
     today.total = Math.max(today.total, total);
     return total <= AUDIT_REFUSALS_PER_DAY_MAX;
@@ -147,19 +150,26 @@ function rowKey(log: AuditLogName, id: number): string {
 }
 
 /** Adds 1 to a counter and returns the sum. Undefined: the shard has refused. */
-async function increment(client: AuditLogDeps["client"], key: string, ttlMs?: number): Promise<number | undefined> {
-  const counted = await client.write({ kind: "increment", slot: slotOf(key), key, by: "1", ttlMs });
+async function increment(
+  client: AuditLogDeps["client"],
+  key: string,
+  options: { readonly ttlMs?: number; readonly idempotency?: KeyMutation["idempotency"] },
+): Promise<number | undefined> {
+  const counted = await client.write({ kind: "increment", slot: slotOf(key), key, by: "1", ...options });
   return counted.status === "ok" && counted.outcome.kind === "number" ? Number(counted.outcome.value) : undefined;
 }
 
 async function isWritten(client: AuditLogDeps["client"], record: AuditRecord): Promise<boolean> {
   const log = logOf(record.action);
-  const id = await increment(client, auditKey(log, NEXT));
+  // Race: a leader answers late or fails, which administrative acts often cause. Only a write with an id is repeated
+  // then. Purges get none, because the shard would keep the ids of very many for a day.
+  const once = log === "admin" ? { idempotency: { id: crypto.randomUUID(), fingerprint: "audit" } } : {};
+  const id = await increment(client, auditKey(log, NEXT), once);
   if (id === undefined) return false;
   const key = rowKey(log, id);
   const value = new TextEncoder().encode(JSON.stringify({ ...record, id }));
   const entry = { value, contentType: "application/json", ttlMs: AUDIT_RETENTION_MS };
-  const stored = await client.write({ kind: "put", slot: slotOf(key), key, ...entry });
+  const stored = await client.write({ kind: "put", slot: slotOf(key), key, ...entry, ...once });
   return stored.status === "ok" && stored.outcome.kind === "stored";
 }
 

@@ -70,6 +70,19 @@ describe("the audit log", () => {
     expect(await targets(2, 2)).toEqual({ targets: ["a"], missing: [], next: undefined });
   });
 
+  test("race: the answer to a write is lost, and the record of an act is still stored, once", async () => {
+    const client = new StoreClient(START_MS);
+    const write = client.write.bind(client);
+    // As in the edge, only a write with an id is repeated.
+    client.write = async (mutation) => {
+      await write(mutation);
+      return mutation.idempotency === undefined ? { status: "unknown", reason: "lost", term: 1 } : write(mutation);
+    };
+    const { note, targets, unwritten } = logOn(client);
+    for (const target of ["a", "b"]) await note(target);
+    expect([await targets(), unwritten]).toEqual([{ targets: ["b", "a"], missing: [], next: undefined }, []]);
+  });
+
   test("keeps purges in a log of their own, so that programs do not push out the acts of people", async () => {
     const { note, targets } = logOn(new StoreClient(START_MS));
     await note("shape");
