@@ -25,6 +25,9 @@ const scopedTokens = [
   { id: "admin", sha256: "cb095ba929ff0636912f072bf6bea0bca33531c43486c2df433cd97a4c2e668d", scopes: ["admin"] },
 ];
 
+/** By default, `expect.poll` gives up after one second, which a busy machine may need for one request. */
+const expect = { poll: { timeout: 30_000 } };
+
 export default defineConfig({
   test: {
     // By default, vitest leaves one core free. On a machine with two cores that is half, and most tests in workerd only
@@ -95,16 +98,19 @@ export default defineConfig({
         ],
         test: {
           name: "workerd",
+          expect,
           include: ["test/workerd/**/*.test.ts"],
           // A cached test file resolves no imports, so `prebundle` would not run, and the tests would use an old bundle.
           fsModuleCache: false,
-          testTimeout: 30_000,
-          hookTimeout: 30_000,
+          // These only end a test that hangs. The longest one takes 12 s beside the other tests.
+          testTimeout: 120_000,
+          hookTimeout: 120_000,
         },
       },
       {
         test: {
           name: "cluster",
+          expect,
           include: ["test/cluster/**/*.test.ts"],
           environment: "node",
           fileParallelism: false,
@@ -121,13 +127,14 @@ export default defineConfig({
           name: "package",
           include: ["test/package/*.test.ts"],
           environment: "node",
-          testTimeout: 180_000,
-          hookTimeout: 120_000,
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
         },
       },
       {
         test: {
           name: "browser",
+          expect,
           include: ["test/browser/**/*.test.ts"],
           environment: "node",
           fileParallelism: false,

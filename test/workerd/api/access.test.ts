@@ -117,6 +117,8 @@ describe("the audit log", () => {
     ] as const) {
       const moves = await call("DELETE", `/admin/v1/topology/moves?epoch=${epoch}`, { headers });
       expect(await statusOf(Promise.resolve(moves))).toBe(409);
+      // An act waits only two seconds for its record.
+      await expect.poll(async () => (await audit()).entries.length).toBe(epoch - 6);
     }
     const first = await audit("?limit=2");
     expect(first.entries).toMatchObject([

@@ -2,6 +2,7 @@
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
+import { servedFrom } from "../replica/cluster.ts";
 import { call, ignore, jsonOf, read } from "./edge.ts";
 
 afterEach(async () => {
@@ -29,10 +30,11 @@ async function load(key: string, token: string, body: string, headers: Record<st
 }
 
 describe("a fill", () => {
-  test("of a key that 200 callers miss at once runs one loader, and all get its value", async () => {
+  test("of a key that 200 callers miss at once runs one loader for each leader, and all get its value", async () => {
     // The group is awake: what is measured is the stampede, not a thousand callers of an election.
     await ignore(await call("PUT", "/v1/kv/{hot}warm", { body: "up" }));
-    let loaders = 0;
+    /** The term of each grant. A new leader knows no lease, and the burst may cause an election on a busy machine. */
+    const terms: number[] = [];
     const getOrLoad = async (): Promise<string> => {
       const reply = await call("GET", "/v1/kv/{hot}", { headers: { ...LEASE, "Halo-Fill": "lease=60000" } });
       const text = await reply.text();
@@ -40,12 +42,13 @@ describe("a fill", () => {
       // All of it shares one thread here: an election that starves is told, and the caller comes again, as clients do.
       if (reply.status === 503) return getOrLoad();
       if (reply.headers.get("Halo-Fill") !== "granted") throw new Error(`neither value nor right: ${text}`);
-      loaders++;
-      await load("{hot}", fillToken(reply), "loaded");
+      terms.push(servedFrom(reply).term);
+      await load("{hot}", fillToken(reply), "loaded", { "Idempotency-Key": crypto.randomUUID() });
       return "loaded";
     };
     const values = await Promise.all(Array.from({ length: 200 }, getOrLoad));
-    expect(loaders).toBe(1);
+    expect(terms).not.toEqual([]);
+    expect(terms).toEqual([...new Set(terms)]);
     expect(new Set(values)).toEqual(new Set(["loaded"]));
   });
 

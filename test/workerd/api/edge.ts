@@ -1,7 +1,7 @@
 // The API as a client of the deployed Worker has it: real objects behind it, JSON in and out.
 
 import { SELF } from "cloudflare:test";
-import { TOKEN } from "../replica/cluster.ts";
+import { statusesOf, TOKEN, topologyView } from "../replica/cluster.ts";
 
 export interface Init {
   readonly headers?: Record<string, string>;
@@ -48,6 +48,11 @@ export async function fill(entries: Record<string, string>, rest: object = {}): 
   if (results.some(({ problem }) => problem === "unknown-outcome")) results = await batch(operations);
   const failed = results.find(({ problem }) => problem !== undefined);
   if (failed !== undefined) throw new Error(`a set failed: ${JSON.stringify(failed)}`);
+}
+
+/** Starts all replicas, without an election. Routes for operators wait only a second for each, which a start may exceed. */
+export async function untilStarted(): Promise<void> {
+  await Promise.all(topologyView().shards.map(statusesOf));
 }
 
 /** Reads a key: its text, or the status where there is none. */

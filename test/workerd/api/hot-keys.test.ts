@@ -3,6 +3,7 @@
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
+import { shardOf, statusesOf } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 
 afterEach(async () => {
@@ -150,7 +151,10 @@ describe("a hot key", () => {
 
 test("one key is served at 20 times what its objects are asked, and no object sheds", async () => {
   await put("k", "v");
+  // Race: a bounded read may reach a follower that does not have the value yet.
+  const holders = async () => (await statusesOf(shardOf("k"))).map(({ keys }) => keys);
   await heat("k");
+  await expect.poll(holders).toEqual([1, 1, 1]);
   const readsOf = async () => (await replicas()).reduce((sum, { counters }) => sum + counters.reads, 0);
   const before = await readsOf();
   let asked = 0;

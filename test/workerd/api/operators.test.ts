@@ -4,7 +4,7 @@ import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { costSchema, slowLogSchema } from "../../../worker/admin/admin-schemas.ts";
 import { TOKEN } from "../replica/cluster.ts";
-import { call, ignore, jsonOf } from "./edge.ts";
+import { call, ignore, jsonOf, untilStarted } from "./edge.ts";
 
 afterEach(async () => {
   await reset();
@@ -12,6 +12,7 @@ afterEach(async () => {
 
 describe("GET /admin/v1/cost", () => {
   test("prices what the replicas have counted", async () => {
+    await untilStarted();
     for (let at = 0; at < 5; at++) await ignore(await call("PUT", `/v1/kv/k${at}`, { body: "v" }));
     const cost = costSchema.parse(await jsonOf(await call("GET", "/admin/v1/cost")));
     const units = Object.fromEntries(cost.lines.map(({ what, units: counted }) => [what, counted]));
@@ -28,6 +29,7 @@ describe("GET /admin/v1/cost", () => {
 
 describe("GET /admin/v1/slow-log", () => {
   test("merges what this isolate and every replica have", async () => {
+    await untilStarted();
     // With a threshold of 1 ms the first write is slow: it waits for an election.
     await ignore(await call("PUT", "/v1/kv/a%3Cb%3E", { body: "v", headers: { "Halo-Namespace": "space" } }));
     const { entries, unanswered } = slowLogSchema.parse(await jsonOf(await call("GET", "/admin/v1/slow-log")));

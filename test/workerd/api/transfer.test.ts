@@ -111,7 +111,9 @@ describe("an import", () => {
     for (const [key, text] of Object.entries(KEYS)) expect(await read(key)).toBe(text);
     const large = await call("GET", "/v1/kv/t/large");
     expect(large.headers.get("Content-Type")).toBe("image/x-made-up");
-    expect(new Uint8Array(await large.arrayBuffer())).toEqual(LARGE);
+    // `toEqual` would block the objects for seconds.
+    const found = new Uint8Array(await large.arrayBuffer());
+    expect([found.length, found.findIndex((byte, at) => byte !== LARGE[at])]).toEqual([LARGE.length, -1]);
     const cart = await call("GET", "/v1/kv/cart", { headers: SHOP });
     expect(await cart.text()).toBe("socks");
     const { headers } = cart;

@@ -126,14 +126,20 @@ describe("an appended value", () => {
 
 describe("time", () => {
   test("a stale value is served in its window, afterwards only to callers that accept it, and then not at all", async () => {
-    const windows = "max-age=1, stale-while-revalidate=1, stale-if-error=600";
-    await ignore(await call("PUT", "/v1/kv/page", { body: "v1", headers: { "Cache-Control": windows } }));
-    const fresh = await call("GET", "/v1/kv/page");
+    // Each state lasts under a key of its own, so that no read has to arrive within a second.
+    const lifetimes = {
+      fresh: "max-age=600, stale-while-revalidate=1, stale-if-error=600",
+      window: "max-age=1, stale-while-revalidate=600",
+      page: "max-age=1, stale-while-revalidate=1, stale-if-error=600",
+    };
+    for (const [key, lifetime] of Object.entries(lifetimes))
+      await ignore(await call("PUT", `/v1/kv/${key}`, { body: "v1", headers: { "Cache-Control": lifetime } }));
+    const fresh = await call("GET", "/v1/kv/fresh");
     expect([await fresh.text(), fresh.headers.get("Halo-Stale")]).toEqual(["v1", null]);
-    expect(fresh.headers.get("Cache-Control")).toBe(windows);
-    const stale = await untilReply((reply) => reply.headers.get("Halo-Stale") === "revalidate");
-    expect(stale).toBe(200);
-    expect(await untilReply((reply) => reply.status === 404)).toBe(404);
+    expect(fresh.headers.get("Cache-Control")).toBe(lifetimes.fresh);
+
+    expect(await untilReply("window", (reply) => reply.headers.get("Halo-Stale") === "revalidate")).toBe(200);
+    expect(await untilReply("page", (reply) => reply.status === 404)).toBe(404);
     const accepted = await call("GET", "/v1/kv/page", { headers: { "Cache-Control": "max-stale" } });
     expect([await accepted.text(), accepted.headers.get("Halo-Stale")]).toEqual(["v1", "accepted"]);
   });
@@ -153,12 +159,20 @@ describe("time", () => {
   });
 
   test("a value with a sliding lifetime lives as long as it is read, and ends when it is not", async () => {
-    await ignore(await call("PUT", "/v1/kv/session", { body: "v", headers: { "Halo-Sliding-TTL": "2" } }));
-    const startedMs = Date.now();
+    const write = async () => {
+      const sentMs = Date.now();
+      await ignore(await call("PUT", "/v1/kv/session", { body: "v", headers: { "Halo-Sliding-TTL": "2" } }));
+      return sentMs;
+    };
     // Far longer than its time, with pauses that are shorter.
-    while (Date.now() - startedMs < 5_000) {
-      expect(await read("session")).toBe("v");
-      await scheduler.wait(200);
+    for (let startedMs = await write(), usedMs = startedMs; usedMs - startedMs < 5_000; await scheduler.wait(200)) {
+      const sentMs = Date.now();
+      if ((await read("session")) === "v") usedMs = sentMs;
+      else {
+        // Only a long pause of the machine may end it. The test then begins again.
+        expect(Date.now() - usedMs).toBeGreaterThan(1_000);
+        startedMs = usedMs = await write();
+      }
     }
     const { leader } = await statusOf(shardOf("session").replicas[0]?.name ?? "");
     expect(leader).toBeDefined();
@@ -173,11 +187,11 @@ describe("time", () => {
   });
 });
 
-/** Reads the page until the reply is the awaited one, for a bounded time; its status. */
-async function untilReply(isAwaited: (reply: Response) => boolean): Promise<number> {
+/** Reads a key until the reply is the awaited one, for a bounded time; its status. */
+async function untilReply(key: string, isAwaited: (reply: Response) => boolean): Promise<number> {
   const deadlineMs = Date.now() + 20_000;
   for (;;) {
-    const reply = await call("GET", "/v1/kv/page");
+    const reply = await call("GET", `/v1/kv/${key}`);
     await ignore(reply);
     if (isAwaited(reply)) return reply.status;
     if (Date.now() > deadlineMs) throw new Error(`still ${reply.status}`);

@@ -43,10 +43,16 @@ export async function statusesOf(shard: ShardView): Promise<readonly ReplicaStat
   return Promise.all(shard.replicas.map(({ name }) => statusOf(name)));
 }
 
+/** Race: a busy machine may cause an election at any time. So this waits until exactly one replica leads. */
 export async function leaderOf(shard: ShardView): Promise<ReplicaStatus> {
-  const leader = (await statusesOf(shard)).find(({ role }) => role === "leader");
-  if (leader === undefined) throw new Error(`shard ${shard.shard} has no leader`);
-  return leader;
+  const leaders = async () => (await statusesOf(shard)).filter(({ role }) => role === "leader");
+  const [leader] = await until(leaders, ({ length }) => length === 1);
+  return leader as ReplicaStatus;
+}
+
+/** A counter's sum over the replicas of a shard, whoever has led. */
+export async function countedBy(shard: ShardView, counter: string): Promise<number> {
+  return (await statusesOf(shard)).reduce((sum, { counters }) => sum + (counters[counter] ?? 0), 0);
 }
 
 /** As the edge asks it. */

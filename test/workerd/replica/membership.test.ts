@@ -106,7 +106,8 @@ describe("a shard under load", () => {
     const grown = await settled(five);
     const operationsWhenGrown = load.operations;
     expect(grown).toHaveLength(5);
-    expect(grown.map(({ role }) => role).sort()).toEqual(["follower", "follower", "follower", "follower", "leader"]);
+    const roles = async () => (await statusesOf(five)).map(({ role }) => role).sort();
+    await expect.poll(roles).toEqual(["follower", "follower", "follower", "follower", "leader"]);
     const reached = (await leaderOf(five)).commitIndex;
     const caughtUp = await until(
       () => statusesOf(five),
@@ -188,9 +189,10 @@ describe("a replaced replica", () => {
     const key = "{scaled}/unknown";
     const read = { v: PROTOCOL_VERSION, to: fresh.name, slot: slotOf(key), key, epoch: changed.topology.epoch };
     expect(await readFrom(fresh.name, { ...read, level: "eventual" })).toMatchObject({ status: "not_leader" });
-    // The request has woken those who vote: they take it in without anybody else asking for it.
+    // Its requests wake those who vote: they take it in without anybody else asking for it. Race: a leader that is
+    // suspended for a second takes it for dead and becomes quiescent, until the next request.
     await until(
-      () => statusOf(fresh.name),
+      () => readFrom(fresh.name, { ...read, level: "eventual" }).then(() => statusOf(fresh.name)),
       ({ isSettled }) => isSettled === true,
     );
   });

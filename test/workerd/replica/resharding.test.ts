@@ -8,7 +8,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { withLists } from "../../../routing/topology/slot-moves.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
-import { leaderOf, put, servedFrom, statusesOf, stubOf, TOKEN, text, until } from "./cluster.ts";
+import { countedBy, leaderOf, put, servedFrom, statusesOf, stubOf, TOKEN, text, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 const directory = createDirectoryClient(env, bindings.HALO_CLUSTER);
@@ -38,7 +38,8 @@ async function moveOn(): Promise<{ readonly from: ShardView; readonly to: ShardV
   const epoch = topology.epoch + 1;
   const planned = withLists(topology, [{ slot: SLOT, from: from.shard, to: to.shard, epoch }], []);
   expect(await directory.publish(planned, topology.epoch)).toMatchObject({ status: "ok" });
-  for (const { name } of from.replicas) await stubOf(name).topologyChanged(name, epoch);
+  // All at once: a caller that watches the move must not wait for the followers while the leader completes it.
+  await Promise.all(from.replicas.map(({ name }) => stubOf(name).topologyChanged(name, epoch)));
   return { from, to, epoch };
 }
 
@@ -126,10 +127,8 @@ describe("a slot that moves under load", () => {
     // A purge reaches it where it is.
     expect((await api("POST", "purge", { tags: ["moved-tag"] })).ok).toBe(true);
     expect(await text(encodeURIComponent("{moving}/tagged"))).toBe(404);
-    const { counters, moves } = await leaderOf(from);
-    expect(counters.slots_given).toBe(1);
-    expect(moves).toMatchObject({ pending: 0 });
-    expect((await leaderOf(to)).counters.slots_taken).toBe(1);
+    expect((await leaderOf(from)).moves).toMatchObject({ pending: 0 });
+    expect([await countedBy(from, "slots_given"), await countedBy(to, "slots_taken")]).toEqual([1, 1]);
   });
 
   test("arrives although the leader that gives it is reset in the middle, and comes back", async () => {
