@@ -24,7 +24,7 @@ const FILLERS_MAX = 20;
 const SETTLED_TIMEOUT_MS = 30_000;
 /** A group that quiesces takes a checkpoint, which would count for one command. */
 const AWAKE = { HALO_QUIESCE_MS: "3600000" };
-/** How often a request is sent that a busy machine refuses. A refused one has written nothing. */
+/** How often a request is sent that a busy machine refuses. */
 const ATTEMPTS_MAX = 10;
 
 const OPTIONS = {
@@ -108,14 +108,16 @@ class Run {
         body: (json === undefined ? body : JSON.stringify(json)) ?? null,
       });
     let response = await send();
+    let mayBeDone = false;
     for (let attempt = 1; response.status === 503 && attempt < ATTEMPTS_MAX; attempt++) {
-      await response.arrayBuffer();
+      if ((await response.text()).includes("/problems/unknown-outcome")) mayBeDone = true;
       await pause(1_000);
       response = await send();
     }
     // Reads the whole body, because an unread one keeps its connection busy.
     const bytes = await response.arrayBuffer();
-    if (expected === "any" ? response.ok : response.status === expected) {
+    // Race: after an unknown outcome, the retry may find the value that the first attempt has stored.
+    if (response.status === expected || (response.ok && (expected === "any" || mayBeDone))) {
       return new Response(bytes.byteLength === 0 ? null : bytes, response);
     }
     throw new Error(`${method} ${path}: ${response.status}, expected ${expected}: ${new TextDecoder().decode(bytes)}`);
@@ -136,7 +138,9 @@ class Run {
   }
 
   async #checkpoints(): Promise<readonly number[]> {
-    return (await this.#halo.replicas()).map(({ counters }) => counters.checkpoints ?? 0);
+    // On a busy machine, a replica may miss the deadline of one status.
+    const all = await until("every replica answers", () => this.#halo.replicas(), { timeoutMs: SETTLED_TIMEOUT_MS });
+    return all.map(({ counters }) => counters.checkpoints ?? 0);
   }
 
   /**

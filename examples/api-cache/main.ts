@@ -31,7 +31,7 @@ await halo.delete("weather:oslo");
 
 const behind: Promise<void>[] = [];
 const options: GetOrSetOptions = {
-  ttlSeconds: 1,
+  ttlSeconds: 600,
   staleWhileRevalidateSeconds: 60,
   staleIfErrorSeconds: 3_600,
   // In a Worker: (refresh) => ctx.waitUntil(refresh)
@@ -51,11 +51,9 @@ async function weather() {
   );
 }
 
-/** Waits until the entry is stale. Reads only its metadata, which does not cause a refresh. */
-async function untilStale(): Promise<void> {
-  while ((await halo.head("weather:oslo", { maxStaleSeconds: "any" }))?.isStale === false) {
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
+/** A soft purge makes the entry stale at once, as the end of its ten minutes would. */
+async function makeStale(): Promise<void> {
+  await halo.purge({ keys: ["weather:oslo"], soft: true });
 }
 
 const crowd = await Promise.all(Array.from({ length: 100 }, weather));
@@ -64,14 +62,14 @@ console.log(
 );
 console.log(`origin asked: ${asked}`);
 
-await untilStale();
+await makeStale();
 const stale = await weather();
-console.log(`after its time: ${stale.source}, reading ${stale.value.reading}`);
+console.log(`no longer fresh: ${stale.source}, reading ${stale.value.reading}`);
 await Promise.all(behind.splice(0));
 console.log(`origin asked: ${asked}`);
 
 isDown = true;
-await untilStale();
+await makeStale();
 const hidden = await weather();
 await Promise.all(behind.splice(0));
 console.log(`origin down: ${hidden.source}, reading ${hidden.value.reading}`);

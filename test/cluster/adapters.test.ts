@@ -188,8 +188,12 @@ describe("unstorage", () => {
     const before = Date.now();
     await storage.setItem("a b:ü%#", "text", { ttl: 60 });
     const { ttl, mtime } = await storage.getMeta("a b:ü%#");
-    expect([58, 59, 60]).toContain(ttl);
-    expect(Math.abs(Number(mtime) - before)).toBeLessThan(5_000);
+    const after = Date.now();
+    expect(ttl).toBeLessThanOrEqual(60);
+    expect(ttl).toBeGreaterThanOrEqual(59 - (after - before) / 1_000);
+    // An HTTP date has whole seconds.
+    expect(Number(mtime)).toBeGreaterThan(before - 1_000);
+    expect(Number(mtime)).toBeLessThan(after + 1_000);
     await storage.setItem("c", "text");
     expect((await storage.getKeys()).sort()).toEqual(["a b:ü%#", "c"]);
     expect(await storage.getItem("a b:ü%#")).toBe("text");
@@ -213,7 +217,8 @@ describe("unstorage", () => {
     const storage = createStorage({ driver: drivers[name]() });
     const value = new Uint8Array(2_500_000).fill(7);
     await storage.setItemRaw("large", value);
-    expect(new Uint8Array((await storage.getItemRaw("large")) as ArrayBuffer)).toEqual(value);
+    // `toEqual` would block for seconds, so that the next request could meet a connection that the server has closed.
+    expect(Buffer.compare(new Uint8Array((await storage.getItemRaw("large")) as ArrayBuffer), value)).toBe(0);
     const refused = await storage.setItemRaw("large", new Uint8Array(17_000_000)).catch((error) => error);
     expect(name === "the http driver" ? refused.data.type : refused.slug).toMatch(/value-too-large$/);
   });

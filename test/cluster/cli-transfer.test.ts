@@ -90,7 +90,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     expect(await halo.get("small/7", text)).toBe("value 7");
     expect(await halo.getEntry("tagged", text)).toMatchObject({ value: "x", tags: ["one"], metadata: "mine" });
     expect((await halo.getEntry("tagged", text))?.lifetimeSeconds).toBeLessThanOrEqual(3_600);
-    expect(await halo.get("large", bytes)).toEqual(LARGE);
+    expect(Buffer.from((await halo.get("large", bytes)) ?? []).equals(LARGE)).toBe(true);
     expect(await halo.namespace("shop").get("\u001b[2J", text)).toBe("y");
     await halo.set("small/7", "newer", text);
     const second = await run(to, ["import", file, "--json"]);

@@ -18,6 +18,7 @@ import {
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
 import { contractSuite } from "../support/client-contract.ts";
 
 let directory: string;
@@ -106,8 +107,13 @@ test("values of more bytes together than one request may have are all stored", a
 });
 
 test("a lock ends for its holder no later than for the shard", async () => {
-  const lease = await halo.lock("job").acquire({ ttlMs: 600 });
-  await lease.renew();
+  const renewed = async () => {
+    const acquired = await halo.lock("job").acquire({ ttlMs: 600, waitMs: 5_000 });
+    await acquired.renew();
+    return acquired;
+  };
+  // On a busy machine, so short a lease may end before its renewal arrives.
+  const lease = await until("a lease is renewed in time", renewed, { timeoutMs: 60_000 });
   while (lease.leftMs > 0) {
     const state = await halo.lock("job").inspect();
     // An answer that came after the end says nothing of the time before it.

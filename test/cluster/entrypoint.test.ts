@@ -77,18 +77,23 @@ test.each([
   expect(seen).toBe(made);
 });
 
+// Race: while a read replica starts or is slow, a voter answers instead. So the tests ask until it has answered.
 describe("a client without a place gets no read replica, and one with a place gets that of its region", () => {
   test("in Halo's own Worker", async () => {
     const { url } = await start("extending");
     expect(replicaOf(await call(url))).toBeLessThan(FIRST_READ_REPLICA);
-    expect(replicaOf(await call(url, locationOf("apac")))).toBe(readReplicaPlacedIn("apac").replica);
+    const served = async () => replicaOf(await call(url, locationOf("apac")));
+    await expect.poll(served).toBe(readReplicaPlacedIn("apac").replica);
   });
 
   test("in another Worker, over a service binding", async () => {
     const { url, guestUrl } = await start("extending");
     await call(guestUrl);
     expect(replicaOf(await call(`${url}/last`))).toBeLessThan(FIRST_READ_REPLICA);
-    await call(guestUrl, locationOf("oc"));
-    expect(replicaOf(await call(`${url}/last`))).toBe(readReplicaPlacedIn("oc").replica);
+    const served = async () => {
+      await call(guestUrl, locationOf("oc"));
+      return replicaOf(await call(`${url}/last`));
+    };
+    await expect.poll(served).toBe(readReplicaPlacedIn("oc").replica);
   });
 });

@@ -36,7 +36,9 @@ interface Reply {
 }
 
 async function call(method: string, key: string, init: RequestInit = {}): Promise<Reply> {
-  const headers = { ...init.headers, Authorization: `Bearer ${cluster.token}` };
+  // Without an idempotency key, a write that takes more than a second ends as unknown.
+  const once = method === "PUT" && { "Idempotency-Key": crypto.randomUUID() };
+  const headers = { ...init.headers, ...once, Authorization: `Bearer ${cluster.token}` };
   const reply = await fetch(`${cluster.url}/v1/kv/${key}`, { ...init, method, headers });
   return { status: reply.status, headers: reply.headers, text: await reply.text() };
 }

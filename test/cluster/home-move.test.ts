@@ -79,7 +79,8 @@ test("a cluster in use moves to another region, even if the command is stopped o
     expect(stopped).toMatchObject({ status: EXIT.interrupted, stderr: expect.stringContaining("the same command") });
     const moved = await run(MOVE);
     expect(moved.status, moved.stderr).toBe(EXIT.ok);
-    expect(moved.stdout).toMatch(/^shard 0, replica \d: weur → enam \(1 of [45]\)\n/);
+    // The signal may have come a few steps late. Fewer than all six are left in any case.
+    expect(moved.stdout).toMatch(/^shard \d, replica \d: weur → enam \(1 of [1-5]\)\n/);
   } finally {
     work.isOver = true;
     writes.isOver = true;

@@ -5,7 +5,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { answeringReplicas, readStatus } from "../../tools/local/status.ts";
+import { bytes, Halo } from "../../client/index.ts";
+import { answeringReplicas, leaderOf, readStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
@@ -44,9 +45,18 @@ async function request(method: string, consistency: string, body?: Buffer): Prom
 test(
   "every reply is whole, also those that were on their way when their replica's process was killed",
   async () => {
-    await request("PUT", "strong", VALUE);
-    const status = answeringReplicas(await readStatus(cluster)).find(({ role }) => role === "leader");
-    const leader = REGIONS.find((region) => region === status?.region);
+    await new Halo({ url: cluster.url, token: cluster.token }).set("long", VALUE, bytes);
+    // Race: an eventual read may reach a follower that does not have the value yet.
+    const status = await until(
+      "every replica has the value, and one leads",
+      async () => {
+        await request("GET", "strong");
+        const seen = await readStatus(cluster);
+        return answeringReplicas(seen).filter(({ keys }) => keys === 1).length === REGIONS.length && leaderOf(seen, 0);
+      },
+      { timeoutMs: TEST_TIMEOUT_MS },
+    );
+    const leader = REGIONS.find((region) => region === status.region);
     if (leader === undefined) throw new Error("nobody leads");
     const whole = new Array<number>(LANES).fill(0);
     let stopsAt = Number.POSITIVE_INFINITY;

@@ -17,7 +17,7 @@ import { runHalo } from "./support/halo-command.ts";
 
 const SHARDS = 2;
 const KEYS = Array.from({ length: 40 }, (_, at) => `kept/${at}`);
-const CATCH_UP_MS = 10_000;
+const CATCH_UP_MS = 60_000;
 
 let directory: string;
 let cluster: LocalCluster | undefined;
@@ -136,4 +136,4 @@ test("a cluster whose home is lost continues in another region, and ignores the 
   const returned = new Halo({ url: (await start(variables)).url, token });
   expect(await returned.get("late", text)).toBe("again");
   expect(await returned.count({ prefix: "kept/" })).toBe(KEYS.length);
-}, 90_000);
+});

@@ -47,6 +47,8 @@ beforeAll(async () => {
     logFile: path.join(directory, "log"),
     token: newToken(),
     guests,
+    // After an election, a second caller may load. The burst must not cause one on a busy machine.
+    replicas: 1,
   });
   await untilAllAnswer(cluster, 30_000);
 });

@@ -147,7 +147,8 @@ describe("npm start", () => {
           `${length}`,
           null,
         ]);
-        expect(new Uint8Array(await reply.arrayBuffer())).toEqual(value.subarray(0, length));
+        // `toEqual` would block for seconds, so that the next request could meet a connection that the server has closed.
+        expect(Buffer.from(await reply.arrayBuffer()).equals(value.subarray(0, length))).toBe(true);
       }
       await end();
     },

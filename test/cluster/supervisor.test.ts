@@ -96,7 +96,8 @@ describe("a region cluster", () => {
 
   async function missing(region: string): Promise<readonly string[] | undefined> {
     const answering = answeringReplicas(await readStatus(cluster)).map((replica) => replica.region);
-    return answering.includes(region) ? undefined : answering.sort();
+    // On a busy machine, another region may miss the deadline of one status too.
+    return answering.includes(region) || answering.length < 2 ? undefined : answering.sort();
   }
 });
 

@@ -8,6 +8,8 @@ import { until } from "../../../tools/local/until.ts";
 
 /** An npm script on a busy machine: npm, Node, Wrangler's parser and workerd start one after the other. */
 const OUTPUT_TIMEOUT_MS = 90_000;
+/** Only ends a command that hangs. The longest ones take half a minute, and several times that on a busy machine. */
+const RUN_TIMEOUT_MS = 240_000;
 const END_TIMEOUT_MS = 20_000;
 
 export class Command {
@@ -15,6 +17,8 @@ export class Command {
   readonly #child: ChildProcess;
   #output = "";
   #standardOutput = "";
+  /** Race: the last output may be read after the process has exited. Only now is it complete. */
+  #isClosed = false;
 
   constructor(
     command: string,
@@ -35,6 +39,9 @@ export class Command {
     });
     this.#child.stderr?.setEncoding("utf8").on("data", (text: string) => {
       this.#output += text;
+    });
+    this.#child.on("close", () => {
+      this.#isClosed = true;
     });
   }
 
@@ -62,7 +69,7 @@ export class Command {
     try {
       const found = await until(
         `${pattern} printed`,
-        () => pattern.exec(this.#output) ?? (this.hasEnded ? "ended" : undefined),
+        () => pattern.exec(this.#output) ?? (this.#isClosed ? "ended" : undefined),
         { timeoutMs: OUTPUT_TIMEOUT_MS },
       );
       if (found !== "ended") return found;
@@ -74,7 +81,7 @@ export class Command {
 
   /** Resolves with the exit status, or the signal that ended it. */
   async untilEnd(): Promise<number | NodeJS.Signals | null> {
-    if (!this.hasEnded) await once(this.#child, "close", { signal: AbortSignal.timeout(OUTPUT_TIMEOUT_MS) });
+    if (!this.#isClosed) await once(this.#child, "close", { signal: AbortSignal.timeout(RUN_TIMEOUT_MS) });
     return this.#child.exitCode ?? this.#child.signalCode;
   }
 

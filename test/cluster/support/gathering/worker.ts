@@ -1,6 +1,6 @@
 // Requests whose calls to an object are gathered. `/ask?name=N&ms=M` is answered with the names that were in its call, once the
 // object has taken M milliseconds of it, or "alone". `?crowd` begins as many calls as it takes for the next to wait for company.
-// Each path has its own gatherer.
+// Each path has its own gatherer. `/waiting` counts the requests since then, and `/send` lets their call leave.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
 import { IN_FLIGHT_MIN, RequestBatcher } from "../../../../worker/shards/rpc/request-batcher.ts";
@@ -26,12 +26,17 @@ export class Answering extends DurableObject {
   }
 }
 
-/** Long enough for all requests of a test to arrive: what is under test is who goes on when, not how fast requests arrive. */
-const GATHERING_MS = 90;
+let waiting = 0;
+/** A batch stays open until `/send`. So no test depends on how fast its requests arrive. */
+let isHeld = true;
 
 const platform = {
   after(delayMs: number, callback: () => void) {
-    const timer = setTimeout(callback, delayMs === 0 ? GATHERING_MS : delayMs);
+    const fire = () => {
+      if (isHeld) timer = setTimeout(fire, 1);
+      else callback();
+    };
+    let timer = setTimeout(fire, delayMs);
     return () => clearTimeout(timer);
   },
   // No time passes: calls that are under way stay so.
@@ -45,6 +50,11 @@ const gatherers = new Map<string, RequestBatcher<Ask, string>>();
 export default {
   async fetch(request, env): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
+    if (pathname === "/waiting") return new Response(`${waiting}`);
+    if (pathname === "/send") {
+      isHeld = false;
+      return new Response("sent");
+    }
     const ask = { name: searchParams.get("name") ?? "", ms: Number(searchParams.get("ms")) };
     let batcher = gatherers.get(pathname);
     if (batcher === undefined) {
@@ -60,8 +70,10 @@ export default {
           () => Promise.reject(),
         );
       }
+      [waiting, isHeld] = [0, true];
       return new Response("a crowd");
     }
+    waiting += 1;
     const reply = await batcher.call(
       ask,
       () => Promise.resolve(stub.alone()),
