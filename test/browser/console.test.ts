@@ -63,6 +63,12 @@ async function statusOf(key: string): Promise<number> {
   return reply.status;
 }
 
+/** Resolves when every replica has been told. */
+async function pauseBackground(paused: boolean): Promise<void> {
+  const tell = async () => (await call("POST", "/admin/v1/background", {}, JSON.stringify({ paused }))).json();
+  await expect.poll(tell).toMatchObject({ paused, unreachable: [] });
+}
+
 describe("signing in", () => {
   afterEach(async () => {
     await opened.close();
@@ -219,9 +225,12 @@ describe("an operator", () => {
     expect(await dialog.getByTestId("plan").getByRole("row").filter({ hasText: "below share" }).count()).toBe(2);
     expect((await readStatus(cluster)).shards).toHaveLength(2);
 
+    // Race: without the pause, all slots could move between two views of the cluster.
+    await pauseBackground(true);
     await dialog.getByRole("button", { name: "Add shard" }).click();
     await page.getByTestId("migrations").waitFor();
     await page.getByRole("progressbar", { name: "Slots moved" }).waitFor();
+    await pauseBackground(false);
     await page.getByTestId("migrations").waitFor({ state: "detached", timeout: MOVE_TIMEOUT_MS });
     await showView(page, "Overview");
     await shardRow(page, 2).filter({ hasText: "active" }).waitFor();
@@ -236,7 +245,7 @@ describe("an operator", () => {
     const replicas = page.getByRole("region", { name: "Replicas of shard 1" });
     const follower = replicas.getByRole("row").filter({ hasText: "follower" }).first();
     const name = (await follower.getAttribute("data-testid"))?.replace("replica-", "") ?? "";
-    await follower.getByRole("button", { name: "Make leader" }).click();
+    await page.getByTestId(`replica-${name}`).getByRole("button", { name: "Make leader" }).click();
     const dialog = page.getByRole("dialog", { name: `Make ${name} the leader` });
     await dialog.getByRole("button", { name: "Transfer leadership" }).click();
     await dialog.waitFor({ state: "detached" });

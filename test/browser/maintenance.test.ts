@@ -79,10 +79,10 @@ describe("an operator", () => {
 
   test("is warned when a database nears the limit of the plan", async () => {
     const { page } = opened;
-    await page.route("**/admin/v1/cost", async (route) => {
-      const cost = await (await route.fetch()).json();
-      await route.fulfill({ json: { ...cost, plan: "free", largestDatabaseBytes: 850_000_000 } });
-    });
+    // Race: a handler that fetched the reply itself would throw if the page were closed meanwhile.
+    const cost = (await (await call("GET", "/admin/v1/cost")).json()) as object;
+    const json = { ...cost, plan: "free", largestDatabaseBytes: 850_000_000 };
+    await page.route("**/admin/v1/cost", (route) => route.fulfill({ json }));
     await showView(page, "Shards");
     await showView(page, "Overview");
     expect(await page.getByRole("alert").textContent()).toMatch(/^Limits of the free plan.*85% of [\d,]+ bytes in one/);

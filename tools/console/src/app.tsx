@@ -1,7 +1,7 @@
 // The frame around every view: the cluster's name, whether the data is current, and the navigation.
 
 import type { FunctionComponent } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { isReadOnly, me } from "./access.ts";
 import { signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
@@ -43,7 +43,8 @@ function Console() {
   useEffect(() => {
     void readRoutes().catch(() => undefined);
   }, []);
-  useEffect(() => {
+  // Race: `useEffect` runs a frame after the view has appeared, and would take the focus from a user who has moved on.
+  useLayoutEffect(() => {
     document.title = `${TITLES[name]} · Halo console`;
     // After navigation, the keyboard focus moves to the new view. The first view does not take the focus.
     if (!isFirst.current) {
