@@ -4,6 +4,7 @@
 import { ObjectTimers } from "../../common/time/object-timers.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { TopologyWatch } from "../../durable/object/topology-watch.ts";
+import { InvariantError } from "../../durable/raft/invariant.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { ReadonlyReplica } from "../../durable/raft/replica.ts";
 import type { Role } from "../../durable/raft/status.ts";
@@ -334,7 +335,7 @@ export class Instance implements Caller {
         try {
           run();
         } catch (error) {
-          // Its storage is gone: that has been told to whom it concerns.
+          this.threw(error);
           this.host.world.note(this.label, "cannot go on", error instanceof Error ? error.message : String(error));
         }
       });
@@ -555,6 +556,12 @@ export class Instance implements Caller {
 
   #onAppend(entries: readonly LogEntry[]): void {
     this.host.world.checks.appended(this, entries);
+  }
+
+  /** A call or an event has ended with an error. To the caller that looks like a reset, so its retry would hide a bug. */
+  threw(error: unknown): void {
+    const isBug = error instanceof InvariantError || error instanceof TypeError || error instanceof RangeError;
+    if (isBug) this.host.world.checks.report("invariants", `${this.label}: ${error.message}`);
   }
 
   /** The production code asks to be restarted from its storage: expected of a zombie, a bug of anyone else. */

@@ -30,7 +30,8 @@ describe("mutants", () => {
 
   it.each(MUTANTS)("$name changes exactly one place of $file", (mutant) => {
     expect(mutatedSource(mutant)).toContain(mutant.replace);
-    expect(mutatedSources(mutant).size).toBe(mutant.also === undefined ? 1 : 2);
+    const { file, replace } = mutant.also ?? mutant;
+    expect(mutatedSources(mutant).get(file)).toContain(replace);
   });
 
   it("are refused when their snippet is gone or has become ambiguous", () => {

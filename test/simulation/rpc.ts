@@ -220,7 +220,8 @@ class Call<T> {
 
   #handle(instance: Instance): void {
     const open = { broken: (): void => this.#sendBack(() => this.#fail(objectReset()), instance.name) };
-    const answerError = (): void => {
+    const answerError = (error: unknown): void => {
+      instance.threw(error);
       if (instance.openCalls.delete(open)) open.broken();
     };
     const answer = (value: T): void => {
@@ -239,8 +240,8 @@ class Call<T> {
         const result = this.#options.run(instance);
         if (result instanceof Promise) result.then(answer, answerError);
         else answer(result);
-      } catch {
-        answerError();
+      } catch (error) {
+        answerError(error);
       }
     });
   }

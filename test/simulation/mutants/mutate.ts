@@ -20,7 +20,7 @@ export interface Mutant extends Snippet {
   readonly name: string;
   /** What is wrong with it, in a few words. */
   readonly mistake: string;
-  /** A second line of defence, in another file, which would hide the mistake. */
+  /** A second line of defence, which would hide the mistake. */
   readonly also?: Snippet | undefined;
   /** The workload to search with. Default: all of them in turn. */
   readonly workload?: WorkloadName | undefined;
@@ -48,8 +48,9 @@ export function mutatedSource(mutant: Mutant, source?: string): string {
 
 /** By file: all sources that the mistake changes. */
 export function mutatedSources({ name, also, ...snippet }: Mutant): ReadonlyMap<string, string> {
-  const snippets = also === undefined ? [snippet] : [snippet, also];
-  return new Map(snippets.map((one) => [one.file, sourceWith(name, one)]));
+  const sources = new Map([[snippet.file, sourceWith(name, snippet)]]);
+  if (also !== undefined) sources.set(also.file, sourceWith(name, also, sources.get(also.file)));
+  return sources;
 }
 
 function sourceWith(name: string, { file, find, replace }: Snippet, source = readSource(file)): string {

@@ -10,6 +10,19 @@ export const TRANSACTIONS: readonly Mutant[] = [
     find: " || this.#ballots.length < others.length",
     replace: "",
     workload: "transactions",
+    also: {
+      file: "durable/shard/transactions/attempt.ts",
+      find: "!mayCommit || this.#ballots.length === this.#plan.others.length,",
+      replace: "true,",
+    },
+  },
+  {
+    name: "assertion-fails-in-a-call",
+    mistake: "a coordinator tries to commit without all votes, so an assertion ends the client's call",
+    file: "durable/shard/transactions/attempt.ts",
+    find: " || this.#ballots.length < others.length",
+    replace: "",
+    workload: "transactions",
   },
   {
     name: "intent-lost-with-snapshot",
