@@ -101,6 +101,7 @@ export class Edge {
   readonly #random: SeededRandom;
   /** Whether it tries a quorum read even if the leader has a lease. */
   readonly #ignoresLeases: boolean;
+  readonly #lacksReadEverywhere: boolean;
   #instance: EdgeInstance;
   /** Operations in flight, told when the isolate goes. */
   readonly #onGone = new Set<() => void>();
@@ -111,7 +112,9 @@ export class Edge {
     this.name = edgeName(number);
     this.#random = random;
     this.#ignoresLeases = world.config.ignoresLeases === true && number % 2 === 0;
-    this.#region = region ?? random.pick(world.config.edgeRegions ?? world.config.cluster.regions);
+    this.#lacksReadEverywhere = this.#ignoresLeases && world.config.edgesLackReadEverywhere === true;
+    const regions = this.#lacksReadEverywhere ? undefined : world.config.edgeRegions;
+    this.#region = region ?? random.pick(regions ?? world.config.cluster.regions);
     world.settle(this.name, this.#region);
     this.#clock = world.drawClock(random);
     this.#instance = new EdgeInstance(this.name);
@@ -184,7 +187,7 @@ export class Edge {
       policies: {
         balancers,
         ofNamespace: new Map(),
-        readEverywhere: this.#world.config.readEverywhere,
+        readEverywhere: this.#lacksReadEverywhere ? [] : this.#world.config.readEverywhere,
       },
       health: this.#world.config.watchesHealth ? { ping: this.#ping(caller), background } : undefined,
       now,
@@ -316,7 +319,8 @@ export class Edge {
               isRepeatable: true,
               run: (instance) => {
                 checks.asked(address.shard, request);
-                return this.#noteRead(request, instance, instance.read(this.#decorated(request)));
+                const committed = checks.truthOf(address.shard).lastIndex;
+                return this.#noteRead(request, instance, committed, instance.read(this.#decorated(request)));
               },
               ifRetired: ({ refusing }) => refusing.read(request),
               onReplyLeaves: (reply, by) => checks.replyLeft(by, request, reply),
@@ -429,18 +433,20 @@ export class Edge {
     return { ...request, fieldOfTheFuture: { nested: true } };
   }
 
-  /** By which way it was answered: at once or after a wait, by a leader or a follower. */
+  /** By which way it was answered: at once or after a wait, by a leader or a follower. `committed`: at its arrival. */
   #noteRead(
     { level }: ReadRequest,
     { core, host, isZombie }: Instance,
+    committed: number,
     answer: ReadReply | Promise<ReadReply>,
   ): ReadReply | Promise<ReadReply> {
-    const { coverage } = this.#world;
+    const { checks, coverage } = this.#world;
     const isReader = isReadReplica(host.options.replica);
     const count = (reply: ReadReply, hasWaited: boolean): ReadReply => {
       if (isReader && reply.status !== "ok") coverage.count("read refused by a read replica");
       else if (isReader) coverage.count(hasWaited ? "read of a read replica that waited" : "read of a read replica");
       if (reply.status !== "ok") return reply;
+      if (reply.level === "strong" && !isReader) checks.quorumReads.leaderAnswered(reply.from, committed);
       if (isZombie) coverage.count("zombie answered a read from memory");
       if (reply.level === "strong" && core.status.quiescent) coverage.count("strong read of a sleeping group");
       if (isReader && reply.level === "strong") coverage.count("strong read of a read replica");

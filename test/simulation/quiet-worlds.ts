@@ -4,6 +4,7 @@
 import { DEFAULT_TIMING } from "../../settings/timing.ts";
 import { smallWorld } from "./dense-worlds.ts";
 import type { SeededRandom } from "./random.ts";
+import { observed } from "./reader-worlds.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
@@ -54,9 +55,21 @@ export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig 
   };
 }
 
+const QUORUM_FOCUSES = [
+  "all",
+  "all",
+  "purges",
+  "zombies",
+  "damage",
+  "read_leases",
+  "figure_8",
+  "unheard_commit",
+] as const;
+
 /**
  * Worlds of quorum reads (`--workload quorum`): every read is strong and asks the followers too. Writes often wait for
- * their commit, so the logs that answer differ. Some worlds have little else but purges, zombies or damaged rows.
+ * their commit, so the logs that answer differ. Some worlds have little else but purges, zombies, damaged rows, read leases
+ * or the faults of quiescent-strikes.ts.
  */
 export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const quiet = quieting(world, random.fork("quiet"));
@@ -74,7 +87,8 @@ export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmC
       stragglerMsMax: random.logarithmic(50, 600),
     },
   };
-  const focus = random.pick(["all", "all", "purges", "zombies", "damage"] as const);
+  const focus = random.pick(QUORUM_FOCUSES);
+  if (focus === "read_leases") return withReadLeases(observed(world, random.fork("readers")), random);
   if (focus === "all") return { ...reading, leaderCrashProbability: random.between(0, 0.4) };
   if (focus === "purges") return { ...reading, purgesOften: true, stormMs: 8_000 };
   const calm: SwarmConfig = {
@@ -88,5 +102,34 @@ export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmC
     muteCandidateProbability: 0,
   };
   if (focus === "zombies") return { ...calm, faults: { zombie: random.logarithmic(300, 1_000) }, faultMsMax: 4_000 };
-  return { ...calm, faults: { evict: random.logarithmic(100, 400) }, disk: { ...calm.disk, rotProbability: 0.9 } };
+  if (focus === "damage")
+    return { ...calm, faults: { evict: random.logarithmic(100, 400) }, disk: { ...calm.disk, rotProbability: 0.9 } };
+  return {
+    ...calm,
+    clients: 4,
+    // Each append has one entry, so a follower can receive a part of what it lacks.
+    limits: { ...calm.limits, appendBytesMax: 1 },
+    network: { ...calm.network, delayMs: [0.2, 3], jitterMs: 1, slowKind: undefined, stragglerProbability: 0 },
+    faults: {},
+    quiescentStrike: focus,
+  };
+}
+
+/** Edges near the voters try quorum reads of keys that distant read replicas serve under a lease. */
+function withReadLeases(readers: SwarmConfig, random: SeededRandom): SwarmConfig {
+  return {
+    ...readers,
+    levels: ["strong"],
+    ignoresLeases: true,
+    readEverywhere: [""],
+    edgesLackReadEverywhere: true,
+    edgeRegions: ["apac"],
+    isPlain: true,
+    purgesOften: false,
+    thinkMs: 30,
+    writeShare: 0.05,
+    stormMs: 10_000,
+    // After each election, writes wait for the leases to end.
+    ...(random.chance(0.7) ? { faults: {}, leaderCutProbability: 0, disk: smallWorld(readers, 3).disk } : {}),
+  };
 }

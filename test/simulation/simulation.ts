@@ -16,6 +16,7 @@ import { isExpiringKey, type Operation } from "./history.ts";
 import { demandIdleness } from "./idle.ts";
 import { loseHome } from "./lost-home.ts";
 import { demandTidiness, leapAgain } from "./old-worlds.ts";
+import { QuiescentStrikes } from "./quiescent-strikes.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import { canSpare, Reshaping } from "./reshaping.ts";
@@ -48,6 +49,8 @@ const CONVERGENCE_STEP_MS = 250;
 export const REST_MS_MAX = 60_000;
 /** Clients of registers that are left at least. */
 const CLIENTS_MIN = 3;
+/** Above the numbers of all other clients. */
+const FIRST_EXTRA_CLIENT = 100;
 
 export interface SimulationResult {
   readonly seed: number | string;
@@ -157,6 +160,7 @@ class SimulationRun {
     this.#sweeping?.begin();
     const { ages, transactionStrikeProbability: strikes } = this.#config;
     if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
+    this.#strikeQuiescentLeaders();
     if (ages !== undefined) leapAgain(this.#world, ages, this.#world.random.fork("ages"));
     this.#comeInBursts();
     await loop.run(this.#config.stormMs);
@@ -185,6 +189,20 @@ class SimulationRun {
     this.#workload.finished((checker) => checks.reportOf(checker));
     if (!this.#hasFailed) await this.#demandRest();
     if (!this.#hasFailed) await this.#demandIdleness();
+  }
+
+  #strikeQuiescentLeaders(): void {
+    const { quiescentStrike } = this.#config;
+    if (quiescentStrike === undefined) return;
+    const { keys } = this.#world;
+    const random = this.#world.random.fork("extra readers");
+    let number = FIRST_EXTRA_CLIENT;
+    new QuiescentStrikes(this.#world, quiescentStrike, () => {
+      void new Client(this.#world, number++, this.#edges, keys, random, this.#history).read(
+        random.pick(keys),
+        "strong",
+      );
+    }).begin();
   }
 
   async #demandIdleness(): Promise<void> {

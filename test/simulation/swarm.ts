@@ -31,6 +31,7 @@ import { MESSAGE_KINDS, type NetworkConfig } from "./network.ts";
 import { type AgesConfig, ageing } from "./old-worlds.ts";
 import type { CallLimits } from "./platform.ts";
 import { DEFAULT_PLATFORM, onPlatform, type PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
+import type { QuiescentStrike } from "./quiescent-strikes.ts";
 import { quieting, readingQuorums } from "./quiet-worlds.ts";
 import { SeededRandom } from "./random.ts";
 import { observed } from "./reader-worlds.ts";
@@ -171,6 +172,10 @@ export interface SwarmConfig {
   readonly gathersCalls: boolean;
   /** Every other edge tries quorum reads even while the leader has a lease, as one does that seldom asks the shard. */
   readonly ignoresLeases?: boolean | undefined;
+  /** Those edges are near the voters and lack `readEverywhere`, as during the deployment that sets it. */
+  readonly edgesLackReadEverywhere?: boolean | undefined;
+  /** The fault that follows writes of quiescent leaders. Absent: none. */
+  readonly quiescentStrike?: QuiescentStrike | undefined;
   /** Edges start with an older epoch, in which the keys had other owners. */
   readonly edgesStartStale: boolean;
   /** The Directory never answers them, not even when the storm is over. */

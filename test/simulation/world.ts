@@ -100,6 +100,8 @@ export class World {
   /** What else is worked on, on keys of its own. */
   readonly workload: WorkloadConfig;
   readonly checks: Checks;
+  /** Called before a replica's message meets the network, so a new fault applies to it too. */
+  onMessage: ((by: Instance, message: PeerMessage) => void) | undefined;
   /** Faults are drawn only while this holds. */
   isStormy = true;
   /** No client begins an operation before. */

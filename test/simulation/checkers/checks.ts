@@ -122,6 +122,7 @@ export class Checks {
     if (message.kind === "vote_reply" && !message.granted && message.grantRemainingMs > 0) {
       this.#world.coverage.count("vote refused for a lease");
     }
+    this.#world.onMessage?.(by, message);
     if (message.kind === "append") this.#appendLeaves(by);
     if (message.kind === "ship_append" && message.watermark !== undefined) this.#shipped(by, message.entries);
   }

@@ -1,6 +1,6 @@
 // A quorum read may show entries that no replica has applied. Its edge thereby claims that they are committed. This
 // checker adds them to the committed log, so that all other checkers hold the replicas to that claim: every later leader
-// must have the entries, and no replica may apply others. It also checks that no lease is used without them.
+// must have the entries, and no replica may apply others. It also checks that no leader reads without them.
 
 import type { LogEntry } from "../../../durable/raft/log/entry.ts";
 import type { Provenance } from "../../../durable/wire/protocol.ts";
@@ -40,9 +40,19 @@ export class QuorumReadChecker {
     if (known !== undefined || last === undefined) return false;
     const holders = hosts.filter((host) => host.hasRotted || host.isDestroyed || host.disk.holds(index, last.term));
     if (holders.length < quorumSize(voters)) this.#report(`a read shows entry ${index}, which a minority has stored`);
+    // Every leader of a later term has a committed entry, so a log of such a term that lacks it can still replace it.
+    const isNewer = ({ disk }: ReplicaHost) => (disk.term(disk.lastIndex) ?? 0) > last.term;
+    const rival = hosts.find((host) => !holders.includes(host) && isNewer(host));
+    if (rival !== undefined) this.#report(`a read shows entry ${index}, which the newer log of ${rival.name} lacks`);
     for (const entry of tail) if (entry.index === truth.lastIndex + 1) truth.append(entry, term);
     this.#proven.set(shard, index);
     return true;
+  }
+
+  /** A leader's strong read covers the whole committed log. `committed`: the end of that log when the read arrived. */
+  leaderAnswered({ index, replica }: Provenance, committed: number): void {
+    if (index < committed)
+      this.#report(`leader ${replica} answers a strong read at ${index}, before entry ${committed}`);
   }
 
   leads({ core, host, label }: Instance, nowMs: number): void {
