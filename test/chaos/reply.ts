@@ -4,12 +4,22 @@
 import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import type { HttpReply } from "../../tools/load/http-reply.ts";
 import type { HttpFailure } from "../../tools/load/workload.ts";
-import { decodeBookmark } from "../../worker/http/bookmark.ts";
+import { type Bookmark, decodeBookmark, epochOf } from "../../worker/http/bookmark.ts";
 import { parseServedBy } from "../support/served-by.ts";
 
 export type Answer = Pick<
   ClientOperation,
-  "outcome" | "result" | "met" | "shard" | "replica" | "term" | "index" | "version" | "after_index" | "bookmark_index"
+  | "outcome"
+  | "result"
+  | "met"
+  | "shard"
+  | "replica"
+  | "term"
+  | "index"
+  | "version"
+  | "after_index"
+  | "bookmark_index"
+  | "is_epoch_new"
 >;
 
 export interface ReadAnswer {
@@ -81,18 +91,21 @@ function provenanceOf(reply: HttpReply, bookmark: string | undefined): Partial<A
     ...withNumber("version", numberOf(reply.header("etag")?.replaceAll('"', ""))),
     ...withNumber("after_index", indexIn(bookmark, from?.shard)),
     ...withNumber("bookmark_index", indexIn(returned, from?.shard)),
+    // Every edge knows the first topology.
+    ...(bookmark !== undefined && epochOf(decoded(bookmark)) > 0 ? { is_epoch_new: true } : {}),
   };
 }
 
-/**
- * Returns the log index that the bookmark has for the shard, or undefined if it has none. Throws if the bookmark is
- * malformed.
- */
+/** Returns the log index that the bookmark has for the shard, or undefined if it has none. */
 function indexIn(bookmark: string | undefined, shard: number | undefined): number | undefined {
-  if (bookmark === undefined || shard === undefined) return undefined;
-  const decoded = decodeBookmark(bookmark.split(".")[1] ?? "", bookmark);
-  if (!decoded.ok) throw new Error(`${decoded.problem.detail}: ${bookmark}`);
-  return decoded.value.get(shard)?.index;
+  return bookmark === undefined || shard === undefined ? undefined : decoded(bookmark).get(shard)?.index;
+}
+
+/** Throws if the bookmark is malformed. */
+function decoded(bookmark: string): Bookmark {
+  const result = decodeBookmark(bookmark.split(".")[1] ?? "", bookmark);
+  if (!result.ok) throw new Error(`${result.problem.detail}: ${bookmark}`);
+  return result.value;
 }
 
 function isLevel(text: string | undefined): text is NonNullable<Answer["met"]> {

@@ -6,7 +6,7 @@ import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
 import type { Provenance } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { advanceFrom, type Bookmark, withEpoch } from "../../worker/http/bookmark.ts";
+import { advanceFrom, type Bookmark, epochOf, withEpoch } from "../../worker/http/bookmark.ts";
 import type { ReadResult, WriteResult } from "../../worker/shards/operations.ts";
 import type { Edge } from "./edge.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type Seen, type WriteOperation } from "./history.ts";
@@ -106,6 +106,7 @@ export class Client {
       level,
       boundMs,
       afterIndex,
+      isEpochNew: epochOf(this.#bookmark) > this.#edge.topology.view.epoch,
       outcome: "fail",
     };
     this.#history.push(operation);

@@ -1,7 +1,7 @@
 // Pure. Checks that log positions never go back. Across clients: if an acknowledged write or strong read returned
-// before a write was called, that write has at least the same log index. Within a session: the reply to a read
-// is at least as new as the bookmark that the client sent, and bookmarks only grow. Also checks that no read is
-// answered at a weaker level than requested.
+// before a write was called, that write has at least the same log index, and later strong reads of its key a higher one.
+// Within a session: the reply to a read is at least as new as the bookmark that the client sent, and bookmarks only
+// grow. Also checks that no read is answered at a weaker level than requested.
 
 import type { ClientOperation, ConsistencyName } from "./client-operation.ts";
 import { type Violation, violation } from "./violation.ts";
@@ -31,8 +31,10 @@ function checkOne(operation: ClientOperation): readonly Violation[] {
   if (op === "read" && outcome === "ok" && met !== undefined && !SUFFICIENT[level].includes(met)) {
     found.push(violation(LEVEL_NAME, `a ${level} read was answered as ${met}`, [operation]));
   }
-  // A session read that is answered as `strong` may be a quorum read, whose position says nothing about other keys.
-  if (op === "read" && level === "session" && met !== "strong" && index !== undefined && index < after_index) {
+  // An edge that cannot verify the bookmark's epoch makes a strong read instead. That may be a quorum read, whose position
+  // says nothing about other keys.
+  const mayBeQuorumRead = met === "strong" && operation.is_epoch_new === true;
+  if (op === "read" && level === "session" && !mayBeQuorumRead && index !== undefined && index < after_index) {
     found.push(violation(NAME, `a session read after ${after_index} was answered from ${index}`, [operation]));
   }
   if (bookmark_index !== undefined && bookmark_index < after_index) {
@@ -49,23 +51,37 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
   const found: Violation[] = [];
   let returned = 0;
   let highest: ClientOperation | undefined;
+  /** By write: the reply with the highest index before its call. Its own reply may name a later index than its entry. */
+  const before = new Map<ClientOperation, ClientOperation | undefined>();
+  /** By key: the reply with the highest index before the call of an acknowledged change of that key. */
+  const beforeChange = new Map<string, ClientOperation | undefined>();
   for (const operation of byCall) {
     for (
       let next = byReturn[returned];
       next !== undefined && (next.return_ns ?? 0) < operation.call_ns;
       next = byReturn[++returned]
     ) {
-      if (highest === undefined || (next.index ?? 0) > (highest.index ?? 0)) highest = next;
+      highest = higher(highest, next);
+      if (hasChanged(next)) beforeChange.set(next.key, higher(beforeChange.get(next.key), before.get(next)));
     }
-    if (highest === undefined || (operation.index ?? 0) >= (highest.index ?? 0)) continue;
     // A quorum read, or a read replica with a lease, is current for the key that it reads. Its position may be before
-    // entries about other keys. The linearizability checker judges its value.
-    if (operation.op === "read") continue;
-    found.push(
-      violation(NAME, `index ${operation.index} after ${highest.index} had been answered`, [highest, operation]),
-    );
+    // entries about other keys, but not before the key's last change.
+    const isRead = operation.op === "read";
+    const earlier = isRead ? beforeChange.get(operation.key) : highest;
+    if (!isRead) before.set(operation, highest);
+    if (earlier === undefined || (operation.index ?? 0) >= (earlier.index ?? 0) + Number(isRead)) continue;
+    const what = isRead ? `a change of the key had followed ${earlier.index}` : `${earlier.index} had been answered`;
+    found.push(violation(NAME, `index ${operation.index} after ${what}`, [earlier, operation]));
   }
   return found;
+}
+
+function higher(one: ClientOperation | undefined, other: ClientOperation | undefined): ClientOperation | undefined {
+  return (other?.index ?? -1) > (one?.index ?? -1) ? other : one;
+}
+
+function hasChanged({ op, outcome, result }: ClientOperation): boolean {
+  return op !== "read" && outcome === "ok" && (op !== "delete" || result === "deleted");
 }
 
 /** Whether the operation took effect at some moment between call and return, and its reply names a position. */

@@ -51,6 +51,8 @@ const operationSchema = z
      */
     after_index: position.optional(),
     bookmark_index: position.optional(),
+    /** Whether the edge may not have known the topology epoch in the bookmark that the client sent. */
+    is_epoch_new: z.boolean().optional(),
   })
   .superRefine((operation, context) => {
     const problem = problemOf(operation);

@@ -377,6 +377,18 @@ describe("nothing expired early", () => {
     expect(shown(startMs + 200)).toHaveLength(1);
   });
 
+  it("refuses a miss before the expiry, whatever time the reply names", () => {
+    const missedAt = (returnedMs: number) =>
+      reportsOf((report) => {
+        const checker = new ExpiryChecker(report);
+        checker.leads(0, { clock } as ReplicaHost);
+        const miss = read(1, undefined, { returnedMs, clockMs: startMs + 5_000 });
+        checker.missed(miss, stampedTruth([put("v1", 1_000), startMs]));
+      });
+    expect(missedAt(1_000)).toEqual([]);
+    expect(missedAt(900)).toHaveLength(1);
+  });
+
   it("refuses an entry that lives for less than its TTL", () => {
     const stored = (expiresMs: number) =>
       reportsOf((report) => {

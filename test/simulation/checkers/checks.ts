@@ -370,6 +370,7 @@ export class Checks {
     const truth = this.truthOf(operation.shard);
     this.#purges.read(operation, floorIndex, truth);
     const { key, from, seen } = operation;
+    if (seen === undefined) this.#expiry.missed(operation, truth);
     const isExpired = seen === undefined && from !== undefined && truth.stateAt(key, from.index)?.value !== undefined;
     if (isExpired) this.#world.coverage.count("expired entry hidden from a read");
   }

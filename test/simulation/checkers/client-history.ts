@@ -41,7 +41,7 @@ function headerOf({ client, key, invokedMs, returnedMs, from }: Operation) {
 }
 
 function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOperation {
-  const { level, met, outcome, seen, afterIndex } = operation;
+  const { level, met, outcome, seen, afterIndex, isEpochNew } = operation;
   return {
     ...headerOf(operation),
     op: "read",
@@ -52,6 +52,7 @@ function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOp
     version: seen?.version,
     bound_ms: boundOf(operation, hasMoves),
     after_index: hasMoves ? undefined : afterIndex,
+    is_epoch_new: isEpochNew,
   };
 }
 

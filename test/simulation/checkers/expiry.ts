@@ -26,11 +26,23 @@ export class ExpiryChecker {
 
   /** A reply that shows `clockMs` has left a replica. */
   clockShown(shard: number, clockMs: number, nowMs: number, by: string): void {
-    const leaders = [...(this.#leaders.get(shard) ?? [])];
-    if (leaders.length === 0) return;
-    const latestMs = Math.max(...leaders.map(({ clock }) => clock.at(nowMs)));
+    const latestMs = this.#latestMs(shard, nowMs);
     if (clockMs <= latestMs + TOLERANCE_MS) return;
     this.#report(`${by} says it is ${clockMs - latestMs} ms later than any leader's clock shows`);
+  }
+
+  /** A read has found nothing. The time in a quorum read's reply is a follower's own, so it excuses no miss. */
+  missed({ key, from, returnedMs }: ReadOperation, truth: GroundTruth): void {
+    const { value, expiresMs } = (from && truth.stateAt(key, from.index)) ?? {};
+    if (value === undefined || expiresMs === undefined) return;
+    const leftMs = expiresMs - this.#latestMs(truth.shard, returnedMs);
+    if (leftMs > TOLERANCE_MS) this.#report(`a read of ${key} missed ${value} ${leftMs} ms before its expiry`);
+  }
+
+  /** The latest time on any clock that has led the shard. Infinite: none has. */
+  #latestMs(shard: number, nowMs: number): number {
+    const times = [...(this.#leaders.get(shard) ?? [])].map(({ clock }) => clock.at(nowMs));
+    return times.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...times);
   }
 
   /** An entry lives for its whole TTL, counted by whichever clock of the shard shows the least. */

@@ -84,10 +84,12 @@ export class LogModel {
     return staleMs !== undefined && clockMs >= staleMs + windowMs ? undefined : state?.version;
   }
 
-  /** The version that the key has at this index, if it has expired by `clockMs`. */
-  expiredAt(key: string, index: number, clockMs: number): number | undefined {
-    const state = this.#states.get(key)?.findLast(({ fromIndex }) => fromIndex <= index);
-    return state?.expiresMs !== undefined && clockMs >= state.expiresMs ? state.version : undefined;
+  /** The version and the expiry that the key has at this index, if it has expired by `clockMs`. */
+  expiredAt(key: string, index: number, clockMs: number): { version: number; expiresMs: number } | undefined {
+    const { version, expiresMs } = this.#states.get(key)?.findLast(({ fromIndex }) => fromIndex <= index) ?? {};
+    return version !== undefined && expiresMs !== undefined && clockMs >= expiresMs
+      ? { version, expiresMs }
+      : undefined;
   }
 
   /** False: certainly not in the log, so it never took effect. */

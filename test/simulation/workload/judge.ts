@@ -54,18 +54,24 @@ export function judge(
 
 /**
  * Once a strong read has missed a value because it had expired, no later strong read shows it. This holds within one term:
- * the next leader's clock may be behind. So may that of a quorum read, by more than CLOCK_SKEW_MS_MAX
- * (docs/use/consistency.md).
+ * the next leader's clock may be behind. A follower may show it in a quorum read, but only while the expiry is more than
+ * CLOCK_SKEW_MS_MAX ahead of its clock, and no committed entry has a later stamp (docs/use/consistency.md).
  */
 function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }: World, report: Report): void {
   const reads = commands.filter(({ command, met }) => command.kind === "get" && met === "strong");
   for (const { command, entry, from, clockMs = 0, returnedMs } of reads) {
     if (entry !== undefined || from === undefined) continue;
-    const version = checks.truthOf(from.shard).model.expiredAt(command.key, from.index, clockMs);
-    if (version === undefined) continue;
+    const truth = checks.truthOf(from.shard);
+    const expired = truth.model.expiredAt(command.key, from.index, clockMs);
+    if (expired === undefined) continue;
+    const { version, expiresMs } = expired;
+    const isExcused = (read: CommandOperation) =>
+      read.from?.role !== "leader" &&
+      (read.clockMs ?? clockMs) + CLOCK_SKEW_MS_MAX < expiresMs &&
+      truth.stampAt(from.index) < expiresMs;
     const later = reads.filter((read) => read.invokedMs > returnedMs && read.from?.term === from.term);
     const isShown = (read: CommandOperation) => read.command.key === command.key && read.entry?.version === version;
-    if (later.some((read) => isShown(read) && (read.clockMs ?? clockMs) >= clockMs - CLOCK_SKEW_MS_MAX))
+    if (later.some((read) => isShown(read) && !isExcused(read)))
       report(`version ${version} of ${command.key} had expired at ${returnedMs.toFixed(1)}, and was read afterwards`);
   }
 }

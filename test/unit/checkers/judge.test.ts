@@ -161,6 +161,20 @@ describe("a bad history", () => {
     ],
     [
       "monotonic bookmarks",
+      "a session read from before its bookmark at a leader with a lease",
+      [read(0, 1, null, { ...lower("session"), met: "strong", shard: 0, index: 4, after_index: 5 })],
+    ],
+    [
+      "monotonic bookmarks",
+      "a strong read from before the write that it shows",
+      [
+        write(0, 1, "a", { key: "other", shard: 0, index: 6 }),
+        write(2, 3, "b", { shard: 0, index: 7 }),
+        read(4, 5, "b", { shard: 0, index: 6 }),
+      ],
+    ],
+    [
+      "monotonic bookmarks",
       "a bookmark that comes back smaller",
       [read(0, 1, null, { ...lower("session"), shard: 0, index: 9, after_index: 5, bookmark_index: 4 })],
     ],
@@ -176,6 +190,19 @@ describe("a bad history", () => {
     expect(checkersThatObject([...lagging, read(4, 5, "a", atReadReplica)])).toEqual([]);
     const stale = [write(0, 1, "a", { shard: 0, index: 6 }), write(2, 3, "b", { shard: 0, index: 7 })];
     expect(checkersThatObject([...stale, read(4, 5, "a", atReadReplica)])).toContain("linearizability");
+  });
+
+  test("does not include a quorum read from before entries that leave its key unchanged", () => {
+    const at = (index: number) => ({ shard: 0, index });
+    const earlier = [
+      write(0, 1, "x", { key: "other", ...at(5) }),
+      // The reply to a retry names a later index than the write's entry.
+      write(2, 3, "a", at(7)),
+      swap(4, 5, "z", "b", { outcome: "fail", result: "mismatch", ...at(8) }),
+    ];
+    const asSession = { ...lower("session"), met: "strong", after_index: 8, is_epoch_new: true } as const;
+    expect(checkersThatObject([...earlier, read(6, 7, "a", at(6))])).toEqual([]);
+    expect(checkersThatObject([...earlier, read(6, 7, "a", { ...asSession, ...at(6) })])).toEqual([]);
   });
 
   test("is reported with the operations that prove it", () => {
