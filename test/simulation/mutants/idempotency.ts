@@ -44,6 +44,7 @@ export const IDEMPOTENCY: readonly Mutant[] = [
     file: "worker/shards/call/call-round.ts",
     find: "if (!isRepeatable) return NEVER;",
     replace: "",
+    workload: "laggards",
   },
   {
     name: "broken-taken-for-unsent",

@@ -17,6 +17,7 @@ export const RAFT: readonly Mutant[] = [
     file: "durable/raft/election.ts",
     find: "const mayVote = replica.vote === undefined || replica.vote === message.from;",
     replace: "const mayVote = true;",
+    workload: "quorum",
   },
   {
     name: "votes-for-outdated-log",
@@ -81,6 +82,7 @@ export const RAFT: readonly Mutant[] = [
     file: "durable/raft/follower.ts",
     find: 'replica.outbox.requireFenceCheck();\n  replica.outbox.send({\n    kind: "append_reply",',
     replace: 'replica.outbox.send({\n    kind: "append_reply",',
+    workload: "elections",
   },
   {
     name: "snapshot-parts-in-any-order",
