@@ -20,10 +20,7 @@ export interface ReplicaTiming {
    */
   readonly electionMinMs: number;
   readonly electionMaxMs: number;
-  /**
-   * How long a candidate waits for votes before it asks again. This must be more than the slowest round trip in the
-   * group.
-   */
+  /** How long a candidate waits for votes before it asks again. Later votes still count. */
   readonly campaignMs: number;
   /** How long the group stays active without a client request before it becomes quiescent. */
   readonly quiesceAfterMs: number;

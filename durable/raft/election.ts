@@ -47,6 +47,14 @@ export function electionTimedOut(replica: ReplicaState): void {
     replica.quiescent = true;
     return;
   }
+  // Race: the votes may only be slow. A new round would discard them, and its own would be late again, for ever.
+  const { votes } = replica.ballot;
+  if (replica.role === "candidate" && [...votes.values()].every(Boolean)) {
+    const silent = replica.membership.voters.filter((id) => !votes.has(id));
+    askForVotes(replica, silent);
+    replica.electionDeadlineMs = retryMs(replica);
+    return;
+  }
   const kind = isElectable(replica) ? "vote" : firstRound(replica);
   if (replica.isVoter) campaign(replica, kind);
   else resetElectionTimer(replica);

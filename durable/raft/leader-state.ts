@@ -1,5 +1,6 @@
 // Pure. What a leader knows beyond its replica's state: how far each member is, and how long its lease lasts.
 
+import { TIMEOUT_MS_MAX } from "../../routing/health/latency-estimator.ts";
 import { quorumSize, quorumValue } from "../../routing/topology/quorum.ts";
 import { CLOCK_DRIFT_MAX } from "../../settings/timing.ts";
 import { FAR_ROUND_TRIP_MS, isNearGroup, type ReplicationConfig } from "./config.ts";
@@ -249,13 +250,16 @@ export class LeaderState {
 
   /**
    * Whether so many voters have left appends unanswered for an election's time that the others are no majority
-   * (check-quorum, dissertation, section 6.2).
+   * (check-quorum, dissertation, section 6.2). Slow voters get twice the time of their latest answer: a successor would
+   * wait for them just as long, and step down too.
    */
   hasLostMajority({ config, id, membership, nowMs }: LeadingReplica): boolean {
     const { voters } = membership;
     const answering = voters.filter((voter) => {
-      const sinceMs = voter === id ? undefined : this.progress.get(voter)?.unansweredSinceMs;
-      return sinceMs === undefined || nowMs - Math.max(sinceMs, this.quorumFloorMs) < config.electionMaxMs;
+      const progress = voter === id ? undefined : this.progress.get(voter);
+      if (progress?.unansweredSinceMs === undefined) return true;
+      const timeoutMs = Math.max(config.electionMaxMs, 2 * Math.min(progress.lastAnswerMs, TIMEOUT_MS_MAX));
+      return nowMs - Math.max(progress.unansweredSinceMs, this.quorumFloorMs) < timeoutMs;
     });
     return answering.length < quorumSize(voters.length);
   }

@@ -52,6 +52,8 @@ export class Progress {
    * answered the newest append.
    */
   unansweredSinceMs: number | undefined;
+  /** How long the member's latest answer took. Before its first one: how long the leader's election took. */
+  lastAnswerMs = 0;
   /** The commit index in the newest append to this member. */
   commitSent = 0;
   /** Whether clients read at this member, as its newest reply says. It then gets each entry and commit at once. */
@@ -99,6 +101,7 @@ export class Progress {
   }
 
   noteAnswered({ sequence, sentAtMs, success }: AppendReplyMessage, nowMs: number): void {
+    this.lastAnswerMs = nowMs - sentAtMs;
     this.roundTripMs.note(nowMs - sentAtMs);
     if (this.#inFlight.delete(sequence) && success) this.#answers.onReply(nowMs - sentAtMs, nowMs);
     this.unansweredSinceMs = sequence >= this.sentSequence ? undefined : nowMs;

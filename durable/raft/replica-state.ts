@@ -17,6 +17,7 @@ import type { LeaderContact, RaftStatus, Role } from "./status.ts";
 export class Ballot {
   /** `transfer`: the leader asked for it. `quiescent`: the last leader asks just a majority, and the group stays quiescent. */
   readonly kind: "pre_vote" | "vote" | "transfer" | "quiescent";
+  readonly startedMs: number;
   readonly votes: Map<string, boolean>;
   /** Voters whose log is a prefix of this replica's: where it ends, and whether that entry arrived in its own term. */
   readonly prefixes = new Map<string, { readonly lastIndex: number; readonly hasEndOfItsTerm: boolean }>();
@@ -33,6 +34,7 @@ export class Ballot {
 
   constructor(kind: Ballot["kind"], replica: ReplicaState) {
     this.kind = kind;
+    this.startedMs = replica.nowMs;
     this.votes = new Map([[replica.id, true]]);
     this.leasesReleased = replica.leasesReleased;
     this.electableMs = replica.leaseGrantedUntilMs;

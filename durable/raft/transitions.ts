@@ -75,6 +75,7 @@ function awaitWrite({ nowMs, quiescent }: ReplicaState, leader: LeaderState): vo
 /** Saves the first append a probe, and a second wait for a voter that was late. */
 function learnFromVotes({ ballot, expectsWrite, log, nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
   for (const progress of leader.progress.values()) {
+    progress.lastAnswerMs = nowMs - ballot.startedMs;
     const prefix = ballot.prefixes.get(progress.id);
     if (prefix !== undefined) progress.follows(prefix.lastIndex);
     else if (ballot.lateVoters.includes(progress.id)) progress.noteLate(nowMs);

@@ -120,3 +120,19 @@ describe("a leader whose followers are far away", () => {
     expect(group.clock.nowMs - lostMs).toBeGreaterThan(leaseMs);
   });
 });
+
+describe("voters that are slower than the election's timeouts", () => {
+  test.each([
+    ["a candidate waits for votes", 2 * T.campaignMs + 100],
+    ["a leader waits for a majority", T.electionMaxMs + 300],
+  ])("elect one leader and keep it, if a round trip takes longer than %s", async (_, roundTripMs) => {
+    const group = new ShardGroup();
+    group.network.oneWayMs = roundTripMs / 2;
+    const put = () => group.clock.until(group.host(0).put("k", "v", { deadlineMs: 5_000 }));
+    await put();
+    // The platform's clock shows whole milliseconds.
+    await group.clock.pass(3 * roundTripMs - (group.clock.nowMs % 1));
+    for (let write = 0; write < 3; write++) expect(await put()).toMatchObject({ status: "ok" });
+    expect(termsOf(group)).toEqual([1, 1, 1]);
+  });
+});

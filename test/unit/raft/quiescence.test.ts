@@ -202,12 +202,12 @@ describe("waking up", () => {
     expect(group.outbox.map(({ kind }) => kind)).toEqual(["pre_vote", "pre_vote"]);
   });
 
-  test("a former leader without replies skips the pre-vote only once, so its term does not keep rising", () => {
+  test("a former leader without replies asks again in the same term, so its term does not keep rising", () => {
     const group = quiescentGroup();
     group.cut("a");
     const alone = askAnew(group, "a");
     group.pass(T.campaignMs * 8);
-    expect(alone.core.status.role).toBe("pre_candidate");
+    expect(alone.core.status.role).toBe("candidate");
     expect(alone.core.status.term).toBe(2);
   });
 
