@@ -39,8 +39,8 @@ export class BatchTiming {
     this.#pace.noteArrival(this.#queue.waiting, nowMs);
   }
 
-  noteProposal(nowMs: number): void {
-    this.#pace.noteProposal(nowMs);
+  noteProposal({ mutations }: Batch, nowMs: number): void {
+    this.#pace.noteProposal(mutations.filter((one) => !isLazy(one)).length, nowMs);
     this.#lazyUntilMs = undefined;
     this.#timer?.cancel();
     this.#timer = undefined;

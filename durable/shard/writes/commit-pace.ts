@@ -1,10 +1,10 @@
 // Decides when the next batch may leave: how long it waits for more writes, and whether it may leave before the last
 // one is committed. Platform-free.
 //
-// Each batch costs rows and a call. With one batch at a time, a shard pays for at most one in each commit time, but a
-// write that has just missed a batch waits for two commits. So batches are pipelined within that same budget: a shard
-// that has used less of it may send the next batch early (a token bucket). A saturated shard has no tokens, and its
-// batches grow instead. Far replicas always get several batches per round trip.
+// Each batch costs rows and a call. With one batch at a time, a write that has just missed a batch waits for two commits.
+// So batches are pipelined while the shard gets less than one write in each commit time (a token bucket), because few
+// writes would share a batch anyway. At higher rates, pipelining would double the rows, so batches grow instead. Far
+// replicas always get several batches per round trip.
 
 import { FAR_ROUND_TRIP_MS } from "../../raft/config.ts";
 
@@ -51,8 +51,10 @@ const MEAN_WEIGHT = 1 / 8;
  */
 const WRITERS_DECAY = 0.9;
 
-/** Size of the token bucket, in batches. */
-const BURST_BATCHES = 8;
+/** Size of the token bucket, in writes. */
+const BURST_WRITES = 8;
+/** Tokens that a shard can owe. Without a debt, a saturated shard would have a token again after each commit. */
+const DEBT_WRITES_MAX = 4;
 /** The bucket gets one token in each commit time, but at most one in this time. Shorter commits are not worth overlapping. */
 const TOKEN_MS_MIN = 20;
 
@@ -122,10 +124,11 @@ export class CommitPace {
     return Math.max(this.#commitMs, TOKEN_MS_MIN);
   }
 
-  noteProposal(nowMs: number): void {
+  noteProposal(writes: number, nowMs: number): void {
     this.#proposedMs = nowMs;
     const { commitMs } = this;
-    this.#refilledMs = Math.min(Math.max(this.#refilledMs, nowMs) + commitMs, nowMs + BURST_BATCHES * commitMs);
+    const refilledMs = Math.max(this.#refilledMs, nowMs) + writes * commitMs;
+    this.#refilledMs = Math.min(refilledMs, nowMs + (BURST_WRITES + DEBT_WRITES_MAX) * commitMs);
   }
 
   /** Called when a write has arrived. `waiting`: number of writes that are now in the queue. */
@@ -164,6 +167,6 @@ export class CommitPace {
 
   /** Whether batches are small, and the bucket has a token. */
   #isLight(nowMs: number): boolean {
-    return this.#writersMax < LARGE_BATCH_WRITES && this.#refilledMs - nowMs <= (BURST_BATCHES - 1) * this.commitMs;
+    return this.#writersMax < LARGE_BATCH_WRITES && this.#refilledMs - nowMs <= (BURST_WRITES - 1) * this.commitMs;
   }
 }

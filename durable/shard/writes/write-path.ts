@@ -370,7 +370,7 @@ export class WritePath {
       this.#queue.noteProposed(proposal.index, proposal.term, writes);
       this.#proposed.set(proposal.index, { term: proposal.term, batch, proposedMs: nowMs });
       this.#deps.expiry.proposed(proposal.index, batch);
-      this.#timing.noteProposal(nowMs);
+      this.#timing.noteProposal(batch, nowMs);
       telemetry.count("batches");
       if (this.#waitingTrace !== undefined) {
         driver.trace = this.#waitingTrace;

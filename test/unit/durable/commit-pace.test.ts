@@ -92,9 +92,9 @@ describe("if commits take longer than the network", () => {
   function busy(excessMs: number, writes = 2): { readonly pace: CommitPace; readonly nowMs: number } {
     const pace = new CommitPace();
     let nowMs = 0;
-    for (let early = 0; early < 8; early++) pace.noteProposal(nowMs);
+    pace.noteProposal(8, nowMs);
     for (let commit = 0; commit < 50; commit++) {
-      pace.noteProposal(nowMs + 19);
+      pace.noteProposal(writes, nowMs + 19);
       nowMs += 20;
       pace.noteCommit({ ...near(commit === 45 ? 7 : writes), tookMs: NEAR_MS + excessMs }, nowMs);
     }
@@ -178,8 +178,8 @@ describe("pipelining", () => {
         inFlight.length > 0 ? pace.overlapInMs(inFlight.length, nowMs) : pace.lingerMs(waiting.length, nowMs);
       if (waiting.length === 0 || waitMs > 0) continue;
       longestWaitMs = Math.max(longestWaitMs, nowMs - (waiting[0] ?? 0));
+      pace.noteProposal(waiting.length, nowMs);
       inFlight.push({ writes: waiting.splice(0).length, atMs: nowMs });
-      pace.noteProposal(nowMs);
       batches++;
     }
     return { batches, longestWaitMs };
@@ -193,6 +193,28 @@ describe("pipelining", () => {
     expect(serve(everyMs).batches).toBeLessThanOrEqual(1.05 * (10_000 / COMMIT_MS));
   });
 
+  test.each([3, 4, 6])("leaves %i writers in one batch, if each writes again soon after its answer", (writers) => {
+    const pace = new CommitPace();
+    const inFlight: { readonly writes: number; readonly atMs: number }[] = [];
+    const arrivals = Array.from({ length: writers }, (_, writer) => 5 * writer);
+    let [batches, written, waiting] = [0, 0, 0];
+    for (let nowMs = 0; nowMs < 10_000; nowMs++) {
+      if (inFlight[0]?.atMs === nowMs - COMMIT_MS) {
+        const writes = inFlight.shift()?.writes ?? 0;
+        pace.noteCommit({ writes, waiting, tookMs: COMMIT_MS, roundTripMs: 12 }, nowMs);
+        for (let write = 0; write < writes; write++) arrivals.push(nowMs + 12 + (written++ % 3));
+      }
+      for (const atMs of arrivals) if (atMs === nowMs) pace.noteArrival(++waiting, nowMs);
+      const waitMs = inFlight.length > 0 ? pace.overlapInMs(inFlight.length, nowMs) : pace.lingerMs(waiting, nowMs);
+      if (waiting === 0 || waitMs > 0) continue;
+      pace.noteProposal(waiting, nowMs);
+      inFlight.push({ writes: waiting, atMs: nowMs });
+      waiting = 0;
+      batches++;
+    }
+    expect(batches).toBeLessThanOrEqual((1.2 * written) / writers);
+  });
+
   test("ends while the oldest batch is overdue", () => {
     const pace = new CommitPace();
     expect(pace.overlapInMs(NEAR_IN_FLIGHT_MAX - 1, LONG_MS)).toBe(0);
@@ -201,7 +223,7 @@ describe("pipelining", () => {
 
   test("is for far replicas at any load, but not for replicas whose distance is unknown", () => {
     const pace = new CommitPace();
-    pace.noteProposal(600);
+    pace.noteProposal(100, 600);
     pace.noteCommit({ ...near(100), tookMs: 80, roundTripMs: 80 }, 600);
     expect(pace.overlapInMs(1, 600)).toBe(20);
     pace.noteCommit({ ...near(100), roundTripMs: Number.POSITIVE_INFINITY }, 600);
