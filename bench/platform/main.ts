@@ -43,8 +43,6 @@ const EXPECTED_START = { busy: undefined, steady: undefined, hibernated: "wake",
 
 /** Shards that are created at the same time. More can overload the one thread of a slow machine. */
 const CREATIONS_MAX = 4;
-/** The first write to a shard may time out while its objects are created. It is repeated, as the client does. */
-const CREATION_RETRIES = 2;
 const ERRORS_SHOWN = 5;
 const TOKEN = newToken();
 
@@ -124,7 +122,7 @@ async function measure(
   const times = { GET: [] as number[], PUT: [] as number[] };
   let writes = 0;
   let cpuSecondsBefore: number | undefined;
-  const send = async (shard: number, method: Method, key: number, retries = 0): Promise<number> => {
+  const send = async (shard: number, method: Method, key: number): Promise<number> => {
     const number = key * shards + shard;
     const isPut = method === "PUT";
     const headers = { Authorization: `Bearer ${TOKEN}`, ...(isPut && { "Idempotency-Key": `w${++writes}` }) };
@@ -134,17 +132,13 @@ async function measure(
     const text = await reply.text();
     const ms = performance.now() - startedMs;
     const isRight = reply.ok && (isPut || sequenceOf(number, text) !== undefined);
-    if (!isRight && retries > 0) {
-      stage.progress(`${name}: repeating a first write to shard ${shard}: ${reply.status} after ${Math.round(ms)} ms`);
-      return send(shard, method, key, retries - 1);
-    }
     if (!isRight) stage.errorSamples.push(`${name}: ${method} ${reply.url}: ${reply.status} ${text.trim()}`);
     return ms;
   };
   const created: Promise<unknown>[] = [];
   const create = async (shard: number) => {
     await Promise.all([sleep((shard + (voters ? 0 : 0.5)) * apartMs), created[shard - CREATIONS_MAX]]);
-    await Promise.all(Array.from({ length: KEYS }, (_, key) => send(shard, "PUT", key, CREATION_RETRIES)));
+    await Promise.all(Array.from({ length: KEYS }, (_, key) => send(shard, "PUT", key)));
   };
   const serve = async (shard: number) => {
     created[shard] = create(shard);

@@ -2,6 +2,8 @@
 // the next replica, and says how long to wait for its answer. shard-call.ts decides what follows from the answers.
 
 import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
+import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
+import { type CallWindow, OVERDUE_MS } from "../../../routing/health/call-window.ts";
 import { type LatencyEstimator, RECENT_MS } from "../../../routing/health/latency-estimator.ts";
 import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
 import type { Redirect } from "../operations.ts";
@@ -26,8 +28,12 @@ export interface Attempt {
   readonly term: number;
   /** Whether the reply's latency is a fair sample: false if the replica may hold the request on purpose. */
   readonly isTimed: boolean;
+  /** Whether a result shows that the replica leads and reaches a majority. */
+  readonly provesLeader: boolean;
   /** Whether the group's objects may have to start first. */
   readonly mayStart: boolean;
+  /** The window in which the attempt counts. */
+  readonly window: CallWindow | undefined;
   /** Removes the attempt from the replica's calls in flight. */
   readonly release: () => void;
   /** Whether the missing answer was counted as evidence that the replica is down. */
@@ -65,7 +71,7 @@ export class CallRound<Result extends CallResult> {
   readonly group: ShardGroup;
   readonly #context: CallContext;
   readonly #plan: CallPlan<Result>;
-  readonly #asked: GroupMember[];
+  readonly #asked: GroupMember[] = [];
   /**
    * The replicas that may answer, best first. Undefined: only the leader can answer, or `choose` was not called yet.
    */
@@ -73,13 +79,24 @@ export class CallRound<Result extends CallResult> {
 
   /** What the edge knew about the group when the call last paused. */
   #known: GroupState | undefined;
+  /** Number of the call's pauses, in all rounds. */
+  #pauses = 0;
+  /** The term in which the call last asked the replica that it took for the leader. -1: it has not asked one. */
+  #askedTerm = -1;
 
-  /** `inFlight`: attempts of earlier rounds. Their replicas are not asked again in this one. */
-  constructor(context: CallContext, plan: CallPlan<Result>, group: ShardGroup, inFlight: readonly Attempt[] = []) {
+  constructor(context: CallContext, plan: CallPlan<Result>, group: ShardGroup) {
     this.#context = context;
     this.#plan = plan;
     this.group = group;
-    this.#asked = inFlight.map(({ member }) => member);
+  }
+
+  /** Begins the call's next round. `inFlight`: attempts of earlier rounds. Their replicas are not asked again in it. */
+  next(group: ShardGroup, inFlight: readonly Attempt[]): CallRound<Result> {
+    const round = new CallRound(this.#context, this.#plan, group);
+    round.#asked.push(...inFlight.map(({ member }) => member));
+    round.#pauses = this.#pauses;
+    if (group.view.shard === this.group.view.shard) round.#askedTerm = this.#askedTerm;
+    return round;
   }
 
   /** Returns the replica to ask next, or undefined if the round has asked every eligible replica. */
@@ -106,6 +123,38 @@ export class CallRound<Result extends CallResult> {
 
   noteAsked(member: GroupMember): void {
     this.#asked.push(member);
+    if (member === this.group.leader) this.#askedTerm = this.group.leaderTerm;
+  }
+
+  /** Whether only the leader can answer. Valid after `choose`. */
+  get needsLeader(): boolean {
+    return this.#order === undefined;
+  }
+
+  /** Whether the replica's window has room, and `budget` pays for the attempt. Without a budget, the attempt is free. */
+  maySend(member: GroupMember, nowMs: number, budget?: RequestBudget): boolean {
+    const { leader, leaderTerm } = this.group;
+    if (this.#windowOf(member)?.isFull(nowMs, member !== leader) === true) return false;
+    // The first attempt at the leader of a term is free. Otherwise a call could starve while that leader serves others.
+    const isNewLeader = this.needsLeader && member === leader && leaderTerm > this.#askedTerm;
+    return budget === undefined || isNewLeader || budget.maybeSpend(nowMs);
+  }
+
+  /** Whether the leader is overloaded, and its answer would probably come after the deadline. */
+  isHopeless(deadlineAtMs: number, nowMs: number): boolean {
+    return deadlineAtMs - nowMs < OVERDUE_MS && this.#isOverloaded(nowMs);
+  }
+
+  #isOverloaded(nowMs: number): boolean {
+    const { leader } = this.group;
+    return leader !== undefined && this.#windowOf(leader)?.isFull(nowMs) === true;
+  }
+
+  /** Undefined: any replica may answer, or the leader may hold the request on purpose. */
+  #windowOf(member: GroupMember): CallWindow | undefined {
+    const { waitsMs = 0, waitsForOthers = false } = this.#plan;
+    const mayBeHeld = member === this.group.leader && (waitsMs > 0 || waitsForOthers);
+    return this.needsLeader && !mayBeHeld ? member.window : undefined;
   }
 
   /** Whether a replica other than the leader may answer, and has not been asked yet. */
@@ -113,12 +162,22 @@ export class CallRound<Result extends CallResult> {
     return this.#order?.some((member) => !this.#asked.includes(member)) === true;
   }
 
-  noteGroupState(nowMs: number): void {
+  /** Notes what the edge knows about the group, and returns when the next round begins. */
+  pause(nowMs: number): number {
+    const { backoffMinMs, backoffMaxMs, silenceMsMin } = this.#context.times;
     this.#known = stateOf(this.group, nowMs);
+    // Many calls may wait for an overloaded leader. Their timers must not overload the edge.
+    const backoffMs = Math.min(
+      backoffMinMs * 2 ** this.#pauses++,
+      this.#isOverloaded(nowMs) ? silenceMsMin : backoffMaxMs,
+    );
+    // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
+    // return together.
+    return nowMs + backoffMs * (0.5 + this.#context.random() / 2);
   }
 
   /**
-   * Whether it is worth asking again, because other requests have learned something since `noteGroupState`. `group`:
+   * Whether it is worth asking again, because other requests have learned something since the `pause`. `group`:
    * the group that owns the slot now.
    */
   hasGroupImproved(group: ShardGroup, nowMs: number): boolean {
@@ -126,6 +185,10 @@ export class CallRound<Result extends CallResult> {
     const { leader, term, trusted } = stateOf(group, nowMs);
     if (trusted > this.#known.trusted) return true;
     return leader !== undefined && (leader !== this.#known.leader || term !== this.#known.term);
+  }
+
+  noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
+    member.shedding = { untilMs: this.#context.now() + forMs, fromUrgency };
   }
 
   /** Whether to reject the request at the edge, because the replica currently sheds requests of this urgency. */
@@ -150,6 +213,9 @@ export class CallRound<Result extends CallResult> {
     const mayWake = !isRepeatable && !group.isAwake(nowMs);
     const attemptMs =
       Math.max(this.#context.times.attemptMs, timeoutMs * ATTEMPT_PER_SILENCE) + expectedMs + rarelyWaitsMs;
+    const endCall = member.health.onCall(nowMs);
+    const window = this.#windowOf(member);
+    const leaveWindow = window?.begin(nowMs);
     return {
       group,
       member,
@@ -159,8 +225,13 @@ export class CallRound<Result extends CallResult> {
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
       isTimed: this.#plan.waitsMs === undefined && this.#plan.waitsForOthers !== true && !needsQuorum,
+      provesLeader: this.needsLeader && this.#plan.boundMs === undefined,
       mayStart: group.mayHaveHibernated(nowMs),
-      release: member.health.onCall(nowMs),
+      window,
+      release() {
+        endCall();
+        leaveWindow?.();
+      },
       isSilent: false,
     };
   }
@@ -237,11 +308,12 @@ export function estimatorOf(plan: Pick<CallPlan<CallResult>, "unknown">, member:
 /** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
 export function learnFromReply<Result extends CallResult>(
   plan: CallPlan<Result>,
-  { group, member, startedMs, term, isTimed, mayStart }: Attempt,
+  { group, member, startedMs, term, isTimed, mayStart, provesLeader, window }: Attempt,
   reply: Result | Redirect,
   nowMs: number,
 ): void {
   member.health.onReply();
+  window?.onEnd(startedMs, nowMs);
   const { boundMs } = plan;
   if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);
   if (reply.status !== "ok") {
@@ -257,9 +329,8 @@ export function learnFromReply<Result extends CallResult>(
   if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
   else if (boundMs !== undefined) member.lag.onServed(boundMs);
   if ("hasReadReplica" in reply) group.near?.begin();
+  if (provesLeader && from.role === "leader") member.ledMs = nowMs;
   // Race: a follower answers a retry with its current term. The leader of that term may have another, uncommitted entry
   // at the follower's commit index (Raft, figure 8). Reads would take that entry for committed.
-  if (!isWrite(plan) || from.role !== "leader") return;
-  group.noteAcknowledged(from);
-  member.committedMs = nowMs;
+  if (isWrite(plan) && from.role === "leader") group.noteAcknowledged(from);
 }

@@ -1,6 +1,7 @@
 // One replica of a shard, as an edge knows it.
 
 import { FollowerLag } from "../../../routing/balancing/follower-lag.ts";
+import { CallWindow } from "../../../routing/health/call-window.ts";
 import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
 import { ReplicaHealth } from "../../../routing/health/replica-health.ts";
 import type { Region } from "../../../routing/regions/region.ts";
@@ -12,13 +13,15 @@ export interface GroupMember {
   readonly health: ReplicaHealth;
   /** Sets the timeout of writes. They include a commit by a majority, so they are no samples of `health.latency`. */
   readonly writeLatency: LatencyEstimator;
+  /** Limits the calls that need the leader. */
+  readonly window: CallWindow;
   readonly lag: FollowerLag;
   /** Network round trip from this edge in milliseconds, estimated from the regions. 0: the edge's region is unknown. */
   readonly roundTripMs: number;
   /** How much longer the replica takes to reach a majority than within one region. 0: the edge's region is unknown. */
   readonly spreadMs: number;
-  /** When the replica last acknowledged a write of this edge. It led then, and reached a majority. */
-  committedMs: number;
+  /** When the replica last served a write or a strong read of this edge as leader. It reached a majority then. */
+  ledMs: number;
   /** When the replica last answered a quorum read of this edge. Negative infinity: never, or it has been late since. */
   heardMs: number;
   /** Until `untilMs`, the replica sheds requests whose urgency value is `fromUrgency` or higher (less urgent). */
@@ -42,10 +45,11 @@ export function createMember(address: ReplicaAddress, voters: readonly Region[],
     address,
     health: new ReplicaHealth(new LatencyEstimator(edge.silenceMsMin, roundTripMs)),
     writeLatency: new LatencyEstimator(edge.silenceMsMin, roundTripMs + majorityMs),
+    window: new CallWindow(edge.silenceMsMin + roundTripMs + majorityMs),
     lag: new FollowerLag(edge.nowMs),
     roundTripMs,
     spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
-    committedMs: Number.NEGATIVE_INFINITY,
+    ledMs: Number.NEGATIVE_INFINITY,
     heardMs: Number.NEGATIVE_INFINITY,
     shedding: undefined,
   };

@@ -6,6 +6,7 @@
 // write may have been applied.
 
 import type { Refusal } from "../../../durable/wire/protocol.ts";
+import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { FinalRefusal, Redirect } from "../operations.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
@@ -31,7 +32,6 @@ export class ShardCall<Result extends CallResult> {
   #round: CallRound<Result>;
   /** The attempts in flight. The first answer to any of them counts. */
   #attempts: Attempt[] = [];
-  #resumes = 0;
   /** Why the next attempt is sent. The metrics count attempts by this. */
   #cause: "first" | "hedge" | "retry" | "redirect" = "first";
   #hedgeAtMs = NEVER;
@@ -68,64 +68,57 @@ export class ShardCall<Result extends CallResult> {
     return await call.#result.promise;
   }
 
-  /** Asks the next replica, or pauses if this round has asked every eligible replica. */
-  #proceed(nowMs: number): void {
+  /**
+   * Asks the next replica, or pauses if this round has asked every eligible replica. If the attempt needs a `budget` that
+   * is spent, the call waits until other requests have found a replica that answers. Failing at once would only move the
+   * retry to the client, which has no budget.
+   */
+  #proceed(nowMs: number, budget?: RequestBudget): void {
     // A write is not sent just before the deadline: it would get no reply in time, and end as `unknown`.
-    const { replyMarginMs } = this.#context.times;
+    const { overloadedRetryAfterMs, replyMarginMs } = this.#context.times;
     if (isWrite(this.#plan) && nowMs > this.#deadlineAtMs - replyMarginMs) {
       this.#giveUp(this.#lastReason);
       return;
     }
     const next = this.#round.choose(nowMs);
-    if (next !== undefined) this.#send(next, nowMs);
+    if (next !== undefined && this.#round.maySend(next, nowMs, budget)) this.#send(next, nowMs);
+    else if (this.#round.isHopeless(this.#deadlineAtMs, nowMs)) this.#onOverloaded(overloadedRetryAfterMs);
     else this.#pause(nowMs);
   }
 
-  /**
-   * Asks again after an attempt without an answer. If the retry budget is spent, the call waits until other requests
-   * have found a replica that answers. Failing at once would only move the retry to the client, which has no budget.
-   */
+  /** Asks again after an attempt without an answer. */
   #retry(nowMs: number): void {
     this.#cause = "retry";
-    if (this.#context.retries.maybeSpend(nowMs)) this.#proceed(nowMs);
-    else this.#pause(nowMs);
+    this.#proceed(nowMs, this.#context.retries);
   }
 
   #pause(nowMs: number): void {
-    const { backoffMinMs, backoffMaxMs } = this.#context.times;
     this.#context.refreshTopology();
-    this.#round.noteGroupState(nowMs);
-    const backoffMs = Math.min(backoffMinMs * 2 ** this.#resumes, backoffMaxMs);
-    // Waits for a random time between half of the pause and all of it, so that requests that failed together do not
-    // return together.
-    this.#resumeAtMs = nowMs + backoffMs * (0.5 + this.#context.random() / 2);
+    this.#resumeAtMs = this.#round.pause(nowMs);
     // A bounded read waits for the leader's reply until it times out: lagging followers would only redirect it again.
     const atLeader = this.#attempts.find(({ member }) => member === this.#round.group.leader);
     if (this.#plan.boundMs !== undefined) this.#resumeAtMs = Math.max(this.#resumeAtMs, atLeader?.silentAtMs ?? nowMs);
     this.#arm(nowMs);
   }
 
-  /**
-   * Begins a new round after a pause. That costs retry budget, unless other requests have learned more about the group.
-   */
+  /** Begins a new round after a pause. That costs retry budget, unless other requests have learned more about the group. */
   #resume(nowMs: number): void {
     const group = currentGroup(this.#context, this.#plan) ?? this.#round.group;
-    if (!this.#round.hasGroupImproved(group, nowMs) && !this.#context.retries.maybeSpend(nowMs)) {
-      this.#pause(nowMs);
-      return;
-    }
-    this.#resumes += 1;
+    const isFree = this.#round.hasGroupImproved(group, nowMs);
     this.#cause = "retry";
-    this.#round = new CallRound(this.#context, this.#plan, group, this.#attempts);
-    this.#proceed(nowMs);
+    this.#round = this.#round.next(group, this.#attempts);
+    this.#proceed(nowMs, isFree ? undefined : this.#context.retries);
   }
 
-  /** Whether the budgets allow asking one more replica while the answer is late. */
-  #maySpendOnHedge(nowMs: number): boolean {
-    const { hedges, retries } = this.#context;
+  /** Asks one more replica while the answer is late, if the budgets allow it. */
+  #hedge(nowMs: number): void {
+    const { hedges, retries, times } = this.#context;
+    const next = this.#round.choose(nowMs);
+    if (next === undefined) return;
     // If every replica that was asked counts as silent, the next request is a retry and not a hedge.
     const isHedge = isHedged(this.#plan, this.#context) && this.#attempts.some(({ isSilent }) => !isSilent);
-    return (isHedge ? hedges : retries).maybeSpend(nowMs);
+    if (this.#round.maySend(next, nowMs, isHedge ? hedges : retries)) this.#send(next, nowMs);
+    else this.#hedgeAtMs = nowMs + times.backoffMaxMs;
   }
 
   #send(member: GroupMember, nowMs: number): void {
@@ -162,7 +155,9 @@ export class ShardCall<Result extends CallResult> {
   #onReply(attempt: Attempt, reply: Result | Redirect): void {
     const { member } = attempt;
     learnFromReply(this.#plan, attempt, reply, this.#context.now());
-    if (!this.#settle(attempt)) return;
+    // A result counts even after its attempt has expired. Otherwise a slow shard would do all its work in vain.
+    const isLateResult = reply.status === "ok" && !this.#isDone && attempt.group === this.#round.group;
+    if (!this.#settle(attempt) && !isLateResult) return;
     switch (reply.status) {
       case "not_leader":
       case "unavailable":
@@ -173,7 +168,7 @@ export class ShardCall<Result extends CallResult> {
         return;
       case "overloaded":
         this.#context.counts.overloaded++;
-        if (reply.shedFrom !== undefined) this.#noteShed(member, reply.retryAfterMs, reply.shedFrom);
+        if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom);
         this.#onOverloaded(reply.retryAfterMs);
         return;
       case "unknown":
@@ -230,7 +225,7 @@ export class ShardCall<Result extends CallResult> {
     // that attempt.
     if (isWrite(this.#plan) && this.#attempts.length > 0) this.#isOutcomeUnknown = true;
     this.#abandon(this.#attempts);
-    this.#round = new CallRound(this.#context, this.#plan, owner);
+    this.#round = this.#round.next(owner, []);
     this.#proceed(nowMs);
   }
 
@@ -246,17 +241,13 @@ export class ShardCall<Result extends CallResult> {
     else this.#finish({ status: "overloaded", retryAfterMs });
   }
 
-  #noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
-    member.shedding = { untilMs: this.#context.now() + forMs, fromUrgency };
-  }
-
   #onError(attempt: Attempt, error: unknown): void {
     const failure = classifyTransportError(error);
     const nowMs = this.#context.now();
     if (failure.kind === "overloaded") {
       this.#context.counts.overloaded++;
       // The platform sheds load without regard to urgency, so requests of every urgency are affected.
-      this.#noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
+      this.#round.noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
     } else this.#onFailure(attempt, "refused", nowMs);
     if (!this.#settle(attempt)) return;
     if (failure.maybeDelivered && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
@@ -306,14 +297,11 @@ export class ShardCall<Result extends CallResult> {
     if (nowMs >= this.#resumeAtMs) {
       this.#resumeAtMs = NEVER;
       this.#resume(nowMs);
-    } else if ((hasExpired || nowMs >= this.#hedgeAtMs) && !this.#maySpendOnHedge(nowMs)) {
-      this.#hedgeAtMs = nowMs + this.#context.times.backoffMaxMs;
     } else if (hasExpired || nowMs >= this.#hedgeAtMs) {
       this.#hedgeAtMs = NEVER;
       this.#cause = hasExpired ? "retry" : "hedge";
-      const next = this.#round.choose(nowMs);
-      if (next !== undefined) this.#send(next, nowMs);
-      else if (this.#attempts.length === 0 && this.#resumeAtMs === NEVER) this.#proceed(nowMs);
+      if (this.#attempts.length > 0) this.#hedge(nowMs);
+      else if (this.#resumeAtMs === NEVER) this.#retry(nowMs);
     }
     this.#arm(nowMs);
   }
@@ -324,6 +312,7 @@ export class ShardCall<Result extends CallResult> {
       if (!attempt.isSilent && nowMs >= attempt.silentAtMs) this.#onSilence(attempt, nowMs);
     }
     const expired = this.#attempts.filter(({ endsAtMs }) => nowMs >= endsAtMs);
+    for (const { window, startedMs } of expired) window?.onEnd(startedMs, nowMs);
     this.#abandon(expired);
     const hasExpired = expired.length > 0;
     if (hasExpired && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
@@ -332,13 +321,13 @@ export class ShardCall<Result extends CallResult> {
   }
 
   /**
-   * A write may wait for a lock at a healthy leader. If the edge then gave that leader up, the writes of all other keys
-   * would wait too.
+   * A request may wait for a lock or in a queue at a healthy leader. If the edge then gave that leader up, all other
+   * requests would wait too, and add calls to the followers.
    */
   #onSilence(attempt: Attempt, nowMs: number): void {
     const { group, member, silenceMs, startedMs } = attempt;
-    const quietUntilMs = Math.min(member.committedMs + silenceMs, attempt.endsAtMs);
-    if (isWrite(this.#plan) && nowMs < quietUntilMs) {
+    if (this.#round.needsLeader && nowMs < member.ledMs + silenceMs) {
+      const quietUntilMs = Math.min(member.ledMs + silenceMs, attempt.endsAtMs);
       if (this.#hedgeAtMs === attempt.silentAtMs) this.#hedgeAtMs = quietUntilMs;
       attempt.silentAtMs = quietUntilMs;
       return;

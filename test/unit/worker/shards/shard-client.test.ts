@@ -386,6 +386,14 @@ describe("an outage", () => {
     expect(port.asked("write").length).toBeLessThanOrEqual(REQUESTS + 3 * 10);
   });
 
+  it("leaves no write waiting for the retry budget once a new leader is known", async () => {
+    const { client, port, clock } = setUp();
+    port.onWrite = ({ replica }) => (replica === 0 ? "silence" : replica === 1 ? deleted(1, 2) : notLeader(1, 2));
+    const calls = Array.from({ length: 2 * reserve }, () => track(client.write(REPEATABLE)));
+    await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin + SHARD_CLIENT_DEFAULTS.backoffMaxMs);
+    expect(calls.filter(({ result }) => result?.status === "ok")).toHaveLength(calls.length);
+  });
+
   it("that is over before the deadline fails no read", async () => {
     const { client, port, clock } = setUp();
     port.onRead = () => connectionLost();
@@ -399,7 +407,20 @@ describe("an outage", () => {
 });
 
 describe("an attempt that was given up", () => {
-  it("no longer answers the request, whatever its reply is", async () => {
+  it("still answers the request with a result", async () => {
+    const { client, port, clock } = setUp();
+    const late = Promise.withResolvers<WriteReply>();
+    port.onWrite = () => late.promise;
+    const call = track(client.write(REPEATABLE));
+    port.onWrite = () => notLeader();
+    await clock.advance(2 * SHARD_CLIENT_DEFAULTS.attemptMs);
+    late.resolve(deleted(0));
+    await settle();
+    expect(call.result).toMatchObject({ status: "ok" });
+    expect(clock.pending).toBe(0);
+  });
+
+  it("no longer ends the request with a refusal", async () => {
     const { client, port, clock } = setUp();
     let answerLate: (reply: WriteReply) => void = () => {};
     port.onWrite = ({ replica }) => {

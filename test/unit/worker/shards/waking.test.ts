@@ -2,6 +2,7 @@
 // its objects are out of memory, and a busy machine needs long to start them.
 
 import { describe, expect, it } from "vitest";
+import { RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/shard-client.ts";
 import { restarted, ShardGroup, T } from "../../durable/shard-group.ts";
 import { createWorld } from "../fake-world.ts";
@@ -24,17 +25,20 @@ async function asleep() {
       .call({ from: "edge", to: host.member, kind: "other", entries: 0 }, () => host)
       .then(({ replica }) => replica.write(request));
   };
-  const put = (isRepeatable: boolean) => {
+  let writes = 0;
+  const send = (isRepeatable: boolean) => {
     const { mutation } = group.host(0).putRequest(KEY, "v");
     if (mutation.kind !== "put") throw new Error("a put");
-    const idempotency = isRepeatable ? { id: `${clock.nowMs}`, fingerprint: "f" } : undefined;
-    return clock.until(client.write({ ...mutation, idempotency }));
+    const idempotency = isRepeatable ? { id: `${++writes}`, fingerprint: "f" } : undefined;
+    return client.write({ ...mutation, idempotency });
   };
+  const put = (isRepeatable: boolean) => clock.until(send(isRepeatable));
   expect(await put(false)).toMatchObject({ status: "ok" });
   await clock.pass(T.quiesceAfterMs * 9);
   group.hosts.map(restarted);
   return {
     put,
+    putAll: (length: number) => clock.until(Promise.all(Array.from({ length }, () => send(true)))),
     startsIn: (ms: number) => {
       startedMs = clock.nowMs + ms;
     },
@@ -52,4 +56,11 @@ describe("the first write after a pause", () => {
       }
     },
   );
+
+  it("is answered even if so many wait for the start that they use up the retry budget", async () => {
+    const { putAll, startsIn } = await asleep();
+    startsIn(1.5 * SHARD_CLIENT_DEFAULTS.attemptMs);
+    const replies = await putAll(2 * RETRY_BUDGET.reserve);
+    expect(new Set(replies.map(({ status }) => status))).toEqual(new Set(["ok"]));
+  });
 });

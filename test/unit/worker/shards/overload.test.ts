@@ -1,0 +1,87 @@
+// An edge and a shard whose replicas share one thread, as on a starved machine. Late answers must not cause so many
+// further calls that the answers stay late.
+
+import { expect, it } from "vitest";
+import { OVERDUE_MS, WINDOW_MIN } from "../../../../routing/health/call-window.ts";
+import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/shard-client.ts";
+import { target } from "../../../simulation/transactions/requests.ts";
+import { createWorld, from, readOk } from "../fake-world.ts";
+
+const { silenceMsMin } = SHARD_CLIENT_DEFAULTS;
+const EVERY_MS = 10;
+const PER_SECOND = 1_000 / EVERY_MS;
+
+/** Each call takes `callMs` of the thread. Replica 0 leads, and never answers for the key `held`. */
+function setUp(callMs: number) {
+  const world = createWorld();
+  const { clock, port } = world;
+  const client = createShardClient(world);
+  const latencies: number[] = [];
+  let busyUntilMs = 0;
+  const occupy = (ms: number) => {
+    busyUntilMs = Math.max(busyUntilMs, clock.nowMs) + ms;
+  };
+  port.onRead = ({ replica }, { key }) => {
+    if (key === "held" && replica === 0) return "silence";
+    occupy(callMs);
+    const reply = replica === 0 ? readOk(from(0)) : ({ status: "not_leader", leader: 0, term: 1 } as const);
+    return new Promise((resolve) => clock.after(busyUntilMs - clock.nowMs, () => resolve(reply)));
+  };
+  const read = (key = "k") => client.read({ ...target(key), level: "strong" });
+  return {
+    ...world,
+    occupy,
+    read,
+    /** Sends strong reads. Returns the latencies of those that have succeeded meanwhile, earlier ones included. */
+    async serve(seconds: number) {
+      for (let sent = 0; sent < seconds * PER_SECOND; sent++) {
+        const startedMs = clock.nowMs;
+        void read().then(({ status }) => status === "ok" && latencies.push(clock.nowMs - startedMs));
+        await clock.advance(EVERY_MS);
+      }
+      return latencies.splice(0);
+    },
+  };
+}
+
+it("recovers from a pause of the thread, with few extra calls", async () => {
+  const { port, occupy, serve } = setUp(0.75 * EVERY_MS);
+  await serve(1);
+  occupy(2_000);
+  await serve(12);
+  const latencies = await serve(1);
+  expect(latencies).toHaveLength(PER_SECOND);
+  expect(Math.max(...latencies)).toBeLessThan(EVERY_MS);
+  expect(port.asked("read").length).toBeLessThan(1.1 * 14 * PER_SECOND);
+});
+
+it("serves most of what the thread can do, at twice that load", async () => {
+  const { serve } = setUp(2 * EVERY_MS);
+  await serve(10);
+  expect((await serve(4)).length).toBeGreaterThan(0.8 * 4 * (PER_SECOND / 2));
+});
+
+it("reports no leader that is working through its queue", async () => {
+  const { clock, port, read, serve } = setUp(EVERY_MS);
+  await serve(0.1);
+  for (let count = 0; count < (3 * silenceMsMin) / EVERY_MS; count++) void read();
+  await clock.advance(3 * silenceMsMin);
+  expect(port.asked("suspect")).toEqual([]);
+});
+
+it("lets only a few calls look for a silent leader", async () => {
+  const { clock, port, occupy, read } = setUp(1);
+  occupy(OVERDUE_MS);
+  for (let count = 0; count < 10 * WINDOW_MIN; count++) void read();
+  await clock.advance(OVERDUE_MS - 1);
+  expect(port.asked("read").filter((replica) => replica !== 0)).toHaveLength(2 * WINDOW_MIN);
+});
+
+it("holds no call back because others wait for a lock", async () => {
+  const { port, read, serve } = setUp(1);
+  void read("held");
+  await serve((1.1 * OVERDUE_MS) / 1_000);
+  port.calls.length = 0;
+  for (let count = 0; count < 10 * WINDOW_MIN; count++) void read();
+  expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
+});
