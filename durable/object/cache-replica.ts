@@ -335,10 +335,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     }
   }
 
-  /** Whether the disk is nearly full. Only a host that can see its disk overrides this, such as the container. */
-  protected isDiskFull(): boolean {
-    return false;
-  }
+  /** Whether the disk is nearly full. Only a host that can see its disk defines this, such as the container. */
+  protected isDiskFull?(): boolean;
 
   #noteRead(): void {
     this.ctx.waitUntil(this.#idleExpiry.noteRead(this.#timers.now()));
@@ -415,7 +413,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       restart: (error: unknown) => this.#restart(error),
-      isDiskFull: () => this.isDiskFull(),
+      isDiskFull: this.isDiskFull?.bind(this),
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
         this.ctx.waitUntil(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
     };

@@ -43,7 +43,8 @@ export interface ReplicaHost {
   readonly pausedUntilMs: number | undefined;
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
-  readonly isDiskFull: () => boolean;
+  /** Undefined: the host cannot see its disk. */
+  readonly isDiskFull: (() => boolean) | undefined;
   /** As in `ShardReplicaPorts`. */
   readonly scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) => void;
 }
@@ -105,9 +106,12 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
   return { name, replica, transport, storage, isReadReplica: isReadReplica(identity.replica), hasServerTiming };
 }
 
-function openStorage({ storage, ownership, restart }: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
+function openStorage(host: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
+  const { storage, ownership, restart } = host;
+  // A host that sees its disk keeps free space on it. Filler rows would only use that up.
+  const limits = { ...storageLimits, hasReserve: host.isDiskFull === undefined };
   try {
-    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart, storageLimits);
+    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart, limits);
     if (opened.recovered !== undefined) {
       console.error(JSON.stringify({ event: "replica_recovers", replica: name, ...opened.recovered }));
     }

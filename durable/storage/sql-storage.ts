@@ -37,7 +37,10 @@ import type { SqlPort } from "./sql-port.ts";
 
 export const DEFAULT_STORAGE_LIMITS = { log: DEFAULT_LOG_LIMITS, checkpoint: DEFAULT_CHECKPOINT_STORAGE_LIMITS };
 
-export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS;
+export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS & {
+  /** Whether the database holds space back (space-reserve.ts). Default: true. */
+  readonly hasReserve?: boolean;
+};
 
 export class SqlReplicaStorage implements ReplicaStorage {
   readonly #storage: SqlPort;
@@ -211,7 +214,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
 
   saveCheckpoint(state: StoreState, index: number): void {
     this.#writeTree(() => this.#checkpoint.save({ state, index, configs: this.#configs(index) }));
-    this.reserve.grow();
+    if (this.#limits.hasReserve !== false) this.reserve.grow();
   }
 
   compact(isFull = false): boolean {

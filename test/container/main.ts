@@ -34,6 +34,9 @@ const READY_TIMEOUT_MS = 60_000;
 const ADDED_BYTES_MAX = 330_000_000;
 const END_MS_MAX = 10_000;
 const SMALL_DISK_BYTES = 60_000_000;
+/** The smallest volume that docs/operate/container.md allows for three replicas. */
+const ONE_SHARD_DISK_BYTES = 3 * 64 * 1024 * 1024;
+const VALUE_BYTES = 600_000;
 
 const { values } = parseArgs({ options: { base: { type: "string" } } });
 await mkdir(stateDir, { recursive: true });
@@ -160,26 +163,31 @@ try {
       HALO_SHARDS: "1",
       HALO_NAMESPACES: '{"kept": {"evict": false}}',
     };
-    const small = new Container({ ...common, data: SMALL_DISK_BYTES, environment: variables });
+    const small = new Container({ ...common, data: ONE_SHARD_DISK_BYTES, environment: variables });
     containers.push(small);
     await untilReady(place, small);
-    small.run("sh", "-c", `head -c ${SMALL_DISK_BYTES / 2} /dev/zero > /data/filler`);
+    small.run("sh", "-c", `head -c ${ONE_SHARD_DISK_BYTES / 2} /dev/zero > /data/filler`);
     const headers = { Authorization: `Bearer ${place.token}`, "Halo-Namespace": "kept" };
-    const body = randomBytes(SMALL_DISK_BYTES / 100);
+    const body = randomBytes(VALUE_BYTES);
+    const put = (url: string) => fetch(url, { method: "PUT", headers, body });
     const stored: string[] = [];
     for (;;) {
       const url = `${place.url}/v1/kv/${stored.length}`;
-      const { ok, status } = await fetch(url, { method: "PUT", headers, body });
+      const { ok, status } = await put(url);
       if (!ok) {
         // On so small a volume, the writes may use up the reserve between two checks of the free space.
         assert.ok(status === 507 || status === 503, `status ${status}`);
         break;
       }
       stored.push(url);
-      assert.ok(stored.length < 100, "more fits onto the disk than it has");
+      assert.ok(stored.length * VALUE_BYTES < ONE_SHARD_DISK_BYTES, "more fits onto the disk than it has");
     }
+    assert.ok(stored.length > 0);
     small.run("rm", "/data/filler");
     await untilReady(place, small);
+    await until("it takes writes", async () => (await put(`${place.url}/v1/kv/again`)).ok, {
+      timeoutMs: READY_TIMEOUT_MS,
+    });
     for (const url of stored) {
       assert.deepEqual(Buffer.from(await (await fetch(url, { headers })).arrayBuffer()), body);
     }
