@@ -294,8 +294,12 @@ export class ShardReplica {
   // --- the peers' calls ---
 
   receive(message: PeerMessage, trace?: string): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
-    const { checkpoints, core, driver, limited, standby, tracer, waker } = this.#parts;
+    const { admission, checkpoints, core, driver, limited, standby, tracer, waker } = this.#parts;
     limited.calledBy(message.from);
+    if (driver.limit === "full" && message.kind === "append" && admission.space.isStuckBefore(message.commit)) {
+      // The turn may first try to write again, and succeed.
+      driver.turn(() => driver.limit === "full" && admission.space.startOver());
+    }
     const replies = driver.receive(message);
     if (message.kind === "ship_subscribe") {
       waker.subscribed(message);

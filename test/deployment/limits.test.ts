@@ -38,12 +38,12 @@ function useUpQuota(cluster: Cluster): () => void {
   return () => beforeStatements(cluster, () => {});
 }
 
-/** Limits each database to a size that Halo does not know. */
-function limitSize(cluster: Cluster, bytesMax: (object: ObjectHost) => number): void {
+/** Limits each database to a size that Halo does not know. Rows below `spareBytes` fit into a page that has room. */
+function limitSize(cluster: Cluster, bytesMax: (object: ObjectHost) => number, spareBytes = 0): void {
   beforeStatements(cluster, (object, query, bindings) => {
     if (!query.startsWith("INSERT")) return;
     const bytes = bindings.reduce<number>((sum, one) => sum + ((one as Uint8Array | null)?.byteLength ?? 0), 0);
-    if (object.disk.observe().sql.databaseSize + bytes > bytesMax(object))
+    if (bytes >= spareBytes && object.disk.observe().sql.databaseSize + bytes > bytesMax(object))
       throw new Error(PLATFORM_ERRORS.databaseFull);
   });
 }
@@ -235,6 +235,75 @@ describe("when a database is full", () => {
       limitSize(cluster, () => 2 * BYTES_MAX);
       await writeEventually(cluster, "kept");
     }));
+
+  describe("a follower that cannot free the space to catch up", () => {
+    const KEYS = 25;
+
+    /** Returns the third voter, after all have stored a checkpoint of KEYS values. */
+    async function thirdOfFilled(cluster: Cluster): Promise<ObjectHost> {
+      await overwrite(cluster, KEYS);
+      await cluster.time.pass(20_000);
+      return voters(cluster).reduce((last, one) => (one.name > last.name ? one : last));
+    }
+
+    async function overwrite(cluster: Cluster, count: number): Promise<void> {
+      for (let at = 0; at < count; at++) await writeEventually(cluster, "kept", `key ${at % KEYS}`);
+    }
+
+    async function underReplicated({ operator }: Cluster): Promise<unknown> {
+      return (await operator.admin.cluster()).underReplicated;
+    }
+
+    /** The shard takes writes, and the third voter is part of a majority. */
+    async function expectRebuilt(cluster: Cluster, third: ObjectHost): Promise<void> {
+      const { deployment, operator } = cluster;
+      const halo = deployment.client({ namespace: "kept" });
+      const { commitIndex } = await operator.status(voters(cluster).find((one) => one !== third)?.name ?? "");
+      await operator.until("the follower has caught up", async () => {
+        await failureOf(halo.delete("absent"));
+        return (await operator.status(third.name)).appliedIndex > commitIndex;
+      });
+      expect(deployment.log.splice(0).filter((line) => line.includes("no space to catch up"))).toHaveLength(1);
+      expect(await underReplicated(cluster)).toEqual([]);
+      for (const other of voters(cluster)
+        .filter((one) => one !== third)
+        .slice(1))
+        other.stop();
+      await writeEventually(cluster, "kept");
+      expect(await halo.count()).toBe(KEYS + 1);
+    }
+
+    test("deletes its data if a snapshot does not fit beside it, and counts as missing until then", () =>
+      withCluster({ ...THREE, ...SMALL, ...KEEPS }, async (cluster) => {
+        const third = await thirdOfFilled(cluster);
+        cluster.deployment.onCall = ({ from, to }) => {
+          if (from === third.name || (to === third.name && from !== "edge"))
+            throw new Error(PLATFORM_ERRORS.connectionLost);
+        };
+        await overwrite(cluster, 2 * KEYS + 5);
+        await cluster.time.pass(1_000);
+        expect(await underReplicated(cluster)).toEqual([{ shard: 0, missing: [third.name] }]);
+        limitSize(cluster, (object) => (object === third ? 12 * MIB : Number.POSITIVE_INFINITY));
+        await expectRebuilt(cluster, third);
+      }));
+
+    test("deletes its data if the next entry does not fit", () =>
+      withCluster({ ...THREE, ...SMALL, ...KEEPS }, async (cluster) => {
+        const third = await thirdOfFilled(cluster);
+        // The limit has fallen, and rises only when the replica has no data.
+        let bytesMax = MIB;
+        limitSize(
+          cluster,
+          (object) => {
+            if (object === third && third.disk.observe().sql.databaseSize < MIB) bytesMax = Number.POSITIVE_INFINITY;
+            return object === third ? bytesMax : Number.POSITIVE_INFINITY;
+          },
+          1_000,
+        );
+        await overwrite(cluster, 3);
+        await expectRebuilt(cluster, third);
+      }));
+  });
 
   test("a follower that can store nothing is left behind, and catches up later", () =>
     withCluster({ ...THREE, ...SMALL }, async (cluster) => {

@@ -128,7 +128,7 @@ export const clusterViewSchema = named(
     }),
     underReplicated: z
       .array(z.object({ shard: shardNumber, missing: z.readonly(z.array(z.string())) }))
-      .check(z.describe("The shards with replicas that do not respond or are not voters yet.")),
+      .check(z.describe("The shards with replicas that do not respond, are not voters yet, or need a snapshot.")),
     ownership: z.optional(
       z
         .object({

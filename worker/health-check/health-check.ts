@@ -162,12 +162,16 @@ function unreachableIn(
     }));
 }
 
-/** Returns the shard if a listed replica does not answer or is not a voter, and otherwise an empty list. */
+/**
+ * Returns the shard if a listed replica does not answer, is not a voter, or is so far behind that it needs a snapshot.
+ * Otherwise returns an empty list.
+ */
 export function underReplicated({ shard, answers }: ShardStatuses): UnderReplicatedShard[] {
-  const voters = newestStatus(answers)?.voters;
-  const missing = shard.replicas.filter(
-    (replica) => !answers.has(replica.name) || voters?.includes(memberId(replica)) === false,
-  );
+  const { voters, firstIndex = 0 } = newestStatus(answers) ?? {};
+  const missing = shard.replicas.filter((replica) => {
+    const answer = answers.get(replica.name);
+    return answer === undefined || voters?.includes(memberId(replica)) === false || answer.lastIndex + 1 < firstIndex;
+  });
   return missing.length === 0 ? [] : [{ shard: shard.shard, missing: missing.map(({ name }) => name) }];
 }
 

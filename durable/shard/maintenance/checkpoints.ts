@@ -411,6 +411,8 @@ export class Checkpoints {
         if (progress === "complete") this.#install(part, nowMs);
       });
       if (limit !== undefined) progress = "out_of_order";
+      // A snapshot needs space beside the data that it replaces. The standby keeps that data, for a lost home.
+      if (limit === "full" && !this.#deps.isReadReplica) this.#deps.admission.space.startOver();
     });
     if (progress === "damaged") {
       telemetry.count("parts_damaged");

@@ -3,10 +3,13 @@
 //   full ──▶ refuse writes that add data ──▶ checkpoint, cut the log, merge ──▶ still full? evict a fifth, and repeat
 //
 // A follower reports a full database to its leader, which then acts as if its own were full (like etcd's NOSPACE alarm).
+// Eviction reaches a follower through the log. So one that has no space to catch up deletes its data, and starts over.
 
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
+import { DamagedStorageError } from "../damage.ts";
 import type { PeerMessage } from "../peer-message.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../replica-options.ts";
+import { tryWrite } from "../storage-limit.ts";
 
 /** Share of the data that one round of eviction keeps. */
 const KEPT_SHARE = 4 / 5;
@@ -57,6 +60,22 @@ export class DatabaseSpace {
   /** Called when checkpoints and merges have freed what they can, and the database is still full with `bytes` of values. */
   cleanedUp(bytes: number): void {
     if (bytes >= EVICTED_BYTES_MIN && bytes <= this.#evictToBytes) this.#evictToBytes = bytes * KEPT_SHARE;
+  }
+
+  /** Whether this replica, which is read-only, has freed what it can and lacks the entry at `commitIndex`. */
+  isStuckBefore(commitIndex: number): boolean {
+    return Number.isFinite(this.#evictToBytes) && commitIndex > this.#ports.storage.lastIndex;
+  }
+
+  /**
+   * Ends the instance, so that the next one deletes its data as after damage. Call it within a turn, and only if this
+   * replica lacks a committed entry: a majority without it then has that entry and all earlier ones, so nothing is lost.
+   */
+  startOver(): void {
+    const { storage } = this.#ports;
+    if (storage.reserve?.isReleased !== true || storage.lastIndex === 0) return;
+    if (tryWrite(() => storage.condemn()) !== undefined) return;
+    throw new DamagedStorageError("the database has no space to catch up, so the replica deletes its data first");
   }
 
   outgoing(message: PeerMessage): PeerMessage {
