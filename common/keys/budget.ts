@@ -19,7 +19,7 @@ export const STORAGE_BYTES_MIN = 64 * 1024 * 1024;
 export const STORAGE_BYTES_LIMIT = 6 * 1024 * 1024 * 1024;
 /**
  * Largest budget on the free plan. With the log (a quarter), replaced rows (a half), the reserve and a running merge, the
- * database stays below `databaseBytesMaxOf("free")`, unless keys and metadata are most of the data: the index repeats them.
+ * database stays below `databaseBytesMaxOf("free")` (test/unit/durable/budget.test.ts).
  */
 export const FREE_STORAGE_BYTES_MAX = 448 * 1024 * 1024;
 

@@ -80,7 +80,7 @@ interface StoredCheckpoint extends Saved {
     readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
     readonly from?: string | undefined;
   }[];
-  /** See `Tree.correction`. It is above 1 if keys and metadata are most of the data, because the index repeats them. */
+  /** See `Tree.correction`. It is above 1 if rows are much larger than `accountedBytes` counts. */
   readonly correction?: number | undefined;
 }
 

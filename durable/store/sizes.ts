@@ -2,7 +2,7 @@
 // all replicas must compute the same number. The same holds for `outcomeBytes` and `intentBytes`. The other functions
 // estimate memory, rather too high than too low, and do not affect the state.
 
-import { isPinnedKey } from "../../common/keys/keyspace.ts";
+import { isPinnedKey, isSystemKey } from "../../common/keys/keyspace.ts";
 import { utf8Length } from "../../common/keys/utf8-length.ts";
 import { isObject } from "./codec/fields.ts";
 import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "./entry.ts";
@@ -19,12 +19,11 @@ export function valueSize(row: Entry | EntryHead): number {
   return "value" in row ? row.value.byteLength : row.size;
 }
 
-/** Size of a row as budgets and quotas count it. */
+/** Size of a row as budgets and quotas count it. The index of keys repeats all of a user's entry but its value. */
 export function accountedBytes(row: Entry | EntryHead): number {
   const { key, contentType, extras } = row;
-  const bytes =
-    ACCOUNTED_ROW_BYTES + utf8Length(key) + Math.max(valueSize(row), reservedBytes(key)) + contentType.length;
-  return extras === undefined ? bytes : bytes + extrasLength(extras);
+  const head = utf8Length(key) + contentType.length + (extras === undefined ? 0 : extrasLength(extras));
+  return ACCOUNTED_ROW_BYTES + (isSystemKey(key) ? head : 2 * head) + Math.max(valueSize(row), reservedBytes(key));
 }
 
 /** The end of the key of a rate limit's counter (`limitKey`). */

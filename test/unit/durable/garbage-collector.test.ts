@@ -398,8 +398,8 @@ describe("parts of large values", () => {
 });
 
 describe("eviction", () => {
-  /** Bytes of a row that `put` makes, key included. */
-  const ROW_BYTES = 64 + 100 + 8;
+  /** Bytes of a row that `put` makes. Its key counts twice. */
+  const ROW_BYTES = 64 + 100 + 2 * 8;
   const named = (number: number) => `k${String(number).padStart(7, "0")}`;
 
   test("starts above the high watermark, stops at the low one, and spares rows that are read", () => {

@@ -124,9 +124,13 @@ describe("accountedBytes", () => {
       createdMs: 1,
       modifiedMs: 1,
     };
-    expect(accountedBytes(entry)).toBe(64 + 8 + 10 + 3);
-    expect(accountedBytes({ ...entry, extras: { metadata: "meta", tags: ["a", "bc"] } })).toBe(64 + 8 + 10 + 3 + 4 + 3);
-    expect(accountedBytes({ ...entry, expiresMs: 5, extras: { staleMs: 1, sourceVersion: 9 } })).toBe(64 + 8 + 10 + 3);
+    expect(accountedBytes(entry)).toBe(64 + 10 + 2 * (8 + 3));
+    expect(accountedBytes({ ...entry, extras: { metadata: "meta", tags: ["a", "bc"] } })).toBe(
+      64 + 10 + 2 * (8 + 3 + 4 + 3),
+    );
+    expect(accountedBytes({ ...entry, expiresMs: 5, extras: { staleMs: 1, sourceVersion: 9 } })).toBe(
+      64 + 10 + 2 * (8 + 3),
+    );
   });
 });
 
