@@ -8,7 +8,7 @@ import type { Standbys } from "../../durable/wire/status.ts";
 import type { ChangeReply } from "../../durable/wire/topology-replies.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
-import type { TopologyChange } from "../../routing/topology/topology-change.ts";
+import type { Planner, TopologyChange } from "../../routing/topology/topology-change.ts";
 import type { Variables } from "../../settings/read.ts";
 import type { OpenStreams } from "../admin/routes/open-streams.ts";
 import type { AccessDeps } from "../audit/audit.ts";
@@ -24,7 +24,7 @@ import type { KvDeps, RequestNote, Shared, WaitUntil } from "../v1/kv/kv-context
 /** Calls to the Directory. They reject if it is unreachable. */
 export interface TopologyAdmin {
   read(): Promise<Topology>;
-  change(change: TopologyChange, expectedEpoch: number): Promise<ChangeReply>;
+  change(change: TopologyChange, expectedEpoch: number, plan: Planner): Promise<ChangeReply>;
   /** Records a pause of background work. Resolves with the end of the pause, in milliseconds since the Unix epoch. */
   pauseBackground(forMs: number): Promise<number>;
 }

@@ -181,7 +181,7 @@ async function publish(
   change: TopologyChange,
   epoch: number,
 ): Promise<ChangeReply | undefined> {
-  const reply = await inTime(admin.change(change, epoch), CHANGE_MS_MAX, timers);
+  const reply = await inTime(admin.change(change, epoch, changedTopology), CHANGE_MS_MAX, timers);
   await audit(principal, "topology.change", change.kind, { ...change, epoch }, outcomeOf(reply));
   return reply;
 }
