@@ -23,8 +23,8 @@ class Peer {
   #open: object[] = [];
   /** Since when the peer owes an answer. */
   #silentSinceMs = 0;
-  /** Whether a call from the peer has cleared the open calls since one last ended. */
-  #wasCleared = false;
+  /** The calls that no longer count because the peer has called. Forgotten when any other call ends, or one is answered. */
+  #cleared: object[] = [];
   readonly #roundTripMs = new RecentMinimum();
   /** Starts or fails the calls that wait, in order. */
   readonly #waiting: ((error?: unknown) => void)[] = [];
@@ -44,14 +44,15 @@ class Peer {
     this.#open.push(open);
     call.then(
       () => {
-        this.#wasCleared = false;
+        this.#cleared = [];
         this.#silentSinceMs = timers.now();
         this.#roundTripMs.note(this.#silentSinceMs - nowMs);
         this.#open.splice(0, this.#open.indexOf(open) + 1);
         this.#release();
       },
       () => {
-        this.#wasCleared = false;
+        // Race: cleared calls fail one by one. If each failure allowed two new calls, their number would keep doubling.
+        this.#cleared = this.#cleared.includes(open) ? this.#cleared.filter((other) => other !== open) : [];
         this.#open = this.#open.filter((other) => other !== open);
         this.#release(new Error("the connection to the replica broke"));
       },
@@ -60,10 +61,10 @@ class Peer {
   }
 
   calledUs(nowMs: number): void {
-    if (this.#wasCleared || !this.#isAtLimit(nowMs)) return;
+    if (this.#cleared.length > 0 || !this.#isAtLimit(nowMs)) return;
+    this.#cleared = this.#open;
     this.#open = [];
     this.#release(new Error("the replica has left earlier calls unanswered"));
-    this.#wasCleared = true;
   }
 
   #isAtLimit(nowMs: number): boolean {

@@ -98,6 +98,20 @@ describe("a late peer", () => {
     expect(started).toHaveLength(2 * LATE_CALLS_MAX);
   });
 
+  test("has no more open calls if it keeps calling, and each call to it fails after a long time", async () => {
+    const { clock, started, call, calledBy } = latePeer();
+    const startedAt = started.map(() => 0);
+    let failed = 0;
+    for (let at = 0; at < 100; at++, clock.nowMs += LATE_MS) {
+      while (at - (startedAt[failed] ?? at) >= 20) started[failed++]?.fail();
+      await settle();
+      calledBy("b");
+      call(1);
+      while (startedAt.length < started.length) startedAt.push(at);
+      expect(started.length - failed).toBeLessThanOrEqual(2 * LATE_CALLS_MAX);
+    }
+  });
+
   test("is not one that is far away, nor one that has answered after lost calls", async () => {
     const { clock, started, call } = peers();
     call(3);
