@@ -25,5 +25,5 @@ export { commandOf, isSuccessOf, returnsValues, type SuccessOf } from "../store/
 export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/commands/transaction.ts";
 export type { EntryExtras } from "../store/entry.ts";
 export { mutationBytes, mutationProblem } from "../store/mutations.ts";
-export { type Failure, isFailure } from "../store/outcomes.ts";
+export { type Failure, isFailure, isRetryable } from "../store/outcomes.ts";
 export { bytesReturned, listedBytes, shownBytes } from "../store/sizes.ts";

@@ -3,7 +3,7 @@
 import { defined } from "../../client/options/given.ts";
 import { namespaceOf } from "../../common/keys/keyspace.ts";
 import type { Listing } from "../../common/keys/listing.ts";
-import { commandOf, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
+import { commandOf, isRetryable, type KeyMutation, type PurgeAttempt, targetsOf } from "../../durable/wire/commands.ts";
 import type {
   BatchItem,
   BatchReply,
@@ -79,6 +79,9 @@ const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
  */
 const COORDINATING = { rarelyWaitsMs: 3_000, waitsForOthers: true } as const;
 
+/** Race: the shard does not remember a retryable failure, so another attempt of the write is decided anew. */
+const REFUSED_ONCE = "the shard refused one attempt of the write, but may apply another";
+
 /**
  * Makes the requests. Every method with a `view` ends as `unavailable` if a replica shows that the slot owners in
  * `view` are outdated.
@@ -136,6 +139,10 @@ export class ShardRequests {
       slot,
       balance: order.policyFor(options.balance, namespaceOf(key)),
       urgency: options.urgency,
+      afterRetry: (reply) =>
+        reply.status === "ok" && isRetryable(reply.outcome)
+          ? { status: "unknown", reason: REFUSED_ONCE, term: reply.from.term }
+          : reply,
       send: (address, epoch, leftMs) =>
         port.write(address, {
           ...header(address, epoch, options),
@@ -311,10 +318,10 @@ function slotSet(owners: readonly number[], shard: number): Uint8Array {
 }
 
 /**
- * Corrects an item of a batch that was sent twice. If the second attempt refused the item, the first may still have
- * applied it.
+ * Corrects an item of a batch that was sent twice. If one attempt refused the item, the other may still apply it.
  */
 function refusalAsUnknown(item: BatchItem): BatchItem {
+  if (item.kind === "outcome" && isRetryable(item.outcome)) return { kind: "unknown", reason: REFUSED_ONCE };
   const isRefused = item.kind === "full" || item.kind === "not_done" || item.kind === "invalid";
   return isRefused ? { kind: "unknown", reason: item.reason } : item;
 }

@@ -115,8 +115,8 @@ export interface CallPlan<Result extends CallResult> {
   /** Writes only: the result for a write that may have been applied. */
   unknown?(reason: string, term: number): Result;
   /**
-   * Corrects the reply to a batch that was sent more than once. An operation that the last attempt refused may have
-   * been applied by an earlier attempt.
+   * Corrects the reply to a write that was sent more than once. An operation that one attempt refused may be applied by
+   * another.
    */
   afterRetry?(result: Result): Result;
   /** Whether the request reads one key, so that the replica's latency estimate can set the hedge delay. */

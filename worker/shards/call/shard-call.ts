@@ -185,7 +185,7 @@ export class ShardCall<Result extends CallResult> {
         else this.#finish(this.#mayBeApplied ? this.#unknownOutcome(reply.reason) : reply);
         return;
       default:
-        this.#finish(this.#mayBeApplied ? (this.#plan.afterRetry?.(reply) ?? reply) : reply);
+        this.#finish(this.#mayBeApplied ? (this.#plan.afterRetry?.(reply) ?? reply) : reply, member);
     }
   }
 
@@ -390,12 +390,12 @@ export class ShardCall<Result extends CallResult> {
     return { status: "unavailable", reason, term: this.#round.group.leaderTerm };
   }
 
-  #finish(result: Result | FinalRefusal): void {
+  #finish(result: Result | FinalRefusal, answeredBy?: GroupMember): void {
     this.#isDone = true;
     this.#cancelTimer?.();
-    // Attempts that are still in flight have lost to another replica. Their waiting time counts as silence.
-    const nowMs = this.#context.now();
-    for (const { member, startedMs } of this.#attempts) member.health.onFailure("silent", startedMs, nowMs);
+    // Attempts that have lost to another replica count as silence. Race: a late result overtakes its own repetition.
+    for (const { member, startedMs } of this.#attempts)
+      if (member !== answeredBy) member.health.onFailure("silent", startedMs, this.#context.now());
     this.#abandon(this.#attempts);
     this.#result.resolve(result);
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { storedKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
-import type { ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
+import type { BatchReply, ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
@@ -418,6 +418,56 @@ describe("an attempt that was given up", () => {
     await settle();
     expect(call.result).toMatchObject({ status: "ok" });
     expect(clock.pending).toBe(0);
+  });
+
+  /** Replica 0 leads, and holds every call. Returns the function that answers the first one, after it was repeated. */
+  async function repeatedAtLeader<Reply>(world: ReturnType<typeof setUp>, hold: (reply: () => Promise<Reply>) => void) {
+    const held: ((reply: Reply) => void)[] = [];
+    hold(() => new Promise((resolve) => held.push(resolve)));
+    while (held.length < 2) await world.clock.advance(10);
+    await world.clock.advance(0.9 * SHARD_CLIENT_DEFAULTS.attemptMs);
+    return (reply: Reply) => held[0]?.(reply);
+  }
+
+  it("race: does not count the repetition that it overtakes as silence of the same leader", async () => {
+    const world = setUp();
+    const { client, port } = world;
+    port.onRead = () => readOk(from(0));
+    await client.read(STRONG);
+    const answer = await repeatedAtLeader<WriteReply>(world, (held) => {
+      port.onWrite = ({ replica }) => (replica === 0 ? held() : notLeader(0));
+      void client.write(REPEATABLE);
+    });
+    answer(deleted(0));
+    await settle();
+    port.calls.length = 0;
+    void client.write(DELETE);
+    expect(port.asked("write")).toEqual([0]);
+  });
+
+  it("race: reports no failure that the repetition of the write may overturn", async () => {
+    const world = setUp();
+    const { client, port } = world;
+    let call: Promise<unknown> | undefined;
+    const answer = await repeatedAtLeader<WriteReply>(world, (held) => {
+      port.onWrite = ({ replica }) => (replica === 0 ? held() : notLeader(0));
+      call = client.write(REPEATABLE);
+    });
+    answer({ status: "ok", outcome: { kind: "table_full" }, from: from(0), clockMs: 0 });
+    expect(await call).toMatchObject({ status: "unknown" });
+  });
+
+  it("race: reports no such failure in a batch either", async () => {
+    const world = setUp();
+    const { client, port } = world;
+    let call: Promise<unknown> | undefined;
+    const answer = await repeatedAtLeader<BatchReply>(world, (held) => {
+      port.onBatch = ({ replica }) => (replica === 0 ? held() : notLeader(0));
+      call = client.batch([REPEATABLE], { level: "strong" });
+    });
+    const items = [{ kind: "outcome", outcome: { kind: "table_full" } }] as const;
+    answer({ status: "ok", items, level: "strong", from: from(0), clockMs: 0 });
+    expect(await call).toMatchObject({ items: [{ kind: "unknown" }] });
   });
 
   it("no longer ends the request with a refusal", async () => {
