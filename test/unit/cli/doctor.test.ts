@@ -299,6 +299,21 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     expect((await verdicts(SHAPE)).entry).toBe("fail: index.ts does not export all of Halo's classes");
   });
 
+  test("asks for HaloKV if the Worker has a binding to its own", async () => {
+    const entryWith = async (code: string, service: string) => {
+      await writeFile(path.join(directory, "index.ts"), code);
+      const binding = `{ binding = "SESSIONS", service = "${service}", entrypoint = "HaloKV" }`;
+      await writeFile(file, `name = "app"\nmain = "index.ts"\nservices = [${binding}]\n`);
+      return (await check()).find(({ name }) => name === "entry");
+    };
+    const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";';
+    const line = 'export { HaloKV } from "halo-cache/kv/worker";';
+    expect((await entryWith("", "app"))?.advice).toContain('HaloEntrypoint, HaloKV } from "halo-cache/kv/worker"');
+    expect(await entryWith(classes, "app")).toMatchObject({ verdict: "fail", advice: `it needs the line: ${line}` });
+    expect((await entryWith(classes + line, "app"))?.verdict).toBe("pass");
+    expect((await entryWith(classes, "other"))?.verdict).toBe("pass");
+  });
+
   test("fails with the Worker's own message if variables are invalid", async () => {
     expect((await verdicts(SHAPE.replace('"3"', '"2"'))).configuration).toMatch(/^fail: HALO_REPLICAS is "2"/);
     expect((await verdicts(`${SHAPE}HALO_LEASE_MS = "no"\n`)).configuration).toMatch(/^fail: HALO_LEASE_MS/);

@@ -8,7 +8,8 @@ import type { ClusterConfig } from "../../../routing/topology/cluster-config.ts"
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../../settings/read.ts";
 import { CliError } from "../exit.ts";
-import { EXPORT_LINE } from "../init/entry-lines.ts";
+import { EXPORT_LINE, kvLines } from "../init/entry-lines.ts";
+import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
 import {
   CLASSES,
   ENTRYPOINT,
@@ -60,7 +61,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
         fail("platform", text, `change it to ${lineFor(found.file, [remedy])}`),
       ),
       declared(config, found.file),
-      exported(entry),
+      exported(config, entry),
       scheduled(config, entry, found.file),
       ...invocationLogs(config, found.file, environment),
       ...secrets,
@@ -114,17 +115,22 @@ function declared(config: Config, file: string): Check {
   );
 }
 
-function exported({ exportsClasses, main, ownClass, obstacle }: Entry): Check {
+function exported(config: Config, entry: Entry): Check {
+  const { exportsClasses, main, ownClass, obstacle } = entry;
+  const servesKV = bindingsIn(config, undefined, "services").some(
+    ({ service, entrypoint }) => service === config.name && entrypoint === KV_ENTRYPOINT,
+  );
+  const [kvLine] = servesKV && !entry.isHalo ? kvLines(entry) : [];
   if (ownClass !== undefined)
     return fail(
       "entry",
       `${main} already defines a class named ${ownClass}`,
       "rename it, because Halo's class has that name",
     );
-  if (exportsClasses) return pass("entry", `${main} exports Halo's classes`);
+  if (exportsClasses && kvLine === undefined) return pass("entry", `${main} exports Halo's classes`);
   if (obstacle !== undefined)
     return fail("entry", obstacle, "`npx halo-cache init --beside` gives Halo its own Worker");
-  return fail("entry", `${main} does not export all of Halo's classes`, `it needs the line: ${EXPORT_LINE}`);
+  return fail("entry", `${main} does not export all of Halo's classes`, `it needs the line: ${kvLine ?? EXPORT_LINE}`);
 }
 
 function scheduled(config: Config, { scheduled: handler, main }: Entry, file: string): Check {

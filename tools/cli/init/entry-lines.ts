@@ -42,7 +42,8 @@ export function entryLines(
   return paragraphs.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ["", ...lines]));
 }
 
-function kvLines({ code, exportsClasses }: Entry): readonly string[] {
+/** Returns the export that a Worker with HaloKV still needs. */
+export function kvLines({ code, exportsClasses }: Entry): readonly string[] {
   const names = [...(exportsClasses ? [] : [...CLASSES, ENTRYPOINT]), KV_ENTRYPOINT];
   const isExported = new RegExp(String.raw`\b${KV_ENTRYPOINT}\b`).test(code);
   return isExported ? [] : [`export { ${names.join(", ")} } from "halo-cache/kv/worker";`];
