@@ -89,7 +89,9 @@ test("the commands open only their binding, in the application's account", () =>
     account_id: "a",
     services: [{ ...serviceOf("app"), remote: true }],
   });
-  expect(() => proxyConfigOf(config, "X", true)).toThrow("init --replace-kv X");
+  expect(() => proxyConfigOf(config, "X", true)).toThrow("X is not a binding to HaloKV: expected SESSIONS");
+  expect(() => proxyConfigOf(config, "OTHER", true)).toThrow("init --replace-kv OTHER");
+  expect(() => proxyConfigOf(config, "sessions", true)).toThrow("expected SESSIONS");
   expect(() => proxyConfigOf(config, "SESSIONS_KV", true)).toThrow("pass SESSIONS, which replaces it");
 });
 
@@ -139,6 +141,36 @@ describe("kv backfill and reconcile", () => {
       expect(printed.match(/waiting.*/g)).toEqual([expect.stringMatching(/to expire: 5/)]);
     },
   );
+
+  test("a reconciliation before the backfill names the command that ends its differences", async () => {
+    const { step } = await createWorld({ a: "1" });
+    const reconcile = () => command("reconcile", step, {});
+    expect(await reconcile()).toEqual({ status: 1, printed: expect.stringContaining("backfill with --repair") });
+    await backfill(step, { repair: true });
+    expect((await reconcile()).status).toBe(0);
+  });
+
+  test("says that a later run compares a key which a short wait has skipped", async () => {
+    const { kv, readsKV, step } = await createWorld();
+    await readsKV.put("a", "new code");
+    pass(1);
+    await kv.put("a", "old code");
+    expect((await backfill(step, {})).printed).toMatch(/1 skipped.*may still differ.*again in two minutes/s);
+    pass(120);
+    expect((await backfill(step, {})).status).toBe(1);
+  });
+
+  test("notices Ctrl-C although the steps never yield to the event loop", async () => {
+    const progress = await (await createWorld()).step({ name: "backfill", waitSeconds: 0 });
+    const controller = new AbortController();
+    let steps = 0;
+    const migrate: Migrate = async () => {
+      setImmediate(() => controller.abort());
+      return { ...progress, pass: ++steps < 10 ? "copy" : "done" };
+    };
+    await expect(backfill(migrate, {}, controller.signal)).rejects.toThrow("interrupted");
+    expect(steps).toBe(1);
+  });
 
   test("says how to resume after Ctrl-C, and restarts only with its first step", async () => {
     const { step } = await createWorld({ a: "1" });

@@ -2,8 +2,8 @@
 // Wrangler login, but no token and no HTTP route, and the data moves inside Cloudflare.
 
 import { Console } from "node:console";
-import { statSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { rmSync, statSync } from "node:fs";
+import { mkdtemp, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { KVJob, KVProgress } from "../../../client/kv/jobs.ts";
@@ -40,6 +40,9 @@ export async function withBinding(
   const proxyConfig = proxyConfigOf(await readWithWrangler(found.file, options.env), name, options.local !== true);
   const wrangler = await loadWrangler(found.file);
   const directory = await mkdtemp(path.join(tmpdir(), "halo-kv-"));
+  const remove = () => rmSync(directory, { recursive: true, force: true });
+  // At Ctrl-C, Miniflare ends the process before `finally` runs.
+  process.once("exit", remove);
   const { console } = globalThis;
   try {
     // Wrangler prints its progress and the link for a login. Standard output is for the result of this command.
@@ -61,7 +64,8 @@ export async function withBinding(
     }
   } finally {
     globalThis.console = console;
-    await rm(directory, { recursive: true, force: true });
+    process.off("exit", remove);
+    remove();
   }
 }
 
@@ -88,14 +92,7 @@ function unreachable(error: Error): CliError {
 export function proxyConfigOf(config: Config, name: string, isRemote: boolean): Config {
   const service = kvServiceIn(config, undefined, name);
   if (service === undefined) {
-    const replacement = bindingsIn(config, undefined, "services").find(
-      ({ entrypoint, props }) => entrypoint === KV_ENTRYPOINT && isObject(props) && props.kv === name,
-    );
-    const advice =
-      replacement === undefined
-        ? `run \`npx halo-cache init --replace-kv ${name}\` first`
-        : `pass ${replacement.binding}, which replaces it`;
-    throw usageError(`${name} is not a binding to HaloKV: ${advice}`);
+    throw usageError(`${name} is not a binding to HaloKV: ${adviceFor(config, name)}`);
   }
   return {
     name: "halo-kv-command",
@@ -104,4 +101,14 @@ export function proxyConfigOf(config: Config, name: string, isRemote: boolean): 
     compliance_region: config.compliance_region,
     services: [{ ...service, remote: isRemote }],
   };
+}
+
+function adviceFor(config: Config, name: string): string {
+  const services = bindingsIn(config, undefined, "services").filter(({ entrypoint }) => entrypoint === KV_ENTRYPOINT);
+  const replacement = services.find(({ props }) => isObject(props) && props.kv === name);
+  if (replacement !== undefined) return `pass ${replacement.binding}, which replaces it`;
+  const isKV = bindingsIn(config, undefined, "kv_namespaces").some(({ binding }) => binding === name);
+  return isKV || services.length === 0
+    ? `run \`npx halo-cache init --replace-kv ${name}\` first`
+    : `expected ${services.map(({ binding }) => binding).join(" or ")}`;
 }

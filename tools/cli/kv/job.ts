@@ -1,6 +1,6 @@
 // Drives a backfill or a reconciliation step by step, and shows its progress and its result.
 
-import { setTimeout as pause } from "node:timers/promises";
+import { setTimeout as pause, setImmediate as yieldToEvents } from "node:timers/promises";
 import type { KVJob, KVProgress } from "../../../client/kv/jobs.ts";
 import { CliError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
@@ -21,6 +21,8 @@ const ATTEMPTS_MAX = 4;
 /** The pause after the first failed attempt, in milliseconds. It doubles with each further one. */
 const PAUSE_MS = 500;
 const RESUME = "run the command again to resume";
+const SKIPPED =
+  "skipped keys expire within a minute, or are too new for KV's caches and may still differ: to compare them, run the command again in two minutes";
 
 const TITLES: Readonly<Record<Exclude<KVProgress["pass"], "done">, string>> = {
   wait: "waiting for KV's caches to expire",
@@ -72,6 +74,8 @@ async function nextStep(
   bar: Progress,
 ): Promise<KVProgress> {
   for (let attempt = 1; ; attempt++) {
+    // Wrangler's proxy blocks during a call, so without this no signal handler would run until the job has ended.
+    await yieldToEvents();
     signal.throwIfAborted();
     try {
       return await service.migrate(job);
@@ -96,12 +100,12 @@ function report(session: Session, name: KVJob["name"], { counts, examples }: KVP
   const moved = name === "backfill" ? (["copied", "repaired"] as const) : (["exported", "failed"] as const);
   const shown = [...moved, ...(["equal", "skipped", "different"] as const)];
   out.line(shown.map((count) => `${formatCount(counts[count])} ${count}`).join(", "));
-  if (counts.skipped > 0) out.note("skipped keys are too new for KV's caches, or expire within a minute");
+  if (counts.skipped > 0) out.note(SKIPPED);
   for (const key of examples) out.line(`  ${printable(key)}`);
   if (examples.length === 0) return;
   out.note(
     name === "backfill"
       ? "a write has failed halfway, or some code still writes only to KV: stop it, then run the backfill with --repair"
-      : "KV has refused these keys, or they changed during the export: run the command again",
+      : "KV has refused these keys, or they changed during the export: run the command again. If they remain, Halo may lack KV's writes: run the backfill with --repair",
   );
 }
