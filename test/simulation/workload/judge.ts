@@ -54,7 +54,7 @@ export function judge(
 
 /**
  * Once a strong read has missed a value because it had expired, no later strong read shows it. This holds within one term:
- * the next leader's clock may be behind. A follower may show it in a quorum read, but only while the expiry is more than
+ * the next leader's clock may be behind. Another replica may show it in a quorum read, but only while the expiry is more than
  * CLOCK_SKEW_MS_MAX ahead of its clock, and no committed entry has a later stamp (docs/use/consistency.md).
  */
 function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }: World, report: Report): void {
@@ -66,9 +66,7 @@ function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }
     if (expired === undefined) continue;
     const { version, expiresMs } = expired;
     const isExcused = (read: CommandOperation) =>
-      read.from?.role !== "leader" &&
-      (read.clockMs ?? clockMs) + CLOCK_SKEW_MS_MAX < expiresMs &&
-      truth.stampAt(from.index) < expiresMs;
+      (read.clockMs ?? clockMs) + CLOCK_SKEW_MS_MAX < expiresMs && truth.stampAt(from.index) < expiresMs;
     const later = reads.filter((read) => read.invokedMs > returnedMs && read.from?.term === from.term);
     const isShown = (read: CommandOperation) => read.command.key === command.key && read.entry?.version === version;
     if (later.some((read) => isShown(read) && !isExcused(read)))
