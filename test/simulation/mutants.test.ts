@@ -7,19 +7,23 @@ import { MUTANTS } from "./mutants/list.ts";
 import { mutatedSource, mutatedSources, worldsOf } from "./mutants/mutate.ts";
 import { search, seedsFrom } from "./search.ts";
 
-/** A sample of mutants that are caught within seconds. */
+/**
+ * A sample of mutants that at least one run in seven catches. Any change of the protocol gives each seed another run, so a
+ * rarer mutant would fail this test by chance.
+ */
 const QUICK = [
   "votes-twice",
   "half-is-a-majority",
   "acknowledges-before-persisting",
   "zombie-acknowledges",
   "lease-kept-after-stepping-down",
-  "lease-outlives-promise",
+  "read-ignores-uncommitted-tail",
   "bookmark-of-uncommitted-index",
   "session-ignores-bookmark",
   "expiry-by-own-clock",
   "two-owners",
   "hedges-unsafe-write",
+  "assertion-fails-in-a-call",
 ];
 const QUICK_RUNS = 60;
 
