@@ -38,7 +38,8 @@ export const PROGRESS_MS_MAX = 12_000;
 export const CONVERGENCE_MS_MAX = 15_000;
 /**
  * The same where shards are drained and removed, since what a storm has called off is planned and moved once more, and where
- * nobody but the sweep replaces the dead, one after the other.
+ * nobody but the sweep replaces the dead, one after the other. Also where slots are copied in chunks of a few rows: one with
+ * many idempotency records then takes hundreds of commits.
  */
 export const RESHAPED_MS_MAX = 40_000;
 const CONVERGENCE_STEP_MS = 250;
@@ -327,7 +328,8 @@ class SimulationRun {
   /** Clients go on, so that the groups stay awake, until all replicas have met; then everything is read once more. */
   async #demandConvergence(): Promise<void> {
     const { loop, checks, config } = this.#world;
-    const isSlow = config.reshapes || this.#sweeping !== undefined;
+    const isSlow =
+      config.reshapes || this.#sweeping !== undefined || (config.reshards && config.migration !== undefined);
     const limitMs = isSlow ? RESHAPED_MS_MAX : CONVERGENCE_MS_MAX;
     const deadlineMs = loop.nowMs + limitMs;
     this.#world.endQuiet();

@@ -254,12 +254,14 @@ export class Checks {
 
   /**
    * The only voter of a group elects itself and commits within one event. If it crashes before that is durable, nobody has
-   * heard of it, and its next instance may do the same again in the same term. With other voters, messages have left before.
+   * heard of it, and its next instance may do the same again in the same term. The same holds for the winner of an election
+   * until its own vote is durable. Otherwise, messages have left before.
    */
   #onceCertain(instance: Instance, prove: () => void): void {
-    const { voters } = instance.core.status.membership;
-    const isAlone = voters.length === 1 && voters[0] === instance.host.member;
-    if (isAlone) instance.unproven.push({ unit: instance.writtenUnits, prove });
+    const { membership, role } = instance.core.status;
+    const isAlone = membership.voters.length === 1 && membership.voters[0] === instance.host.member;
+    const awaitsVote = role === "leader" && instance.role === "candidate";
+    if (isAlone || awaitsVote) instance.unproven.push({ unit: instance.writtenUnits, prove });
     else prove();
   }
 
@@ -345,8 +347,7 @@ export class Checks {
     if (by.core.status.role === "leader") this.#expiry.leads(shard, by.host);
     this.#expiry.clockShown(shard, reply.clockMs, loop.nowMs, by.label);
     if (!("mutation" in request)) return;
-    // A fill lease is in no log, so a leader may release it before it has applied any entry.
-    if (index === 0 && request.mutation.kind === "release_fill") return;
+    if (index === 0 && needsNoEntry(request.mutation, reply)) return;
     this.#acknowledged.acknowledged(by, index, this.#world.hostsOf(shard), truth);
     const value = request.mutation.kind === "put" ? textOf(request.mutation.value) : undefined;
     // The reply to a retry names a later index, perhaps of another shard to which the slot has moved.
@@ -488,4 +489,10 @@ export class Checks {
   reportOf(checker: string): Report {
     return (message) => this.report(checker, message);
   }
+}
+
+/** A fill lease is in no log, nor is a transaction that has run no operation. A leader answers them even with an empty log. */
+function needsNoEntry({ kind }: WriteRequest["mutation"], reply: ReadReply | WriteReply): boolean {
+  const outcome = "outcome" in reply ? reply.outcome : undefined;
+  return kind === "release_fill" || (outcome?.kind === "transaction" && outcome.results.length === 0);
 }
