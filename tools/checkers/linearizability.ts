@@ -73,7 +73,8 @@ function judgedOf(line: ClientOperation, firstSeenNs: ReadonlyMap<string, number
   // The end must not come before the call. `seenNs` is earlier than the call if a client read the value before it was
   // written. written-values.ts reports that.
   const endNs = Math.max(call_ns, Math.min(return_ns, seenNs ?? return_ns));
-  return [{ op: { ...operation, line }, invokedMs: call_ns, returnedMs: endNs }];
+  const effect = operation.kind === "delete" && outcome === "unknown" && !Number.isFinite(endNs) ? "delete" : undefined;
+  return [{ op: { ...operation, line }, invokedMs: call_ns, returnedMs: endNs, effect }];
 }
 
 /** The operation for the search. Undefined if it changed nothing and observed nothing. */

@@ -15,6 +15,11 @@ export interface TimedOperation<Op> {
    * one.
    */
   readonly likelyAt?: number | undefined;
+  /**
+   * Names the effect of an operation with an unknown outcome, if others have the same one. Once they are called, it does
+   * not matter which of them comes first, so the search tries only one.
+   */
+  readonly effect?: string | undefined;
 }
 
 export interface Model<State, Op> {
@@ -161,7 +166,9 @@ function candidates<Op>(head: Node<Op>): readonly Node<Op>[] {
     hasPlaces ||= node.item.likelyAt !== undefined;
     found.push(node);
   }
-  return hasPlaces ? found.sort((one, other) => placeOf(one) - placeOf(other)) : found;
+  if (hasPlaces) found.sort((one, other) => placeOf(one) - placeOf(other));
+  const effects = new Set<string>();
+  return found.filter(({ item: { effect } }) => effect === undefined || (!effects.has(effect) && effects.add(effect)));
 }
 
 /**

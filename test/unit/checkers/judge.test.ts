@@ -61,6 +61,18 @@ describe("a good history", () => {
     ]).flat();
     expect(judge(history).isGood).toBe(true);
   });
+
+  test("may have as many reads of nothing as it has deletions with an unknown outcome, but not one more", () => {
+    const history = (misses: number) => [
+      ...Array.from({ length: 30 }, (_, n) => remove(n, undefined)),
+      ...Array.from({ length: misses }, (_, n) => [
+        write(100 + n * 10, 101 + n * 10, `v${n}`),
+        read(102 + n * 10, 103 + n * 10, null),
+      ]).flat(),
+    ];
+    expect(judge(history(30)).isGood).toBe(true);
+    expect(checkersThatObject(history(31))).toContain("linearizability");
+  });
 });
 
 describe("a bad history", () => {
