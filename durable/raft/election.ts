@@ -48,9 +48,8 @@ export function electionTimedOut(replica: ReplicaState): void {
     return;
   }
   // Race: the votes may only be slow. A new round would discard them, and its own would be late again, for ever.
-  const { votes } = replica.ballot;
-  if (replica.role === "candidate" && [...votes.values()].every(Boolean)) {
-    const silent = replica.membership.voters.filter((id) => !votes.has(id));
+  if (mayStillWin(replica)) {
+    const silent = replica.membership.voters.filter((id) => !replica.ballot.votes.has(id));
     askForVotes(replica, silent);
     replica.electionDeadlineMs = retryMs(replica);
     return;
@@ -156,7 +155,8 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   const leads = replica.role === "leader";
   const isUpToDate = replica.log.isUpToDate(message.lastIndex, message.lastTerm);
   // Race: the candidate that got this replica's vote may have won, and its first message may still be on its way.
-  const winnerDueMs = replica.leader === undefined ? Math.max(0, replica.winnerDueMs - replica.nowMs) : 0;
+  const dueMs = Math.max(replica.winnerDueMs, ownVotesDueMs(replica));
+  const winnerDueMs = replica.leader === undefined ? Math.max(0, dueMs - replica.nowMs) : 0;
   const grantedMs = Math.max(grantRemainingMs(replica), winnerDueMs);
   const granted =
     message.term > replica.term &&
@@ -190,6 +190,17 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
     ...(leads ? { leads } : {}),
     stranger: isStranger,
   });
+}
+
+/** Until when this replica expects to win its own election. Race: a pre-vote that it grants before would depose it. */
+function ownVotesDueMs(replica: ReplicaState): number {
+  const { ballot, config, nowMs } = replica;
+  return mayStillWin(replica) ? ballot.startedMs + answerEstimator(config).timeoutMs(nowMs) : Number.NEGATIVE_INFINITY;
+}
+
+/** Whether this replica is a candidate that no voter has refused. */
+function mayStillWin({ ballot, role }: ReplicaState): boolean {
+  return role === "candidate" && [...ballot.votes.values()].every(Boolean);
 }
 
 export function handlePreVoteReply(replica: ReplicaState, message: PreVoteReplyMessage): void {

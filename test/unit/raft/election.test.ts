@@ -33,6 +33,23 @@ describe("winning", () => {
     expect(group.node("c").core.status.commitIndex).toBe(1);
   });
 
+  test("race: a candidate grants no pre-vote while its own votes are on their way, because that would depose it", () => {
+    const group = new CoreGroup();
+    const candidate = group.node("a");
+    const isGranted = () => {
+      candidate.step({ v: 1, kind: "pre_vote", from: "b", to: "a", term: 2, lastIndex: 0, lastTerm: 0 });
+      return only(group.take("pre_vote_reply")).granted;
+    };
+    candidate.act((core, nowMs) => core.wake(nowMs));
+    candidate.tick();
+    group.deliver(({ kind }) => kind === "vote");
+    expect(candidate.view).toMatchObject({ role: "candidate", term: 1 });
+    expect(isGranted()).toBe(false);
+    group.cut("a");
+    group.pass(T.campaignMs);
+    expect([candidate.view.role, isGranted()]).toEqual(["candidate", true]);
+  });
+
   test("a candidate without replies does not win", () => {
     const group = new CoreGroup();
     group.cut("b", "c");
