@@ -191,6 +191,19 @@ test("a write that quorum reads show reaches it in time, although its leader res
   expect(group.clock.pending).toBe(0);
 });
 
+test("each write of a single voter reaches it, although no turn follows the one that applies the write", async () => {
+  const group = new ShardGroup(1, DEFAULT_CHECKPOINT_LIMITS, undefined, 1, undefined, ["weur"]);
+  const standby = group.startReadReplica("eeur");
+  const voter = await group.lead(0);
+  for (const value of ["first", "second", "third"]) {
+    await group.clock.pass(2 * MINUTE);
+    restarted(voter);
+    await group.clock.until(voter.put("key", value));
+    await group.clock.pass(MINUTE);
+    expect(stored(standby)).toBe(value);
+  }
+});
+
 test("a round of log shipping costs it one row, also after it has lost its memory", async () => {
   const all = await scene();
   for (const value of ["first", "second", "third"]) {
