@@ -10,9 +10,10 @@ import type { World } from "./world.ts";
 /**
  * `figure_8`: one leader after another dies before an entry of its own term has left it. So older entries reach a majority
  * while a rival's log is newer (Raft, figure 8). `unheard_commit`: a majority stores the entry, but its leader hears only
- * from a follower that lacks it.
+ * from a follower that lacks it. `lease_holder`: the same entry at a leader that is awake instead, and hears from nobody
+ * while its lease lasts. There a quorum read must prove nothing.
  */
-export type QuiescentStrike = "figure_8" | "unheard_commit";
+export type QuiescentStrike = "figure_8" | "unheard_commit" | "lease_holder";
 
 /** Share of the writes of quiescent leaders that are struck. */
 const STRIKE_SHARE = 0.7;
@@ -24,6 +25,8 @@ const FLUSH_MS = 50;
 const DOWN_MS = [200, 600] as const;
 /** A leader without answers wakes its group after about 300 ms, and then asks for a lease. */
 const UNHEARD_MS = 500;
+/** Shorter than a lease. */
+const LEASE_HOLDER_MS = 120;
 const READS = 6;
 
 export class QuiescentStrikes {
@@ -51,6 +54,10 @@ export class QuiescentStrikes {
   #messageLeaves(by: Instance, message: PeerMessage): void {
     const { isStormy, loop } = this.#world;
     if (!isStormy) return;
+    if (this.#kind === "lease_holder") {
+      if (message.kind === "append" && !message.quiesce && hasOwnEntry(message)) this.#hideReplies(by);
+      return;
+    }
     if (loop.nowMs >= this.#strike.endsMs) {
       const isWrite = message.kind === "append" && message.quiesce && hasOwnEntry(message);
       if (!isWrite || !this.#random.chance(STRIKE_SHARE)) return;
@@ -65,6 +72,15 @@ export class QuiescentStrikes {
       if (hasEntries) this.#hideCommit(by, message.to);
     } else if (endsFigure8(by, message)) this.#kill(by);
     else if (hasEntries) this.#sentOlder.add(by);
+  }
+
+  #hideReplies({ host }: Instance): void {
+    const { loop, network } = this.#world;
+    // The pause lets the leader renew its lease.
+    if (loop.nowMs < this.#strike.endsMs + 2 * LEASE_HOLDER_MS) return;
+    this.#strike.endsMs = loop.nowMs + LEASE_HOLDER_MS;
+    for (const { name } of this.#world.hostsOf(host.options.shard)) network.clog(name, host.name, this.#strike.endsMs);
+    for (let reads = 0; reads < READS; reads++) loop.after(this.#random.between(0, LEASE_HOLDER_MS), this.#read);
   }
 
   #kill(victim: Instance): void {

@@ -64,6 +64,7 @@ const QUORUM_FOCUSES = [
   "read_leases",
   "figure_8",
   "unheard_commit",
+  "lease_holder",
 ] as const;
 
 /**
@@ -108,7 +109,7 @@ export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmC
     ...calm,
     clients: 4,
     // Each append has one entry, so a follower can receive a part of what it lacks.
-    limits: { ...calm.limits, appendBytesMax: 1 },
+    limits: { ...calm.limits, appendBytesMax: 1, ...(focus === "lease_holder" && { quiescentRequestsMax: 0 }) },
     network: { ...calm.network, delayMs: [0.2, 3], jitterMs: 1, slowKind: undefined, stragglerProbability: 0 },
     faults: {},
     quiescentStrike: focus,
