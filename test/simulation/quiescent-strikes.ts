@@ -10,7 +10,7 @@ import type { World } from "./world.ts";
 /**
  * `figure_8`: one leader after another dies before an entry of its own term has left it. So older entries reach a majority
  * while a rival's log is newer (Raft, figure 8). `unheard_commit`: a majority stores the entry, but its leader hears only
- * from a follower that lacks it. `lease_holder`: the same entry at a leader that is awake instead, and hears from nobody
+ * from a follower that lacks it. `lease_holder`: the same entry at a leader that is awake instead, and gets no reply
  * while its lease lasts. There a quorum read must prove nothing.
  */
 export type QuiescentStrike = "figure_8" | "unheard_commit" | "lease_holder";

@@ -38,7 +38,7 @@ export const PROGRESS_MS_MAX = 12_000;
 export const CONVERGENCE_MS_MAX = 15_000;
 /**
  * The same where shards are drained and removed, since what a storm has called off is planned and moved once more, and where
- * nobody but the sweep replaces the dead, one after the other. Also where slots are copied in chunks of a few rows: one with
+ * only the health check replaces failed replicas, one at a time. Also where slots are copied in chunks of a few rows: one with
  * many idempotency records then takes hundreds of commits.
  */
 export const RESHAPED_MS_MAX = 40_000;

@@ -50,7 +50,7 @@ export async function leaderOf(shard: ShardView): Promise<ReplicaStatus> {
   return leader as ReplicaStatus;
 }
 
-/** A counter's sum over the replicas of a shard, whoever has led. */
+/** A counter's sum over the replicas of a shard, so that a change of leader does not affect it. */
 export async function countedBy(shard: ShardView, counter: string): Promise<number> {
   return (await statusesOf(shard)).reduce((sum, { counters }) => sum + (counters[counter] ?? 0), 0);
 }
