@@ -55,11 +55,11 @@ export class Ownership {
   }
 
   /**
-   * The reply to an edge that has called the wrong replica. It contains the topology. `moved`: where the slot has gone,
-   * by the log.
+   * The reply to an edge that has called the wrong replica. It contains the topology. `moved`: the slots that have left
+   * by the log, but not yet by the topology.
    */
-  wrongOwner(moved?: MovedSlot): Refusal {
-    return { status: "wrong_owner", topology: this.#view.topology, ...(moved === undefined ? {} : { moved }) };
+  wrongOwner(moved: readonly MovedSlot[] = []): Refusal {
+    return { status: "wrong_owner", topology: this.#view.topology, ...(moved.length === 0 ? {} : { moved }) };
   }
 
   listed(shard: number): ListedMembers {

@@ -92,13 +92,24 @@ export class RequestGuard {
     const movedAt = ownership.view.movedAt(slot);
     const isOwned = slots.isBootstrapped ? slots.owns(slot) : isListed;
     if (isOwned && slots.ownedSince(slot) >= movedAt) return undefined;
-    const moved = this.movedSlot(slot);
-    // The topology records a move some time after the logs have made it.
-    if (moved !== undefined && moved.epoch > movedAt) return ownership.wrongOwner(moved);
-    if (!isListed && !slots.isArriving(slot)) return ownership.wrongOwner();
+    const hasLeft = this.#unrecordedMove(slot) !== undefined;
+    if (hasLeft || (!isListed && !slots.isArriving(slot))) return this.#wrongOwner();
     if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
     this.#wakeSourceOf(slot);
     return this.#deps.leadership.unavailable("the slot is on its way to this shard");
+  }
+
+  /** Names every slot that has left. Otherwise a scan or a batch would start again once for each of them. */
+  #wrongOwner(): Refusal {
+    const { ports, store } = this.#deps;
+    const records = [...store.shardMetadata.slots.records()];
+    return ports.ownership.wrongOwner(records.flatMap(({ slot }) => this.#unrecordedMove(slot) ?? []));
+  }
+
+  /** The topology records a move some time after the logs have made it. */
+  #unrecordedMove(slot: number): MovedSlot | undefined {
+    const moved = this.movedSlot(slot);
+    return moved !== undefined && moved.epoch > this.#deps.ports.ownership.view.movedAt(slot) ? moved : undefined;
   }
 
   #wakeSourceOf(slot: number): void {
@@ -114,6 +125,19 @@ export class RequestGuard {
     const record = this.#deps.store.shardMetadata.slots.record(slot);
     if (record?.state !== "moved") return undefined;
     return { slot, shard: record.peer, epoch: record.move };
+  }
+
+  /**
+   * Where the slot has moved, if an edge that routes by `epoch` can follow it without a newer topology. A scan or batch
+   * then serves its other slots. Race: if it were refused, more slots would move before a distant edge could ask again.
+   */
+  followableMove(slot: number, epoch: number): MovedSlot | undefined {
+    const moved = this.movedSlot(slot);
+    if (moved === undefined || moved.epoch > epoch) return undefined;
+    const { view } = this.#deps.ports.ownership;
+    // This replica may not have applied a later move that has brought the slot back.
+    const isMovingAgain = view.topology.moves?.some((later) => later.slot === slot && later.epoch > moved.epoch);
+    return isMovingAgain === true || view.movedAt(slot) > moved.epoch ? undefined : moved;
   }
 
   /**

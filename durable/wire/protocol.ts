@@ -171,9 +171,10 @@ export type Refusal =
   | { readonly status: "not_leader"; readonly leader?: number | undefined; readonly term: number }
   /**
    * The caller routed by an old topology: the slot belongs to another shard, or the shard has other replicas.
-   * `topology` is the newer one. `moved`: where the slot went, if even `topology` does not list the move yet.
+   * `topology` is the newer one. `moved`: all slots that this shard has given away by moves that even `topology` does
+   * not record yet. Absent: there are none.
    */
-  | { readonly status: "wrong_owner"; readonly topology: Topology; readonly moved?: MovedSlot | undefined }
+  | { readonly status: "wrong_owner"; readonly topology: Topology; readonly moved?: readonly MovedSlot[] | undefined }
   /**
    * The replica cannot reach the consistency level or accept the write now: no quorum, still recovering, or too far
    * behind.
@@ -317,7 +318,7 @@ export type FillReply = FillOk | Refusal;
 export interface ScanRequest extends ShardHeader, Freshness, Listing {
   /**
    * The slots to list, as a bitmap (`slotBitmap`): those that the sender believes the shard to own. If the shard does
-   * not own them all, it replies `wrong_owner`.
+   * not own them all, it names the others in `ScanOk.moved`, or replies `wrong_owner`.
    */
   readonly slots: Uint8Array;
   readonly limit: number;
@@ -343,6 +344,8 @@ export interface ScanOk {
   readonly next?: string | undefined;
   /** Size of the next item, if the page has ended because that item did not fit. */
   readonly nextBytes?: number | undefined;
+  /** Slots of the request that the page does not cover, because they have moved. Absent: it covers all. */
+  readonly moved?: readonly MovedSlot[] | undefined;
   readonly level: ConsistencyLevel;
   readonly clockMs: number;
   readonly from: Provenance;

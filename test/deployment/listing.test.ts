@@ -1,8 +1,8 @@
 // Listings against a sorted model, while slots move to another shard and back.
 
 import { expect, test } from "vitest";
-import { text } from "../../client/index.ts";
-import { withCluster } from "../support/platform/fixture.ts";
+import { type Halo, text } from "../../client/index.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const KEYS = Array.from({ length: 600 }, (_, at) => `key ${String(at).padStart(3, "0")}`);
 const VARIABLES = { HALO_REPLICAS: "1", HALO_STANDBY: "off", HALO_WEIGHTS: "4,4" };
@@ -43,3 +43,50 @@ test("every page continues where the last one ended, and every count is exact, w
     }
   });
 });
+
+/** Four calls for each of the three shards. */
+const CALLS_MAX = 12;
+
+/** Each operation asks every shard. It resolves with the number of keys that it has seen. */
+const OPERATIONS: Record<string, (cluster: Cluster, keys: readonly string[]) => Promise<number>> = {
+  scan: async ({ halo }) => (await halo.scanPage({ pageSize: 1_000 })).items.length,
+  count: ({ halo }) => halo.count(),
+  export: async ({ operator }) => (await operator.export()).match(/"key \d+"/g)?.length ?? 0,
+  purge: ({ halo }, keys) => halo.purge({ tags: ["unused"] }).then(() => keys.length),
+  getMany: async ({ halo }, keys) => (await halo.getMany(keys, text)).filter((value) => value === "v").length,
+  setMany: ({ halo }, keys) => store(halo, keys).then(() => keys.length),
+};
+
+const store = (halo: Halo, keys: readonly string[]) =>
+  halo.setMany(
+    keys.map((key) => [key, "v"]),
+    text,
+  );
+
+// Race: further slots move within each round trip of a distant edge, so it never knows all owners.
+test.for([
+  ["weur", 3],
+  ["oc", 1],
+] as const)(
+  "operations on all shards take few calls from %s while a shard of %i replicas is added",
+  ([region, replicas]) =>
+    withCluster({ HALO_REPLICAS: `${replicas}`, HALO_STANDBY: "off" }, async (cluster) => {
+      const { deployment, operator, time } = cluster;
+      await store(cluster.halo, KEYS);
+      const halo = deployment.client({ retry: { attemptsMax: 1 } }, region);
+      let [calls, rounds] = [0, 0];
+      deployment.onCall = ({ from, method }) => {
+        if (from === "edge" && method === "ask") calls++;
+      };
+      await operator.publish({ kind: "add_shard", replicas });
+      for (; (await operator.admin.topology()).topology.moves !== undefined; rounds++) {
+        for (const [name, run] of Object.entries(OPERATIONS)) {
+          await time.pass(300);
+          calls = 0;
+          expect(await run({ ...cluster, halo }, KEYS), name).toBe(KEYS.length);
+          expect(calls, name).toBeLessThanOrEqual(CALLS_MAX);
+        }
+      }
+      expect(rounds).toBeGreaterThan(1);
+    }),
+);

@@ -87,7 +87,7 @@ async function askOwners(
  */
 function learnMove(topology: TopologyHolder, item: BatchItem | FinalRefusal): boolean {
   const moved = "kind" in item && item.kind === "not_done" ? item.moved : undefined;
-  if (moved !== undefined && moved !== "elsewhere") topology.maybeMove(moved);
+  if (moved !== undefined && moved !== "elsewhere") topology.maybeMove([moved]);
   return moved !== undefined;
 }
 

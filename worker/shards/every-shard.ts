@@ -1,6 +1,8 @@
 // Operations that ask every shard: scans, counts and purges.
 
+import { listedBytes } from "../../durable/wire/commands.ts";
 import type { ScanOk } from "../../durable/wire/protocol.ts";
+import { SLOT_COUNT } from "../../routing/slots.ts";
 import type { TopologyView } from "../../routing/topology/topology-view.ts";
 import {
   type FinalRefusal,
@@ -12,10 +14,14 @@ import {
 } from "./operations.ts";
 import { PageMerge } from "./page-merge.ts";
 import { TOPOLOGY_UNSTABLE } from "./shard-answers.ts";
-import type { ShardPurgeRequest, ShardRequests } from "./shard-requests.ts";
+import type { ShardPurgeRequest, ShardRequests, ShardScan, ShardSlots } from "./shard-requests.ts";
 import type { TopologyHolder } from "./topology-holder.ts";
 
 type CountQuery = Parameters<Operations["count"]>[0];
+/** Pages, each with the slots that it covers. */
+type Pages = readonly (readonly [ShardSlots, ScanOk])[];
+
+const ALL_SLOTS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
 
 export function scanShards(
   requests: ShardRequests,
@@ -24,18 +30,12 @@ export function scanShards(
 ): Promise<ScanPage | FinalRefusal> {
   const what = query.withValues ? "values" : "keys";
   const scan = async (view: TopologyView): Promise<ScanPage | FinalRefusal> => {
-    const merge = new PageMerge(query);
-    for (let round = merge.firstRound(ownersIn(view)); round.length > 0; ) {
-      const replies = await Promise.all(
-        round.map(async ({ shard, ...part }) => {
-          return [shard, await requests.scan(shard, view, { ...query, ...part, what })] as const;
-        }),
+    const merge = new PageMerge<ShardSlots>(query);
+    for (let round = merge.firstRound(byOwner(ALL_SLOTS, view)); round.length > 0; ) {
+      const pages = await allPages(
+        round.map(({ shard, ...part }) => scanSlots(requests, topology, shard, { ...query, ...part, what })),
       );
-      const pages: [number, ScanOk][] = [];
-      for (const [shard, reply] of replies) {
-        if (reply.status !== "ok") return reply;
-        pages.push([shard, reply]);
-      }
+      if ("status" in pages) return pages;
       round = merge.add(pages);
     }
     return merge.page;
@@ -48,37 +48,66 @@ export function countShards(
   topology: TopologyHolder,
   query: CountQuery,
 ): Promise<number | FinalRefusal> {
-  const count = async (view: TopologyView): Promise<number | FinalRefusal> => {
-    let sum = 0;
-    for (const count of await Promise.all(ownersIn(view).map((shard) => countShard(requests, shard, view, query)))) {
-      if (typeof count !== "number") return count;
-      sum += count;
-    }
-    return sum;
+  const countFrom = async (owner: ShardSlots, position?: string): Promise<number | FinalRefusal> => {
+    const pages = await scanSlots(requests, topology, owner, { ...query, position, limit: 1, what: "count" });
+    if ("status" in pages) return pages;
+    const rest = pages.flatMap(([covered, { next }]) => (next === undefined ? [] : countFrom(covered, next)));
+    return sumOf([...pages.map(([, { count }]) => count), ...(await Promise.all(rest))]);
   };
+  const count = async (view: TopologyView) =>
+    sumOf(await Promise.all(byOwner(ALL_SLOTS, view).map((owner) => countFrom(owner))));
   return withOneView(topology, count, (sum) => typeof sum === "number");
 }
 
-async function countShard(
+function sumOf(counts: readonly (number | FinalRefusal)[]): number | FinalRefusal {
+  let sum = 0;
+  for (const count of counts) {
+    if (typeof count !== "number") return count;
+    sum += count;
+  }
+  return sum;
+}
+
+/**
+ * Reads one page of the slots from their owner. If some have moved, it reads a page of those from each new owner, from
+ * the same position. Every slot is covered by exactly one of the returned pages.
+ */
+async function scanSlots(
   requests: ShardRequests,
-  shard: number,
-  view: TopologyView,
-  query: CountQuery,
-): Promise<number | FinalRefusal> {
-  let position: string | undefined;
-  let count = 0;
-  do {
-    const page: ScanOk | FinalRefusal = await requests.scan(shard, view, {
-      ...query,
-      position,
-      limit: 1,
-      what: "count",
-    });
-    if (page.status !== "ok") return page;
-    count += page.count;
-    position = page.next;
-  } while (position !== undefined);
-  return count;
+  topology: TopologyHolder,
+  owner: ShardSlots,
+  query: ShardScan,
+  hops = 1,
+): Promise<Pages | FinalRefusal> {
+  const page = await requests.scan(owner, query);
+  if (page.status !== "ok") return page;
+  if (page.moved === undefined) return [[owner, page]];
+  if (hops === VIEWS_MAX) return TOPOLOGY_UNSTABLE;
+  topology.maybeMove(page.moved);
+  const moved = new Set(page.moved.map(({ slot }) => slot));
+  const newOwners = byOwner([...moved], topology.view);
+  const bytesLeft = query.bytesMax && page.items.reduce((left, item) => left - listedBytes(item), query.bytesMax);
+  const rest = { ...query, bytesMax: bytesLeft && Math.floor(bytesLeft / newOwners.length) };
+  const pages = await allPages(newOwners.map((one) => scanSlots(requests, topology, one, rest, hops + 1)));
+  if ("status" in pages) return pages;
+  // Changed in place, because `PageMerge` knows the owner by its identity.
+  owner.slots = owner.slots.filter((slot) => !moved.has(slot));
+  return [[owner, page], ...pages];
+}
+
+/** Returns the pages of all calls, or the first refusal. */
+async function allPages(calls: readonly Promise<Pages | FinalRefusal>[]): Promise<Pages | FinalRefusal> {
+  const all: Pages[] = [];
+  for (const pages of await Promise.all(calls)) {
+    if ("status" in pages) return pages;
+    all.push(pages);
+  }
+  return all.flat();
+}
+
+function byOwner(slots: readonly number[], view: TopologyView): readonly ShardSlots[] {
+  const groups = Map.groupBy(slots, (slot) => view.ownerOf(slot).shard);
+  return [...groups].map(([shard, slots]) => ({ shard, slots, view })).sort((left, right) => left.shard - right.shard);
 }
 
 export async function purgeShards(
@@ -107,8 +136,8 @@ export async function purgeShards(
 }
 
 /**
- * Runs `ask` with a single view of the slot owners. With two views, a slot could be counted twice or never. If every
- * shard has answered, each has confirmed that it owned its slots, so the answer is complete even if slots have moved
+ * Runs `ask` from a single view of the slot owners. With two views, a slot could be counted twice or never. If every
+ * shard has answered, each slot was served by an owner, so the answer is complete even if slots have moved
  * since. Otherwise, `ask` runs again if the edge knows newer slot owners by now.
  */
 async function withOneView<T>(

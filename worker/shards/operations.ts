@@ -149,9 +149,8 @@ export interface ShardClient extends Operations {
 }
 
 /**
- * How often an operation may start again with newer slot owners. While slots move, the owners change about once a
- * second, by up to eight slots for each source shard, and the edge may learn of these moves one by one. An operation
- * that meets more changes than this would not catch up before its deadline.
+ * How often an operation may start again with newer slot owners. An operation that meets more changes than this would
+ * not catch up before its deadline.
  */
 export const VIEWS_MAX = 32;
 /**

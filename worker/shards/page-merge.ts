@@ -18,27 +18,28 @@ export const LAGGING_MAX = 16;
 const BYTES_LEFT_MIN = 1 / 4;
 
 /** What to ask one shard for. */
-export interface PageRequest {
-  readonly shard: number;
+export interface PageRequest<Shard> {
+  readonly shard: Shard;
   readonly position: string | undefined;
   readonly limit: number;
   readonly bytesMax: number;
 }
 
-interface Unfinished {
-  readonly shard: number;
+interface Unfinished<Shard> {
+  readonly shard: Shard;
   readonly position: string;
   readonly nextBytes: number;
 }
 
-export class PageMerge {
+/** `Shard` identifies a source of sorted pages. No two sources have the same key. */
+export class PageMerge<Shard> {
   readonly #query: ScanQuery;
   readonly #bytesMax: number;
   /** The first items of all replies, in order, each with the position after it. At most `limit`. */
   #held: readonly { readonly item: ScanItem; readonly after: string }[] = [];
   /** Whether items beyond the limit were dropped. */
   #isCut = false;
-  readonly #unfinished = new Map<number, Unfinished>();
+  readonly #unfinished = new Map<Shard, Unfinished<Shard>>();
   readonly #replies: Pick<ScanOk, "from" | "level">[] = [];
   #rounds = 0;
 
@@ -47,14 +48,14 @@ export class PageMerge {
     this.#bytesMax = query.replyBytesMax ?? REPLY_VALUE_BYTES_MAX;
   }
 
-  firstRound(shards: readonly number[]): readonly PageRequest[] {
+  firstRound(shards: readonly Shard[]): readonly PageRequest<Shard>[] {
     const limit = shareOf(this.#query.limit, shards.length);
     const bytesMax = Math.floor(this.#bytesMax / shards.length);
     return shards.map((shard) => ({ shard, position: this.#query.position, limit, bytesMax }));
   }
 
   /** Adds the replies of one round. Returns the requests of the next round: none if the page is ready. */
-  add(replies: readonly (readonly [shard: number, page: ScanOk])[]): readonly PageRequest[] {
+  add(replies: readonly (readonly [shard: Shard, page: ScanOk])[]): readonly PageRequest<Shard>[] {
     const { limit, reverse } = this.#query;
     const held = [...this.#held];
     for (const [shard, { items, next, nextBytes = 0, from, level }] of replies) {
@@ -80,14 +81,14 @@ export class PageMerge {
     };
   }
 
-  #nextRound(): readonly PageRequest[] {
+  #nextRound(): readonly PageRequest<Shard>[] {
     const lagging = this.#lagging().slice(0, LAGGING_MAX);
     const ready = this.#itemsBefore(lagging[0]?.position).length;
     let bytesLeft = this.#held.reduce((left, { item }) => left - listedBytes(item), this.#bytesMax);
     if (ready > 0 && bytesLeft < BYTES_LEFT_MIN * this.#bytesMax) return [];
     const limit = shareOf(this.#query.limit - ready, lagging.length);
     const bytesShare = Math.floor(bytesLeft / lagging.length);
-    const requests: PageRequest[] = [];
+    const requests: PageRequest<Shard>[] = [];
     for (const { shard, position, nextBytes } of lagging) {
       const bytesMax = Math.max(bytesShare, nextBytes);
       // The first item of a page may exceed the page's bytes. Otherwise the scan could never pass it.
@@ -99,7 +100,7 @@ export class PageMerge {
   }
 
   /** The shards that may have further items of this page, the one that is furthest behind first. */
-  #lagging(): readonly Unfinished[] {
+  #lagging(): readonly Unfinished<Shard>[] {
     const end = this.#held[this.#query.limit - 1]?.after;
     return [...this.#unfinished.values()]
       .filter(({ position }) => end === undefined || this.#compare(position, end) < 0)

@@ -6,6 +6,7 @@
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET, RequestBudget } from "../../routing/balancing/request-budget.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { slotsOfShard } from "../../routing/topology/topology.ts";
 import type { ShardView } from "../../routing/topology/topology-view.ts";
 import { CallCounts } from "../telemetry/edge-metrics.ts";
 import { batchByShard } from "./batch-by-shard.ts";
@@ -122,7 +123,11 @@ export function createShardClient(deps: ShardClientDeps): ShardClient {
     purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),
     part: (slot, key, upload, part) => requests.part(slot, key, upload, part),
     async leader(shard) {
-      const page = await requests.scan(shard, topology.view, { ...EMPTY_COUNT, level: "strong" });
+      const { view } = topology;
+      const page = await requests.scan(
+        { shard, slots: slotsOfShard(view.topology, shard), view },
+        { ...EMPTY_COUNT, level: "strong" },
+      );
       return page.status === "ok" ? page.from : page;
     },
     breakers() {

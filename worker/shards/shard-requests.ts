@@ -57,6 +57,13 @@ export type ShardBatchResult = Exclude<BatchReply, Redirect> | FinalRefusal | Un
 
 export type ShardScan = ShardCallOptions & Listing & Pick<ScanRequest, "limit" | "what" | "bytesMax">;
 
+/** Slots that `view` gives to one shard. */
+export interface ShardSlots {
+  readonly shard: number;
+  slots: readonly number[];
+  readonly view: TopologyView;
+}
+
 export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
 
 type ReadPlan = Omit<CallPlan<never>, "slot" | "send" | "unknown" | "afterRetry">;
@@ -181,7 +188,9 @@ export class ShardRequests {
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     };
-    if (mutations.length > 0) return ShardCall.run(context, call);
+    // A quorum read is refused as a whole if one slot has moved. A shard that gives slots away has a leader anyway.
+    const isSource = view.topology.moves?.some(({ from }) => from === shard) === true;
+    if (mutations.length > 0 || isSource) return ShardCall.run(context, call);
     const query = { keys: operations, omitValue: options.omitValues, valueBytesMax: replyBytesMax };
     return this.#strong.read<ShardBatchResult>(
       { options, query, shard },
@@ -190,7 +199,7 @@ export class ShardRequests {
     );
   }
 
-  scan(shard: number, view: TopologyView, query: ShardScan): Promise<ScanOk | FinalRefusal> {
+  scan({ shard, slots, view }: ShardSlots, query: ShardScan): Promise<ScanOk | FinalRefusal> {
     const { context, port } = this.#deps;
     const { namespace, prefix, start, end, reverse, position, limit, what, bytesMax } = query;
     return ShardCall.run<ScanOk | FinalRefusal>(context, {
@@ -200,7 +209,7 @@ export class ShardRequests {
       send: (address, epoch) =>
         port.scan(address, {
           ...header(address, epoch, query),
-          slots: slotSet(view.topology.slots, shard),
+          slots: slotSet(slots),
           ...freshnessFor(query, address.shard),
           namespace,
           prefix,
@@ -306,14 +315,10 @@ function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number
   return { level, boundMs, after: isOfSession ? after?.get(shard) : undefined };
 }
 
-/**
- * Returns the slots from `first` on that the shard owns, as one bit each. The answer must cover exactly these slots.
- */
-function slotSet(owners: readonly number[], shard: number): Uint8Array {
+/** Returns the slots as one bit each. */
+function slotSet(slots: readonly number[]): Uint8Array {
   const set = new Uint8Array(SLOT_COUNT / 8);
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    if (owners[slot] === shard) set[slot >> 3] = (set[slot >> 3] ?? 0) | (1 << (slot & 7));
-  }
+  for (const slot of slots) set[slot >> 3] = (set[slot >> 3] ?? 0) | (1 << (slot & 7));
   return set;
 }
 

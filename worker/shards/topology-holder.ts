@@ -48,13 +48,18 @@ export class TopologyHolder {
     return true;
   }
 
-  /** Notes the new owner of a slot that a replica has named. Returns whether the edge did not know that yet. */
-  maybeMove({ slot, shard, epoch }: MovedSlot): boolean {
-    if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT || !Number.isInteger(epoch)) return false;
-    const newOwner: NewOwner = { to: shard, epoch };
-    if (epoch <= (this.#newOwners.get(slot)?.epoch ?? 0) || !this.#isUnrecorded(slot, newOwner)) return false;
-    this.#update([...this.#newOwners, [slot, newOwner]]);
-    return true;
+  /** Notes the new owners of slots that a replica has named. Returns whether the edge did not know all of them yet. */
+  maybeMove(moved: readonly MovedSlot[]): boolean {
+    const learned = moved
+      .map(({ slot, shard, epoch }) => [slot, { to: shard, epoch }] as const)
+      .filter(([slot, newOwner]) => this.#isNew(slot, newOwner));
+    if (learned.length > 0) this.#update([...this.#newOwners, ...learned]);
+    return learned.length > 0;
+  }
+
+  #isNew(slot: number, newOwner: NewOwner): boolean {
+    if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT || !Number.isInteger(newOwner.epoch)) return false;
+    return newOwner.epoch > (this.#newOwners.get(slot)?.epoch ?? 0) && this.#isUnrecorded(slot, newOwner);
   }
 
   /** Returns false if the document already records this move or a later one, or does not have the new owner. */

@@ -11,8 +11,8 @@ import { aliveAt } from "../../store/commands/target.ts";
 import type { EntryHead } from "../../store/entry.ts";
 import { scopeProblem } from "../../store/mutations.ts";
 import { listedBytes } from "../../store/sizes.ts";
-import { hasSlot, isSlotBitmap } from "../../store/slots/slots.ts";
-import type { Refusal, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
+import { hasSlot, isSlotBitmap, slotBitmap } from "../../store/slots/slots.ts";
+import type { MovedSlot, ScanItem, ScanOk, ScanReply, ScanRequest } from "../../wire/protocol.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 import type { Answer } from "./answer.ts";
@@ -62,14 +62,14 @@ export class ScanPath {
     let page = first;
     for (let turns = 1; turns < TURNS_MAX && isInterrupted(page, request) && timers.now() < endMs; turns++) {
       await pause(0, timers);
-      const { items, count, next, level } = page;
+      const { items, count, next, level, moved } = page;
       const bytes = items.reduce((sum, item) => sum + listedBytes(item), 0);
       const more = await this.#turn(
         { ...request, position: next, limit: request.limit - items.length },
         bytesMax - bytes,
       );
       // Race: a slot or the leadership may have moved since the last turn. The page so far is still correct.
-      if (more.status !== "ok") break;
+      if (more.status !== "ok" || !isSameSlots(moved, more.moved)) break;
       const met = more.level === level ? level : request.level;
       page = { ...more, items: [...items, ...more.items], count: count + more.count, level: met };
     }
@@ -85,20 +85,27 @@ export class ScanPath {
     const answer: Answer<ScanReply> = reads.unlocked<ScanReply>(
       { keys: isListed, mode: "stored" },
       (level, nowMs) =>
-        // Checks the slots in the turn of the answer. If one had left, the page would miss its keys.
-        this.#slotsRefusal(request.slots) ??
-        this.#read(request, bytesMax, level, nowMs) ??
-        reads.afterOpenEntries(level, nowMs, answer),
+        this.#readOwned(request, bytesMax, level, nowMs) ?? reads.afterOpenEntries(level, nowMs, answer),
     );
     return reads.serve(request, answer);
   }
 
-  #slotsRefusal(slots: Uint8Array): Refusal | undefined {
+  /** Checks the slots in the turn of the answer. If one had left unnoticed, the page would miss its keys. */
+  #readOwned(request: ScanRequest, bytesMax: number, level: ConsistencyLevel, nowMs: number): ScanReply | undefined {
+    const { guard } = this.#deps;
+    const owned: number[] = [];
+    const moved: MovedSlot[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const refusal = hasSlot(slots, slot) ? this.#deps.guard.ownerRefusal(slot) : undefined;
+      if (!hasSlot(request.slots, slot)) continue;
+      const move = guard.followableMove(slot, request.epoch);
+      const refusal = move === undefined ? guard.ownerRefusal(slot) : undefined;
       if (refusal !== undefined) return refusal;
+      if (move === undefined) owned.push(slot);
+      else moved.push(move);
     }
-    return undefined;
+    if (moved.length === 0) return this.#read(request, bytesMax, level, nowMs);
+    const page = this.#read({ ...request, slots: slotBitmap(owned) }, bytesMax, level, nowMs);
+    return page && { ...page, moved };
   }
 
   /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
@@ -139,6 +146,10 @@ export class ScanPath {
 /** Whether the page has ended only because its turn has. */
 function isInterrupted({ items, next, nextBytes }: ScanOk, { limit }: ScanRequest): boolean {
   return next !== undefined && nextBytes === undefined && items.length < limit;
+}
+
+function isSameSlots(one: readonly MovedSlot[] = [], other: readonly MovedSlot[] = []): boolean {
+  return one.length === other.length && one.every(({ slot }, at) => slot === other[at]?.slot);
 }
 
 function itemOf(head: EntryHead, value: Uint8Array | undefined): ScanItem {

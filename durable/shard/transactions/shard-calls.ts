@@ -122,13 +122,12 @@ export class ShardCalls {
   }
 
   /** Learns from a `wrong_owner` reply. Returns whether it contained a newer topology or a slot move. */
-  #maybeLearn({ topology, moved }: Extract<WriteReply, { status: "wrong_owner" }>): boolean {
+  #maybeLearn({ topology, moved = [] }: Extract<WriteReply, { status: "wrong_owner" }>): boolean {
     const { ownership, shards } = this.#deps.ports;
     const isNewer = topology.epoch > ownership.epoch;
     if (isNewer) shards?.learned(topology);
-    if (moved !== undefined && moved.epoch > (this.#moved.get(moved.slot)?.epoch ?? 0))
-      this.#moved.set(moved.slot, moved);
-    return isNewer || moved !== undefined;
+    for (const one of moved) if (one.epoch > (this.#moved.get(one.slot)?.epoch ?? 0)) this.#moved.set(one.slot, one);
+    return isNewer || moved.length > 0;
   }
 }
 

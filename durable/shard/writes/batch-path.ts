@@ -57,7 +57,19 @@ export class BatchPath {
   }
 
   async run(request: BatchRequest): Promise<BatchReply> {
-    return this.withFirstAnswers(request, await this.#run(request));
+    const { epoch, operations } = request;
+    const isWellFormed = operations.length <= BATCH_OPERATIONS_MAX;
+    const hasMoved = operations.map(({ slot }) => this.#deps.guard.followableMove(slot, epoch) !== undefined);
+    const staying = operations.filter((_, at) => !hasMoved[at]);
+    if (!isWellFormed || staying.length === 0 || staying.length === operations.length) {
+      return this.withFirstAnswers(request, await this.#run(request));
+    }
+    // The edge sends the operations on moved slots to their new owners.
+    const movedItems = operations.map(({ slot }, at) => (hasMoved[at] ? this.#movedItem(slot) : undefined));
+    const reply = await this.run({ ...request, operations: staying });
+    if (reply.status !== "ok") return reply;
+    const served = reply.items.values();
+    return { ...reply, items: movedItems.flatMap((item) => item ?? served.next().value ?? []) };
   }
 
   /**

@@ -28,7 +28,7 @@ import {
 } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { withCompleted, withLists, withSettled } from "../../../routing/topology/slot-moves.ts";
-import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
+import { type SlotMove, slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../../../worker/shards/shard-client.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
@@ -311,14 +311,31 @@ describe("a leader that is to give a slot away", () => {
     elsewhere.plan(key);
     await clock.when(() => writes.length > 0);
     const reply = await clock.until(writes[0] ?? Promise.resolve());
-    expect(reply).toMatchObject({ status: "wrong_owner", moved: { slot, shard: 1, epoch: 1 } });
+    expect(reply).toMatchObject({ status: "wrong_owner", moved: [{ slot, shard: 1, epoch: 1 }] });
     expect(read).toBe("one");
     expect(elsewhere.store.read(slot, other, 0)).toBeUndefined();
     // The topology still assigns the slot to this shard, but the log decides.
-    expect(await clock.until(leader.put(key, "later", { epoch: 1 }))).toMatchObject({ moved: { shard: 1 } });
+    expect(await clock.until(leader.put(key, "later", { epoch: 1 }))).toMatchObject({ moved: [{ shard: 1 }] });
     elsewhere.isCutOff = false;
     await clock.when(() => elsewhere.reports.length > 0);
     expect(elsewhere.topology.slots[slot]).toBe(1);
+  });
+
+  test("names every slot that has left, and scans the others for an edge that knows the plan", async () => {
+    const { elsewhere, leader, key, clock, slot } = await begun();
+    const owned = slotsOfShard(elsewhere.topology, 0);
+    const second = keyWhere((name) => owned.includes(slotOf(name)) && slotOf(name) !== slot);
+    const kept = keyWhere((name) => owned.includes(slotOf(name)) && ![slot, slotOf(second)].includes(slotOf(name)));
+    await clock.until(leader.put(kept, "kept"));
+    elsewhere.isCutOff = true;
+    elsewhere.plan(key, second);
+    await clock.when(() => elsewhere.steps.filter((step) => step === "own").length === 2);
+    const moved = [slot, slotOf(second)].map((one) => expect.objectContaining({ slot: one, shard: 1, epoch: 1 }));
+    const query = { namespace: "", prefix: "", limit: 10, level: "strong", what: "keys" } as const;
+    const header = { v: PROTOCOL_VERSION, to: leader.name, slots: slotBitmap(owned) };
+    const scan = (epoch: number) => clock.until(Promise.resolve(leader.replica.scan({ ...header, ...query, epoch })));
+    expect(await scan(0)).toMatchObject({ status: "wrong_owner", moved: expect.arrayContaining(moved) });
+    expect(await scan(1)).toMatchObject({ status: "ok", items: [{ key: kept }], moved: expect.arrayContaining(moved) });
   });
 
   // Race: a restarted replica has the decision in its log, but does not know that it is committed. By what it has
@@ -338,7 +355,7 @@ describe("a leader that is to give a slot away", () => {
     for (const reply of replies) {
       expect(await clock.until<unknown>(reply)).toMatchObject({
         status: "wrong_owner",
-        moved: { slot, shard: 1, epoch: 1 },
+        moved: [{ slot, shard: 1, epoch: 1 }],
       });
     }
   });

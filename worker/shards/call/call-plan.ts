@@ -52,7 +52,7 @@ export interface CallContext {
   /**
    * Notes that a slot has moved to another shard, as a replica reports. Returns whether the edge did not know that yet.
    */
-  maybeMove(moved: MovedSlot): boolean;
+  maybeMove(moved: readonly MovedSlot[]): boolean;
   /**
    * Asks the Directory for a newer topology, in the background and at a limited rate. Called when no known replica of
    * the shard has served the request.

@@ -78,7 +78,7 @@ describe("a batch", () => {
     port.onBatch = ({ shard }, request) => {
       const hasIt = request.operations.some((operation) => operation.slot === slot);
       if (shard === 0 && hasIt) {
-        return { status: "wrong_owner", topology: FOUR, moved: { slot, shard: 2, epoch: 1 } };
+        return { status: "wrong_owner", topology: FOUR, moved: [{ slot, shard: 2, epoch: 1 }] };
       }
       asked.push(...request.operations.map((operation) => `${shard} ${operation.slot}`));
       return answered(shard, request);
@@ -287,7 +287,7 @@ describe("a scan", () => {
     port.onScan = ({ shard }, request) => {
       const wanted = slotsIn(request.slots);
       const missing = wanted.find((one) => current.slots[one] !== shard);
-      if (missing !== undefined) return { status: "wrong_owner", topology: planned, moved };
+      if (missing !== undefined) return { status: "wrong_owner", topology: planned, moved: [moved] };
       const shown = served(current, shard, request);
       if (shown.status !== "ok") return shown;
       return { ...shown, items: shown.items.filter((row) => wanted.includes(row.slot)) };
@@ -301,6 +301,40 @@ describe("a scan", () => {
     const seen = [first, second, third].flatMap((page) => (page.status === "ok" ? page.items : []));
     expect(seen).toEqual(rows);
   });
+
+  test.each([0, 1, 2])(
+    "follows slots that move before call %i of their owner, and keeps the pages so far",
+    async (at) => {
+      const planned: Topology = { ...FOUR, epoch: 1 };
+      const leaving = rows.filter(({ slot }, row) => planned.slots[slot] === 0 && row % 2 === 0);
+      const moves = leaving.map(({ slot }, row) => ({ slot, shard: 1 + (row % 2), epoch: 1 }));
+      const movedTo = new Map(moves.map(({ slot, shard }) => [slot, shard]));
+      const moving = () => {
+        const { client, port } = setUp(planned);
+        const sent: ScanItem[] = [];
+        let calls = 0;
+        port.onScan = ({ shard }, request) => {
+          const wanted = slotsIn(request.slots);
+          const gone = shard === 0 && calls++ >= at ? moves.filter(({ slot }) => wanted.includes(slot)) : [];
+          const isCovered = (slot: number) => wanted.includes(slot) && !(gone.length > 0 && movedTo.has(slot));
+          const slots = planned.slots.map((_, slot) => (isCovered(slot) ? shard : -1));
+          const page = served({ ...planned, slots }, shard, { ...request, what: "keys", limit: shard === 0 ? 2 : 60 });
+          if (page.status !== "ok") return page;
+          sent.push(...page.items);
+          return gone.length === 0 ? page : { ...page, moved: gone };
+        };
+        return { client, sent };
+      };
+      const query = { ...STRONG, namespace: "", prefix: "" };
+      expect(await moving().client.count(query)).toBe(rows.length);
+      const { client, sent } = moving();
+      const page = await client.scan({ ...query, limit: 100, withValues: false });
+      if (page.status !== "ok") throw new Error(page.status);
+      expect(page.items.length).toBeGreaterThan(20);
+      expect(page.items).toEqual(rows.slice(0, page.items.length));
+      expect(new Set(sent).size).toBe(sent.length);
+    },
+  );
 
   function slotsIn(set: Uint8Array | undefined): readonly number[] {
     if (set === undefined) throw new Error("a scan says for which slots it is");
@@ -424,7 +458,7 @@ describe("a purge", () => {
     const purged: string[] = [];
     port.onPurge = ({ shard }, { epoch }) => {
       if (shard === 2 && epoch < 1)
-        return { status: "wrong_owner", topology: planned, moved: { slot, shard: 1, epoch: 1 } };
+        return { status: "wrong_owner", topology: planned, moved: [{ slot, shard: 1, epoch: 1 }] };
       purged.push(`${shard} in ${epoch}`);
       return { status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0, "leader", 1, 1, shard) };
     };

@@ -26,7 +26,7 @@ function clusterOf(shards: number, rows: readonly Row[], rowsMax = Number.POSITI
     rows.map((row, at) => ({ ...row, key: keyAt(at) })),
     ({ shard }) => shard % shards,
   );
-  function reply(query: ScanQuery, { shard, position, limit, bytesMax }: PageRequest): ScanOk {
+  function reply(query: ScanQuery, { shard, position, limit, bytesMax }: PageRequest<number>): ScanOk {
     const range = rangeOf({ ...query, position });
     const own = (byShard.get(shard) ?? []).filter(({ key }) => isInRange(indexKeyOf(key), range));
     const items: ScanItem[] = [];
@@ -52,7 +52,7 @@ function clusterOf(shards: number, rows: readonly Row[], rowsMax = Number.POSITI
     return page;
   }
   return (query: ScanQuery) => {
-    const merge = new PageMerge(query);
+    const merge = new PageMerge<number>(query);
     const received: ScanItem[] = [];
     let roundBytes = 0;
     for (let round = merge.firstRound([...Array(shards).keys()]); round.length > 0; ) {

@@ -863,7 +863,7 @@ describe("a slot that its owner has given away, before a document says so", () =
     moves: [{ slot: SLOT, from: 0, to: 1, epoch: 5 }],
   };
   const moved = { slot: SLOT, shard: 1, epoch: 5 };
-  const sentAway = { status: "wrong_owner", topology: planned, moved } as const;
+  const sentAway = { status: "wrong_owner", topology: planned, moved: [moved] } as const;
 
   it("costs one extra hop once, and none afterwards", async () => {
     const { client, port, topology } = setUp({}, planned);
@@ -899,14 +899,14 @@ describe("a slot that its owner has given away, before a document says so", () =
     topology.maybeInstall({ ...back, epoch: 9, movedAt: [{ epoch: 8, slots: [SLOT] }] });
     expect(topology.view.ownerOf(SLOT).shard).toBe(0);
     // The former owner may repeat the first move, which is no longer news.
-    expect(topology.maybeMove(moved)).toBe(false);
+    expect(topology.maybeMove([moved])).toBe(false);
     expect(topology.view.ownerOf(SLOT).shard).toBe(0);
   });
 
   it("is ignored if the named shard or slot does not exist", () => {
     const { topology } = setUp({}, planned);
     for (const wrong of [{ shard: 7 }, { slot: 1_024 }, { slot: -1 }, { slot: 0.5 }, { epoch: 0 }]) {
-      expect(topology.maybeMove({ ...moved, ...wrong })).toBe(false);
+      expect(topology.maybeMove([{ ...moved, ...wrong }])).toBe(false);
     }
     expect(topology.view.topology).toEqual(planned);
   });
