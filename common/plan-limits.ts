@@ -35,3 +35,17 @@ export const PLAN_LIMITS: Readonly<Record<Plan, PlanLimits>> = {
     objectGbSecondsPerDay: null,
   },
 };
+
+const DAY_MS = 86_400_000;
+
+/** Whether the message is that of a daily quota that is used up. The platform's errors have no code. */
+export function isQuotaError(message: string): boolean {
+  return /Exceeded allowed .* in Durable Objects free tier/.test(message);
+}
+
+/** Milliseconds until the daily quotas reset. `nowMs`: milliseconds since the Unix epoch. */
+export function quotaResetsInMs(nowMs: number): number {
+  return DAY_MS - (nowMs % DAY_MS);
+}
+
+export const QUOTA_REASON = "a daily quota of the free plan is used up, and resets at 00:00 UTC";

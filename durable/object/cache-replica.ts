@@ -34,7 +34,6 @@ import {
   type ReplicaStatus,
   type ShardHeader,
   type StatusRequest,
-  type SuspectRequest,
 } from "../wire/protocol.ts";
 import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
@@ -202,10 +201,6 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return pack(await (await this.#routed(request.to, request.epoch)).transact(request));
   }
 
-  async suspect(request: SuspectRequest): Promise<void> {
-    await (await this.#replica(request.to)).suspect(request);
-  }
-
   async status(request: StatusRequest): Promise<ReplicaStatus> {
     const status = (await this.#replica(request.to)).status(request);
     const colo = this.#colo.known(request.wantsColo === true);
@@ -331,7 +326,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       return this.#refusingOnBootstrapMismatch() ?? placed;
     } catch (error) {
       // An object that has never stored anything cannot start while its storage refuses writes.
-      return refusingReplica(limitRefusal(limitOrThrow(error), this.#timers.now()));
+      const limit = limitOrThrow(error);
+      const hasPeers = this.#ownership.placed(parseReplicaName(name)?.shard ?? -1).length > 1;
+      const refusal = limitRefusal(limit, this.#timers.now());
+      // The other replicas may have space.
+      const isLocal = limit === "full" && hasPeers;
+      return refusingReplica(isLocal ? { status: "unavailable", reason: refusal.reason, term: 0 } : refusal);
     }
   }
 

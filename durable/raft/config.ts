@@ -79,24 +79,16 @@ export const HEARTBEAT_SKEW_MS = 20;
  * fraction of the lease, and enough for a round trip around the world.
  */
 export const PRE_VOTE_LEAD = 1 / 3;
+/** Minimum time between two rounds of pre-votes, however many callers wait. It also lets a rival finish its election. */
+export const CAMPAIGN_PAUSE_MS = 40;
 /**
- * Time between the campaigns of two followers that suspect the leader. They campaign one after the other, so that they
- * do not split the votes.
+ * Shortest time for which a candidate waits for the pre-votes of all voters: one of them may be a live leader that had no
+ * reason to send anything. With the time for which a caller has waited, this is longer than a pause for garbage collection.
  */
-export const CAMPAIGN_STAGGER_MS = 40;
-/**
- * Shortest time for which a candidate waits for the pre-votes of all voters, unless it knows that the leader is missing:
- * one of the voters may be a live leader that had no reason to send anything.
- */
-export const LEADER_ANSWER_MS_MIN = 50;
-/** Maximum random delay of each campaign. It separates followers that disagree about whose turn it is. */
-export const CAMPAIGN_JITTER_MS = 8;
+export const LEADER_ANSWER_MS_MIN = 150;
 
 /** The shortest time for which a leader waits for a follower, however fast it usually answers. */
 export const ANSWER_DUE_MS_MIN = 30;
-
-/** A delay that only lets the host finish what the current event has started, such as sending a reply. */
-export const NEXT_EVENT_MS = 1;
 
 /** Assumed time of a durable write, and of the start of a hibernated object (tools/platform/profiles.ts). */
 const ASSUMED_WRITE_MS = 12;

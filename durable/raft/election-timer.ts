@@ -1,41 +1,26 @@
 // Pure. Decides when a replica campaigns. The silence of a known leader means nothing, because a leader sends nothing
-// without a reason. If the leader is suspected, the followers campaign one after the other. If no leader is known, they
-// campaign after a random time.
+// without a reason.
 
-import { CAMPAIGN_JITTER_MS, CAMPAIGN_STAGGER_MS, HEARTBEAT_SKEW_MS, PRE_VOTE_LEAD } from "./config.ts";
+import { CAMPAIGN_PAUSE_MS, HEARTBEAT_SKEW_MS, PRE_VOTE_LEAD } from "./config.ts";
 import type { ReplicaState } from "./replica-state.ts";
 
-/**
- * Sets the time of the next election. If the leader is suspected, this replica asks for pre-votes early, so that the
- * replies are there when its lease grant ends.
- */
+/** Stops the timer if a leader is known. Otherwise sets it to a random time, for the case that no caller comes. */
 export function resetElectionTimer(replica: ReplicaState): void {
-  const { config, nowMs } = replica;
-  if (replica.suspectsLeader) {
-    // The earliest time to ask for pre-votes. Until then, the other followers do not miss the leader yet, and would
-    // refuse.
-    const missedMs = replica.heardMs + 2 * config.heartbeatMs + HEARTBEAT_SKEW_MS;
-    const askMs = Math.min(
-      Math.max(replica.leaseGrantedUntilMs - config.leaseMs * PRE_VOTE_LEAD, missedMs),
-      replica.leaseGrantedUntilMs,
-    );
-    replica.electionDeadlineMs =
-      Math.max(nowMs, askMs) + campaignTurnMs(replica) + config.random() * CAMPAIGN_JITTER_MS;
-    return;
-  }
-  if (replica.leader !== undefined) {
+  const { config, leader, leaseGrantedUntilMs, nowMs } = replica;
+  if (leader !== undefined) {
     replica.electionDeadlineMs = Number.POSITIVE_INFINITY;
     return;
   }
   const silenceMs = config.electionMinMs + config.random() * (config.electionMaxMs - config.electionMinMs);
-  replica.electionDeadlineMs = Math.max(nowMs + silenceMs, replica.leaseGrantedUntilMs);
+  replica.electionDeadlineMs = Math.max(nowMs + silenceMs, leaseGrantedUntilMs);
 }
 
 /**
- * Delay before this replica campaigns, so that followers take turns. The first voter in the list that could win
- * waits 0 ms.
+ * When a replica whose caller waits asks for pre-votes. It asks before its lease grant ends, so that the replies are
+ * there by then, but not before the other followers miss the leader too, because they would refuse.
  */
-export function campaignTurnMs({ id, lastLeader, membership, shorterLogs }: ReplicaState): number {
-  const rivals = membership.voters.filter((voter) => voter !== lastLeader && !shorterLogs.has(voter));
-  return Math.max(0, rivals.indexOf(id)) * CAMPAIGN_STAGGER_MS;
+export function earliestCampaignMs({ ballot, config, heardMs, leaseGrantedUntilMs, nowMs }: ReplicaState): number {
+  const missedMs = heardMs + 2 * config.heartbeatMs + HEARTBEAT_SKEW_MS;
+  const askMs = Math.min(Math.max(leaseGrantedUntilMs - config.leaseMs * PRE_VOTE_LEAD, missedMs), leaseGrantedUntilMs);
+  return Math.max(nowMs, askMs, ballot.startedMs + CAMPAIGN_PAUSE_MS);
 }

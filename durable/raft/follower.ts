@@ -46,18 +46,11 @@ function noteContact(replica: ReplicaState, message: AppendMessage, isAccepted: 
   };
 }
 
-function followLeader(replica: ReplicaState, message: AppendMessage): void {
-  if (message.term > replica.term || replica.role !== "follower" || replica.leader === undefined) {
-    becomeFollower(replica, message.term, message.from);
-  }
-  invariant(
-    replica.leader === message.from,
-    `two leaders in term ${message.term}: ${message.from} and ${replica.leader}`,
-  );
-  replica.suspectsLeader = false;
-  replica.missesLeader = false;
-  replica.yielded.term = undefined;
-  replica.shorterLogs.clear();
+function followLeader(replica: ReplicaState, { from, term }: AppendMessage): void {
+  // Until a leader of this term has sent an append, `leader` is only presumed.
+  const heard = term === replica.term && replica.leaderSequence > 0 ? replica.leader : undefined;
+  invariant(heard === undefined || heard === from, `two leaders in term ${term}: ${from} and ${heard}`);
+  becomeFollower(replica, term, from);
 }
 
 interface Accepted {

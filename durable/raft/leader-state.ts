@@ -95,15 +95,6 @@ export class LeaderState {
   /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
   quiescentRound: QuiescentRound | undefined;
 
-  /** Until then, the leader waits for a client's write that opens its term. Undefined: it does not wait. */
-  openingUntilMs: number | undefined;
-  /**
-   * When the leader stores its commit index, after such a write in a quiescent group. Infinite: once the write is
-   * committed. Undefined: it need not. The write's row cannot say that the entry before it is committed, so otherwise
-   * each start would find one more entry undecided.
-   */
-  storeCommitMs: number | undefined;
-
   constructor(replica: LeadingReplica, tenure: Tenure) {
     this.tenure = tenure;
     this.readableFrom = tenure.startIndex;
@@ -195,11 +186,7 @@ export class LeaderState {
   }
 
   nextDeadlineMs(replica: LeadingReplica): number {
-    if (this.openingUntilMs !== undefined) return this.openingUntilMs;
-    if (replica.quiescent) {
-      const { quiescentRound, storeCommitMs = Number.POSITIVE_INFINITY } = this;
-      return Math.min(quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY, storeCommitMs);
-    }
+    if (replica.quiescent) return this.quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY;
     const { config, lastActivityMs, nowMs } = replica;
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;
     // A group that is due to quiesce but has to wait for a member is looked at again after a heartbeat.
@@ -266,7 +253,6 @@ export class LeaderState {
 
   noteProposed(index: number, bytes: number, nowMs: number): void {
     this.#proposedMs = nowMs;
-    this.openingUntilMs = undefined;
     this.#uncommitted.push({ index, bytes });
     this.uncommittedBytes += bytes;
   }
@@ -283,7 +269,6 @@ export class LeaderState {
     for (const progress of this.progress.values()) progress.grantedUntilMs = Number.NEGATIVE_INFINITY;
     this.quorumFloorMs = replica.nowMs;
     this.quiescentRound = undefined;
-    this.storeCommitMs = undefined;
     this.roundWanted = "all";
   }
 }

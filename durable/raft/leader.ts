@@ -2,7 +2,6 @@
 // majority answers. It steps down without a majority, transfers leadership on request, and quiesces an idle group.
 
 import { quorumValue } from "../../routing/topology/quorum.ts";
-import { NEXT_EVENT_MS } from "./config.ts";
 import type { LeaderState, PendingRead } from "./leader-state.ts";
 import type { AppendReplyMessage } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -100,8 +99,6 @@ export function maybeCommit(replica: ReplicaState, leader: LeaderState): void {
   if (index <= replica.commitIndex || replica.log.term(index) !== replica.term) return;
   replica.commitTo(index);
   leader.noteCommitted(index);
-  // Not in this turn: the output gate would hold the client's reply.
-  if (leader.storeCommitMs !== undefined) leader.storeCommitMs = replica.nowMs + NEXT_EVENT_MS;
 }
 
 /** Answers the pending reads that a majority has confirmed. */

@@ -29,6 +29,8 @@ export interface PreVoteReplyMessage extends MessageHeader {
    * itself.
    */
   readonly grantRemainingMs: number;
+  /** The replica to which the sender sends its callers, or the sender itself if it is a candidate. Only a hint. */
+  readonly leader?: string | undefined;
   /** The sender leads the group. A leader grants no pre-vote: it may have been silent for lack of requests. */
   readonly leads?: true | undefined;
   /**

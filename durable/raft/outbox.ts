@@ -1,6 +1,6 @@
 // Pure. Collects what the next ready() hands to the driver, in the order in which it was added.
 
-import { type AppendMessage, MESSAGE_VERSION, type Message, type VoteMessage } from "./message.ts";
+import { type AppendMessage, MESSAGE_VERSION, type Message } from "./message.ts";
 import type { ReadState, Ready } from "./ready.ts";
 
 /** A message without the fields that the outbox fills in. */
@@ -8,7 +8,7 @@ export type Outgoing<M extends Message = Message> = M extends Message ? Omit<M, 
 
 function empty() {
   return {
-    requests: [] as (AppendMessage | VoteMessage)[],
+    requests: [] as AppendMessage[],
     messages: [] as Message[],
     readStates: [] as ReadState[],
     snapshotsNeeded: [] as string[],
@@ -36,7 +36,7 @@ export class Outbox {
 
   send(message: Outgoing): void {
     const full = { ...message, v: MESSAGE_VERSION, from: this.#from } as Message;
-    if (full.kind === "append" || full.kind === "vote") this.#open.requests.push(full);
+    if (full.kind === "append") this.#open.requests.push(full);
     else this.#open.messages.push(full);
   }
 

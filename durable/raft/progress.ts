@@ -24,7 +24,7 @@ export class Progress {
    */
   readonly #inFlight = new Set<number>();
   /**
-   * Whether the leader waits for the next heartbeat before it sends again. Set after a failed call, which would
+   * Whether the leader waits for the next heartbeat before it sends again. Set after a failed probe, which would
    * otherwise be repeated in a loop.
    */
   isPaused = false;
@@ -121,12 +121,13 @@ export class Progress {
 
   /**
    * Called when a call to the member or its snapshot transfer has failed. The leader then probes where the two logs
-   * agree. If it was probing already, it continues from the same entry, because only a reply can tell more.
+   * agree. After a single failed call it does so at once, because most such failures pass. If it was probing already, it
+   * continues from the same entry, because only a reply can tell more.
    */
   becomeUnreachable(): void {
+    this.isPaused = this.state !== "replicate";
     if (this.state === "probe") this.#inFlight.clear();
     else this.becomeProbe();
-    this.isPaused = true;
   }
 
   becomeReplicate(): void {

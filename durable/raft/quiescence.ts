@@ -3,7 +3,6 @@
 // cheaper than a round for each.
 
 import { isNearGroup } from "./config.ts";
-import { resetElectionTimer } from "./election-timer.ts";
 import { NO_DATA, withChecksum } from "./log/entry.ts";
 import type { ReplicaState } from "./replica-state.ts";
 
@@ -33,39 +32,17 @@ function countRequest(replica: ReplicaState, weight = 1): number {
   return replica.requests.count;
 }
 
-/** Wakes the group for the length of one lease. Without `needsLease`, a quiescent leader may stay quiescent. */
+/** Wakes a leader's group for the length of one lease. Without `needsLease`, a quiescent leader may stay quiescent. */
 export function wakeBriefly(replica: ReplicaState, needsLease: boolean): void {
-  const { config, lastActivityMs, nowMs, quiescent, role } = replica;
-  const mayStay = role === "leader" && quiescent && !needsLease && countRequest(replica) <= config.quiescentRequestsMax;
-  if (!mayStay) wake(replica);
-  if (role === "leader")
-    replica.lastActivityMs = Math.max(lastActivityMs, nowMs - config.quiesceAfterMs + config.leaseMs);
+  const { config, lastActivityMs, nowMs, quiescent } = replica;
+  if (!quiescent || needsLease || countRequest(replica) > config.quiescentRequestsMax) wakeLeader(replica);
+  replica.lastActivityMs = Math.max(lastActivityMs, nowMs - config.quiesceAfterMs + config.leaseMs);
 }
 
-/** Called when a client needs this group. Keeps the group awake, or wakes it. */
-export function wake(replica: ReplicaState): void {
+/** Wakes a leader's group, or keeps it awake. */
+export function keepAwake(replica: ReplicaState): void {
   replica.lastActivityMs = replica.nowMs;
-  if (!replica.quiescent) {
-    // After a restart this replica knows no leader. Since a client waits, it campaigns as soon as its lease grant
-    // ends, without waiting for the election timeout.
-    if (replica.role === "follower" && replica.leader === undefined && replica.isVoter && !replica.suspectsLeader) {
-      replica.suspectsLeader = true;
-      resetElectionTimer(replica);
-    }
-    return;
-  }
-  if (replica.role === "leader") wakeLeader(replica);
-  else if (replica.isVoter) {
-    replica.quiescent = false;
-    replica.suspectsLeader = true;
-    // The leader of a quiescent group may be gone. So the first replica that a client asks campaigns at once, or as soon
-    // as its lease grant has ended. Race: a client has just woken another replica, which is collecting votes.
-    replica.electionDeadlineMs = Math.max(replica.nowMs, replica.leaseGrantedUntilMs, replica.yielded.untilMs);
-    // The log of a leader ends with entries of its own term, that of a failed candidate does not. A leader that was
-    // elected while quiescent may have written none.
-    const hasLed = replica.vote === replica.id && (replica.log.lastTerm === replica.term || isNearGroup(replica));
-    replica.wasLastLeader = replica.leasesReleased && hasLed;
-  }
+  wakeLeader(replica);
 }
 
 /** Wakes the group of a quiescent leader. */
@@ -80,7 +57,6 @@ export function wakeLeader(replica: ReplicaState): void {
 
 /** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */
 export function openTerm(replica: ReplicaState): void {
-  if (replica.leaderState !== undefined) replica.leaderState.openingUntilMs = undefined;
   if (replica.isReadOnly && replica.leaderState !== undefined) {
     // A sole member needs no such entry: no other replica can have a log that replaces its own.
     replica.commitTo(replica.log.lastIndex);

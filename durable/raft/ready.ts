@@ -2,14 +2,14 @@
 // without awaiting: send `requests` → persist `entries` and `hardState` (or check the fence) → send `messages` → apply
 // `committed` → advance().
 //
-// `requests` leave before the local write, so that sender and receivers write to disk at the same time. That is safe,
-// because the platform's output gate holds back all that the sender does next until its write is durable. So a candidate
-// acts as leader only once its own vote is stored, and a restarted leader begins a new term. `messages` contain granted
-// votes and acknowledgements, which must be durable first, so they are sent after the write and the gate holds them back.
+// The invariant: nothing of a term leaves a replica before that term and its vote are durable. The platform's output gate
+// holds back all that is sent after a write until the write is durable. Only `requests` leave before the write, so that
+// leader and followers write to disk at the same time. They are appends of a term that is stored already, and a
+// restarted leader begins a new term, so an entry that its leader has lost is never confused with another.
 
 import type { LogEntry } from "./log/entry.ts";
 import type { HardState, LogReader } from "./log/log-reader.ts";
-import type { AppendMessage, Message, VoteMessage } from "./message.ts";
+import type { AppendMessage, Message } from "./message.ts";
 
 export interface ReadState {
   readonly id: number;
@@ -18,8 +18,7 @@ export interface ReadState {
 }
 
 export interface Ready {
-  /** Appends, and requests for votes. */
-  readonly requests: readonly (AppendMessage | VoteMessage)[];
+  readonly requests: readonly AppendMessage[];
   readonly hardState?: HardState | undefined;
   /** Entries to persist, without gaps. They replace everything in the stored log from `entries[0].index` on. */
   readonly entries: readonly LogEntry[];

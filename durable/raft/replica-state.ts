@@ -23,18 +23,16 @@ export class Ballot {
   readonly prefixes = new Map<string, { readonly lastIndex: number; readonly hasEndOfItsTerm: boolean }>();
   /** Voters that are asked only if the others do not answer in time. */
   votersLeft: readonly string[] = [];
-  /** Voters that have not answered in time, in this round or in the one that it repeats. */
+  /** Voters that are unreachable, or have not answered in time in this round or in the one that it repeats. */
   lateVoters: readonly string[] = [];
   /** Whether `leasesReleased` holds for this replica and for all that have voted for it. */
   leasesReleased: boolean;
   /** When the lease grants end of this replica and of all that have granted its pre-vote. */
   electableMs: number;
-  /** Until then, a voter that has not answered the pre-vote may be a live leader. */
-  leaderDueMs = Number.NEGATIVE_INFINITY;
 
-  constructor(kind: Ballot["kind"], replica: ReplicaState) {
+  constructor(kind: Ballot["kind"], replica: ReplicaState, startedMs = replica.nowMs) {
     this.kind = kind;
-    this.startedMs = replica.nowMs;
+    this.startedMs = startedMs;
     this.votes = new Map([[replica.id, true]]);
     this.leasesReleased = replica.leasesReleased;
     this.electableMs = replica.leaseGrantedUntilMs;
@@ -67,14 +65,13 @@ export class ReplicaState {
   isReadOnly = false;
 
   role: Role = "follower";
-  /** Leader of `term`. Undefined until it is known. */
+  /**
+   * The replica to which callers are sent: the leader of `term`, or a candidate that has probably won it. This is
+   * provisional, and safety never depends on it (election.ts). Undefined: this replica has to find a leader.
+   */
   leader: string | undefined;
-  /** Leader of the latest term whose leader this replica knew. */
-  lastLeader: string | undefined;
   /** Highest index known to be committed. Never falls. */
   commitIndex: number;
-  /** While all leases are released, the stored commit index must reach this one. See `LeaderState.storeCommitMs`. */
-  commitToStore = 0;
   /** Index of the last entry that the driver was told to apply. At most `commitIndex`. */
   appliedIndex: number;
   /**
@@ -94,13 +91,6 @@ export class ReplicaState {
   /** When this replica last heard a leader, or when it started, by its own clock. */
   heardMs: number;
   electionDeadlineMs = Number.POSITIVE_INFINITY;
-  /**
-   * Whether this replica has reason to believe that the leader is gone. If so, it campaigns as soon as its lease grant
-   * ends. Any message of the leader clears this.
-   */
-  suspectsLeader = false;
-  /** Whether the driver has asked the suspected leader in vain. */
-  missesLeader = false;
   /** Highest sequence number in the messages of this term's leader. */
   leaderSequence = 0;
   contact: LeaderContact = { freshAsOfMs: Number.NEGATIVE_INFINITY };
@@ -115,16 +105,6 @@ export class ReplicaState {
 
   /** The election that this replica started last. It counts only while the replica is a candidate or pre-candidate. */
   ballot: Ballot;
-  /** When the first message of a new leader arrives at the latest, if the candidate that got this replica's vote has won. */
-  winnerDueMs = Number.NEGATIVE_INFINITY;
-  /** The term in which this replica lets another candidate go first. Until `untilMs`, it does even if a client wakes it. */
-  yielded: { term?: number | undefined; readonly untilMs: number } = { untilMs: Number.NEGATIVE_INFINITY };
-  /** Voters that have asked for a pre-vote in this term with an outdated log. This replica does not wait for their turn. */
-  readonly shorterLogs = new Set<string>();
-  /** Whether this replica led the group when it quiesced, and a client has now woken it. Cleared by the first campaign. */
-  wasLastLeader = false;
-  /** Whether a client's write waits at this replica for the end of an election. */
-  expectsWrite = false;
   leaderState: LeaderState | undefined;
 
   #memberships: MembershipHistory;
@@ -158,7 +138,11 @@ export class ReplicaState {
     // A restarted replica does not know which leases it granted, so it assumes the longest one, granted just now.
     const grantedMs = this.longestLeaseMs ?? config.nearLeaseMs;
     this.leaseGrantedUntilMs = this.leasesReleased ? Number.NEGATIVE_INFINITY : nowMs + grantedMs;
-    this.ballot = new Ballot("pre_vote", this);
+    this.ballot = new Ballot("pre_vote", this, Number.NEGATIVE_INFINITY);
+    // The candidate that a hibernated replica has voted for can usually wake the group with a single vote.
+    if (this.quiescent && isNearGroup(this) && this.vote !== this.id && this.membership.voters.includes(this.vote ?? "")) {
+      this.leader = this.vote;
+    }
   }
 
   get id(): string {
@@ -190,7 +174,6 @@ export class ReplicaState {
     this.term = term;
     this.vote = undefined;
     this.leaderSequence = 0;
-    this.shorterLogs.clear();
   }
 
   /**
@@ -270,8 +253,7 @@ export class ReplicaState {
     const { lost } = this.log;
     // `storedInTerm` changes only with the term.
     const isSame = last.term === this.term && last.vote === this.vote && last.quiesced === this.leasesReleased;
-    const hasCommit = !this.leasesReleased || (last.commit ?? 0) >= this.commitToStore;
-    if (isSame && hasCommit && last.lost === lost && last.longestLeaseMs === this.longestLeaseMs) return undefined;
+    if (isSame && last.lost === lost && last.longestLeaseMs === this.longestLeaseMs) return undefined;
     return {
       term: this.term,
       vote: this.vote,
@@ -285,9 +267,6 @@ export class ReplicaState {
 
   status(): RaftStatus {
     const { contact, id, leader, leaderState, log, membership, quiescent, vote } = this;
-    // Race: the candidate may have won and died since.
-    const isWinnerDue = this.nowMs < this.winnerDueMs && vote !== this.lastLeader;
-    const isVoteLeader = vote !== id && (quiescent ? isNearGroup(this) : isWinnerDue);
     return {
       id,
       instance: this.instance,
@@ -297,8 +276,6 @@ export class ReplicaState {
       term: this.term,
       vote,
       leader,
-      likelyLeader: leader ?? (isVoteLeader ? membership.voters.find((voter) => voter === vote) : undefined),
-      suspectsLeader: this.suspectsLeader,
       heardMs: this.heardMs,
       leaseGrantedUntilMs: this.leaseGrantedUntilMs,
       quiescent,

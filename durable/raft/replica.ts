@@ -11,7 +11,9 @@ import {
   handlePreVoteReply,
   handleVote,
   handleVoteReply,
+  seekLeader,
   suspect,
+  voterUnreachable,
 } from "./election.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { handleAppend } from "./follower.ts";
@@ -22,7 +24,7 @@ import { type EntryKind, entryBytes, type LogEntry, withChecksum } from "./log/e
 import type { HardState, LogReader } from "./log/log-reader.ts";
 import { changedMembership, encodeMembership, type MembershipChange } from "./membership/membership.ts";
 import type { Message, SnapshotMeta } from "./message.ts";
-import { noteRequest, openTerm, WRITE_WEIGHT, wake, wakeBriefly, wakeLeader } from "./quiescence.ts";
+import { keepAwake, noteRequest, WRITE_WEIGHT, wakeBriefly, wakeLeader } from "./quiescence.ts";
 import { resumeWrites, suspendWrites } from "./read-only.ts";
 import type { Ready } from "./ready.ts";
 import { ReplicaState } from "./replica-state.ts";
@@ -84,9 +86,7 @@ export class Replica {
   tick(nowMs: number): void {
     const replica = this.#change(nowMs);
     const { leaderState, quiescent } = replica;
-    if (leaderState?.openingUntilMs !== undefined) {
-      if (replica.nowMs >= leaderState.openingUntilMs) openTerm(replica);
-    } else if (leaderState !== undefined) (quiescent ? tickQuiescent : tickLeader)(replica, leaderState);
+    if (leaderState !== undefined) (quiescent ? tickQuiescent : tickLeader)(replica, leaderState);
     else if (!quiescent && replica.nowMs >= replica.electionDeadlineMs) electionTimedOut(replica);
   }
 
@@ -108,14 +108,18 @@ export class Replica {
     const replica = this.#change();
     const { appliedIndex, commitIndex, leaderState, log, outbox } = replica;
     if (leaderState !== undefined) flushAppends(replica, leaderState);
-    if (replica.isReadOnly) return readOnlyReady(replica);
+    if (replica.isReadOnly) return readOnlyReady(replica, this.#persisted);
     const entries = log.unstable();
     const committed = log.slice(appliedIndex + 1, commitIndex, COMMITTED_BYTES_MAX) ?? [];
     const hardState = replica.hardStateUnless(this.#persisted);
     const isIdle = entries.length === 0 && hardState === undefined;
     if (isIdle && committed.length === 0 && outbox.isEmpty) return undefined;
     const leaving = outbox.take();
-    return { ...leaving, hardState, entries, mustCheckFence: leaving.mustCheckFence && isIdle, committed };
+    // Race: a single voter wins in the turn in which it campaigns. If its append left and its term were lost in a crash,
+    // it would lead the same term again, and give the same index to another entry.
+    const isTermStored = replica.term === this.#persisted.term;
+    const held = isTermStored ? {} : { requests: [], messages: [...leaving.messages, ...leaving.requests] };
+    return { ...leaving, ...held, hardState, entries, mustCheckFence: leaving.mustCheckFence && isIdle, committed };
   }
 
   /** Called when the driver has carried out `ready`. Only now do this replica's own entries count for a majority. */
@@ -214,12 +218,12 @@ export class Replica {
 
   /**
    * Called when a caller needs a leader. Wakes the group, or keeps it awake. For `lease` or `read`, a leader stays awake
-   * no longer than it takes to hold a lease once, or to confirm one read. `write`: a proposal follows the election.
+   * no longer than it takes to hold a lease once, or to confirm one read.
    */
-  wake(nowMs: number, purpose?: "lease" | "read" | "write"): void {
+  wake(nowMs: number, purpose?: "lease" | "read"): void {
     const replica = this.#change(nowMs);
-    if (purpose === "write" && replica.role !== "leader") replica.expectsWrite = true;
-    if (purpose === undefined || purpose === "write") wake(replica);
+    if (replica.role !== "leader") seekLeader(replica);
+    else if (purpose === undefined) keepAwake(replica);
     else wakeBriefly(replica, purpose === "lease");
   }
 
@@ -239,11 +243,12 @@ export class Replica {
   }
 
   /**
-   * Called when the leader may be gone. This replica campaigns as soon as its lease grant has ended. `isMissing`: the
-   * driver has asked the leader in vain, so the candidate need not wait for its answer.
+   * Called when a caller has tried the leader of `term` in vain. Unless it knows a later term, a follower forgets its
+   * leader and asks for pre-votes (election.ts).
    */
-  suspect(leader: string, nowMs: number, isMissing = true): void {
-    suspect(this.#change(nowMs), leader, isMissing);
+  suspect(term: number, nowMs: number): void {
+    const replica = this.#change(nowMs);
+    if (term >= replica.term && replica.role !== "leader") suspect(replica);
   }
 
   /**
@@ -276,6 +281,10 @@ export class Replica {
   /** Called when the connection to a member broke, or a call timed out. Messages on their way to it may be lost. */
   reportUnreachable(id: string, nowMs: number): void {
     const replica = this.#change(nowMs);
+    if (replica.role !== "leader") {
+      voterUnreachable(replica, id);
+      return;
+    }
     const progress = replica.leaderState?.progress.get(id);
     if (progress === undefined) return;
     if (progress.state !== "snapshot") progress.becomeUnreachable();
@@ -321,11 +330,14 @@ export class Replica {
 }
 
 /** Stores nothing, and applies only what is stored. Of all messages, only the answer to a pre-vote promises nothing. */
-function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: ReplicaState): Ready | undefined {
+function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: ReplicaState, stored: HardState): Ready | undefined {
   const committed = log.slice(appliedIndex + 1, Math.min(commitIndex, log.stableIndex), COMMITTED_BYTES_MAX) ?? [];
   if (committed.length === 0 && outbox.isEmpty) return undefined;
   const leaving = outbox.take();
-  const messages = leaving.messages.filter(({ kind }) => kind === "pre_vote_reply");
+  const messages = leaving.messages
+    .filter((message) => message.kind === "pre_vote_reply")
+    // A refusal must not name a term that is not stored.
+    .map((reply) => (reply.granted || reply.term <= stored.term ? reply : { ...reply, term: stored.term, leader: undefined }));
   return { ...leaving, requests: [], messages, entries: [], committed };
 }
 
@@ -333,7 +345,7 @@ function append(replica: ReplicaState, kind: EntryKind, data: Uint8Array, isClie
   const leader = replica.leaderState;
   if (leader === undefined || replica.isReadOnly || !leader.canPropose(replica)) return undefined;
   // Garbage collection comes with a client's request, and wakes the group no more than that does.
-  if (kind !== "batch") wake(replica);
+  if (kind !== "batch") keepAwake(replica);
   else if (isClients) noteRequest(replica, WRITE_WEIGHT);
   else if (!isNearGroup(replica)) wakeLeader(replica);
   const entry = withChecksum({ index: replica.log.lastIndex + 1, term: replica.term, kind, data });

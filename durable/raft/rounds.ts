@@ -59,7 +59,6 @@ export function voterOrder(id: string, voters: readonly string[], lastIndex: num
 /** Sends the appends that are due. Runs after all events of a turn. */
 export function flushAppends(replica: ReplicaState, leader: LeaderState): void {
   leader.syncMembers(replica);
-  if (leader.openingUntilMs !== undefined) return;
   const wanted = leader.roundWanted;
   leader.roundWanted = "none";
   if (replica.quiescent) flushQuiescent(replica, leader, wanted !== "none");
@@ -128,10 +127,6 @@ function flushQuiescent(replica: ReplicaState, leader: LeaderState, isWanted: bo
 
 /** Called when time has passed for a quiescent leader. Asks the other voters if a chosen one is late. */
 export function tickQuiescent(replica: ReplicaState, leader: LeaderState): void {
-  if (replica.nowMs >= (leader.storeCommitMs ?? Number.POSITIVE_INFINITY)) {
-    leader.storeCommitMs = undefined;
-    replica.commitToStore = replica.commitIndex;
-  }
   const round = leader.quiescentRound;
   if (round === undefined || replica.nowMs < round.deadlineMs) return;
   const others = otherVoters(replica, leader).filter((progress) => !round.asked.includes(progress));

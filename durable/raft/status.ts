@@ -47,12 +47,6 @@ export interface RaftStatus extends LeaderContact {
   readonly term: number;
   readonly vote: string | undefined;
   readonly leader: string | undefined;
-  /**
-   * The leader, or the candidate that got this replica's vote just now or in a quiescent group, and has probably won.
-   * Undefined: this replica has to find a leader itself.
-   */
-  readonly likelyLeader: string | undefined;
-  readonly suspectsLeader: boolean;
   readonly heardMs: number;
   readonly leaseGrantedUntilMs: number;
   readonly quiescent: boolean;

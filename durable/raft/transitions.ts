@@ -1,7 +1,7 @@
 // Pure. How a replica changes its role.
 
 import { othersNeeded } from "../../routing/topology/quorum.ts";
-import { leaderAnswerMs, NEXT_EVENT_MS } from "./config.ts";
+import { leaderAnswerMs } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { LeaderState } from "./leader-state.ts";
@@ -13,9 +13,7 @@ export function becomeFollower(replica: ReplicaState, term: number, leader: stri
   if (term > replica.term) replica.raiseTerm(term);
   replica.role = "follower";
   replica.leader = leader;
-  replica.lastLeader = leader ?? replica.lastLeader;
   replica.leaderState = undefined;
-  if (leader !== undefined) replica.expectsWrite = false;
   if (!replica.quiescent) resetElectionTimer(replica);
 }
 
@@ -24,9 +22,8 @@ export function becomePreCandidate(replica: ReplicaState): void {
   replica.role = "pre_candidate";
   replica.leader = undefined;
   replica.ballot = new Ballot("pre_vote", replica);
-  if (!replica.missesLeader) replica.ballot.leaderDueMs = nowMs + leaderAnswerMs(replica.config);
   // A live leader would have answered the round that this one repeats.
-  if (role === "pre_candidate" && nowMs >= last.leaderDueMs)
+  if (role === "pre_candidate" && nowMs >= last.startedMs + leaderAnswerMs(replica.config))
     replica.ballot.lateVoters = membership.voters.filter((id) => !last.votes.has(id));
 }
 
@@ -43,9 +40,6 @@ export function becomeLeader(replica: ReplicaState): void {
   const { ballot, log, nowMs } = replica;
   replica.role = "leader";
   replica.leader = replica.id;
-  replica.lastLeader = replica.id;
-  replica.suspectsLeader = false;
-  replica.missesLeader = false;
   replica.quiescent = ballot.kind === "quiescent";
   // An awake leader grants itself a lease.
   if (!replica.quiescent) replica.leasesReleased = false;
@@ -61,26 +55,18 @@ export function becomeLeader(replica: ReplicaState): void {
   learnFromVotes(replica, leader);
   if (replica.quiescent && isEndOnMajority(replica)) replica.commitTo(log.lastIndex);
   if (replica.quiescent && replica.commitIndex === log.lastIndex) leader.readableFrom = replica.commitIndex;
-  else if (replica.expectsWrite) awaitWrite(replica, leader);
   else openTerm(replica);
-  replica.expectsWrite = false;
-}
-
-/** Leaves the term's first entry to the waiting writes. An empty one would cost rows, and delay them by a durable write. */
-function awaitWrite({ nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
-  leader.openingUntilMs = nowMs + NEXT_EVENT_MS;
-  if (quiescent) leader.storeCommitMs = Number.POSITIVE_INFINITY;
 }
 
 /** Saves the first append a probe, and a second wait for a voter that was late. */
-function learnFromVotes({ ballot, expectsWrite, log, nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
+function learnFromVotes({ ballot, log, nowMs, quiescent }: ReplicaState, leader: LeaderState): void {
   for (const progress of leader.progress.values()) {
     progress.lastAnswerMs = nowMs - ballot.startedMs;
     const prefix = ballot.prefixes.get(progress.id);
     if (prefix !== undefined) progress.follows(prefix.lastIndex);
     else if (ballot.lateVoters.includes(progress.id)) progress.noteLate(nowMs);
     // The voter that a quiescent election has left out was probably also left out of the last write.
-    else if (quiescent && !expectsWrite) progress.next = Math.max(log.firstIndex, log.lastIndex);
+    else if (quiescent) progress.next = Math.max(log.firstIndex, log.lastIndex);
   }
 }
 

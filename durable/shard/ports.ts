@@ -104,8 +104,6 @@ export interface Pong {
   readonly leader?: string | undefined;
   /** Index of the last entry in the log of the answering replica. It may be uncommitted. */
   readonly lastIndex: number;
-  /** Whether the replica may not lead, because it has lost entries that it had acknowledged. */
-  readonly hasLostEntries?: true | undefined;
 }
 
 /**

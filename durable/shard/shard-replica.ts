@@ -24,7 +24,7 @@ import {
   type ScanReply,
   type ScanRequest,
   type StatusRequest,
-  type SuspectRequest,
+  type ShardHeader,
   type WriteReply,
   type WriteRequest,
 } from "../wire/protocol.ts";
@@ -69,11 +69,8 @@ export class ShardReplica {
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
     const { held, quorum, reads, tracer, waker } = this.#parts;
     waker.checkLeader(request.slot);
-    if (request.level === "strong") {
-      waker.askForLeader();
-      quorum.noteStrongRead();
-    }
-    const shed = this.#shed(request.urgency);
+    if (request.level === "strong") quorum.noteStrongRead();
+    const shed = this.#admit(request);
     if (shed !== undefined) return shed;
     const reply = held.hold(reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms. Only a trace needs to
@@ -112,7 +109,7 @@ export class ShardReplica {
     // An interrupted change of members or slots continues at the next request, even if all requests are reads.
     if (first !== undefined && !(members.isSettled && members.hasList && mover.isSettled))
       waker.checkLeader(first.slot);
-    const reply = this.#shed(request.urgency) ?? quorum.answer(request);
+    const reply = this.#admit(request) ?? quorum.answer(request);
     const trace = tracer.traceOf(request.trace);
     if (trace !== undefined)
       tracer.ended({ operation: "read", level: "strong", key: null, trace }, reply.status, this.#nowMs);
@@ -122,9 +119,8 @@ export class ShardReplica {
   write(request: WriteRequest): Promise<WriteReply> {
     const { held, tracer, transactions, waker, writes } = this.#parts;
     waker.checkLeader(request.slot);
-    waker.askForLeader();
     const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
-    const shed = this.#shed(ranked.urgency);
+    const shed = this.#admit(ranked);
     const shown = (ready: WriteReply) => (ready.status === "ok" ? slotsOf(request.mutation) : []);
     if (shed !== undefined) return Promise.resolve(held.hold(writes.firstAnswer(request) ?? shed, shown));
     const { kind: operation, key } = request.mutation;
@@ -150,7 +146,7 @@ export class ShardReplica {
     const { batches, held, tracer, waker } = this.#parts;
     const [first] = request.operations;
     if (first !== undefined) waker.checkLeader(first.slot);
-    const shed = this.#shed(request.urgency);
+    const shed = this.#admit(request);
     const shown = (ready: BatchReply) => (isStrong(ready) ? held.slotsServed(request.operations) : []);
     if (shed !== undefined) return Promise.resolve(held.hold(batches.withFirstAnswers(request, shed), shown));
     const trace = tracer.traceOf(request.trace);
@@ -163,7 +159,8 @@ export class ShardReplica {
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    const { fillPath, held, quorum, telemetry } = this.#parts;
+    const { fillPath, held, quorum, telemetry, waker } = this.#parts;
+    waker.suspect(request.suspectedTerm);
     telemetry.count("client_requests");
     quorum.noteStrongRead();
     return held.hold(fillPath.fill(request), () => held.slotsServed([request]));
@@ -171,7 +168,7 @@ export class ShardReplica {
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
     const { held, scans } = this.#parts;
-    const shed = this.#shed(request.urgency);
+    const shed = this.#admit(request);
     if (shed !== undefined) return shed;
     return held.hold(scans.scan(request), (ready) =>
       isStrong(ready) && held.isNamespaceServed(request.namespace) ? "all" : [],
@@ -179,7 +176,8 @@ export class ShardReplica {
   }
 
   purge(request: PurgeRequest): Promise<PurgeReply> {
-    const { held, purges, telemetry, tracer } = this.#parts;
+    const { held, purges, telemetry, tracer, waker } = this.#parts;
+    waker.suspect(request.suspectedTerm);
     telemetry.count("client_requests");
     const trace = tracer.traceOf(request.trace);
     const reply = held.hold(this.#orLimit(purges.purge(request)), () => {
@@ -189,12 +187,8 @@ export class ShardReplica {
   }
 
   part(request: PartRequest): PartReply | Promise<PartReply> {
+    this.#parts.waker.suspect(request.suspectedTerm);
     return this.#parts.reads.part(request);
-  }
-
-  /** Called when an edge reports that the leader does not answer it. */
-  suspect(request: SuspectRequest): Promise<void> {
-    return this.#parts.waker.suspect(request);
   }
 
   status({ wantsStates, wakes }: Pick<StatusRequest, "wantsStates" | "wakes"> = {}): ReplicaStatus {
@@ -300,9 +294,9 @@ export class ShardReplica {
       // The turn may first try to write again, and succeed.
       driver.turn(() => driver.limit === "full" && admission.space.startOver());
     }
+    if (message.kind === "ship_subscribe") waker.subscribing(message);
     const replies = driver.receive(message);
     if (message.kind === "ship_subscribe") {
-      waker.subscribed(message);
       // A leader without a lease first has to ask a follower.
       const isAnsweredSoon = core.status.role === "leader" && replies.length === 0;
       if (isAnsweredSoon) return driver.lateAnswerTo(message.from);
@@ -322,6 +316,7 @@ export class ShardReplica {
 
   /** Takes steps of a slot move from the leader of the shard that gives the slot to this one. */
   move(request: MoveRequest): Promise<MoveReply> {
+    this.#parts.waker.suspect(request.suspectedTerm);
     return this.#parts.target.take(request);
   }
 
@@ -335,8 +330,8 @@ export class ShardReplica {
   ping(from?: string): Pong {
     this.#parts.ports.storage.assertNotFenced();
     if (from !== undefined) this.#parts.limited.calledBy(from);
-    const { term, leader, lastIndex, lost } = this.#parts.core.status;
-    return { term, leader, lastIndex, ...(lost === undefined ? {} : { hasLostEntries: true }) };
+    const { term, leader, lastIndex } = this.#parts.core.status;
+    return { term, leader, lastIndex };
   }
 
   // --- the end of a turn ---
@@ -392,8 +387,9 @@ export class ShardReplica {
    * Counts a request from an edge, and refuses it if there are too many requests for its urgency. Undefined: the
    * request is accepted.
    */
-  #shed(urgency: number | undefined): Refusal | undefined {
-    const { telemetry } = this.#parts;
+  #admit({ suspectedTerm, urgency }: ShardHeader): Refusal | undefined {
+    const { telemetry, waker } = this.#parts;
+    waker.suspect(suspectedTerm);
     telemetry.count("client_requests");
     const shed = this.#gate?.refusal(this.#nowMs, urgency);
     if (shed !== undefined) telemetry.count("requests_shed");

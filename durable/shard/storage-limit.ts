@@ -1,12 +1,11 @@
 // Pure. Recognizes the errors with which the platform refuses a write because a limit is reached. Reads still work then,
 // so these errors are states of a replica. Every other error of the storage ends the instance.
 
+import { quotaResetsInMs } from "../../common/plan-limits.ts";
 import type { Refusal } from "../wire/protocol.ts";
 
 /** `full`: the database or its disk has no space. `quota`: the account has written as many rows today as its plan allows. */
 export type StorageLimit = "full" | "quota";
-
-const DAY_MS = 86_400_000;
 
 /** The platform's errors have no code, so this goes by their text (tools/platform/profiles.ts). */
 export function limitOf(error: unknown): StorageLimit | undefined {
@@ -38,5 +37,5 @@ export const LIMIT_REASONS: Readonly<Record<StorageLimit, string>> = {
 
 export function limitRefusal(limit: StorageLimit, nowMs: number): Extract<Refusal, { status: "full" }> {
   const refusal = { status: "full", reason: LIMIT_REASONS[limit] } as const;
-  return limit === "quota" ? { ...refusal, resetsInMs: DAY_MS - (nowMs % DAY_MS) } : refusal;
+  return limit === "quota" ? { ...refusal, resetsInMs: quotaResetsInMs(nowMs) } : refusal;
 }

@@ -51,6 +51,12 @@ export interface ShardHeader {
    * Urgency from 0 to 7. An overloaded replica refuses the least urgent requests (7) first. Absent: `DEFAULT_URGENCY`.
    */
   readonly urgency?: number | undefined;
+  /**
+   * Says that the sender has tried the leader of this term in vain. Every redirect is provisional: a follower that knows
+   * no later term then asks for pre-votes, and holds the request until a leader has answered or is elected. A leader
+   * ignores the field. Absent: the sender has no reason to doubt the leader.
+   */
+  readonly suspectedTerm?: number | undefined;
   /** `traceparent` header of a recorded trace, with the sender's span as the parent. Absent: no trace is recorded. */
   readonly trace?: string | undefined;
   /** The regions that the edge assumes at epoch 0, for the replica to check. Absent in most requests. */
@@ -203,6 +209,11 @@ export type Refusal =
     }
   /** The request is wrong: it names another replica, has an unknown protocol version, or is too large. */
   | { readonly status: "invalid"; readonly reason: string; readonly code?: InvalidCode | undefined };
+
+/** The `suspectedTerm` of a caller's next request, if it follows each redirect at once and has got this reply. */
+export function laterTerm(term: number | undefined, reply: object | undefined): number | undefined {
+  return reply !== undefined && "term" in reply && typeof reply.term === "number" ? Math.max(term ?? 0, reply.term) : term;
+}
 
 /**
  * Why a request is `invalid`. `bootstrap_mismatch`: the deployment's settings are wrong, not the request. `value_too_large`:

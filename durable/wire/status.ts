@@ -1,4 +1,4 @@
-// Pure. Messages about the state of a replica: its own report, and an edge's suspicion that it is dead.
+// Pure. What a replica reports about itself.
 
 import type { HistogramReading } from "../../common/telemetry/histogram.ts";
 import type { SlotClaim } from "../../routing/topology/recovery.ts";
@@ -7,18 +7,6 @@ import type { HotKey } from "../shard/reads/hot-keys.ts";
 import type { HitCounts } from "./hit-counts.ts";
 
 export type ReplicaRole = "leader" | "follower" | "candidate" | "learner";
-
-/**
- * Sent to a follower by an edge whose calls to the leader fail. The follower checks the leader itself before it acts.
- */
-export interface SuspectRequest {
-  readonly v: number;
-  readonly to: string;
-  /** Replica number of the leader that does not answer the edge. */
-  readonly leader: number;
-  /** `refused`: the connection broke or was refused. `silent`: the leader did not answer before the deadline. */
-  readonly evidence: "refused" | "silent";
-}
 
 export interface StatusRequest {
   readonly v: number;
@@ -66,7 +54,7 @@ export interface ReplicaStatus {
   readonly region: string;
   readonly role: ReplicaRole;
   readonly term: number;
-  /** Replica number of the leader, which may be this replica; absent: it knows no leader. */
+  /** Replica number of the presumed leader, which may be this replica; absent: it knows no leader. */
   readonly leader?: number | undefined;
   readonly firstIndex: number;
   readonly lastIndex: number;

@@ -2,7 +2,7 @@
 
 import type { TransactionMutation } from "../store/command.ts";
 import type { AbortMutation, FinishMutation, PrepareMutation } from "../store/transactions/steps.ts";
-import type { ShardHeader, SuspectRequest } from "./protocol.ts";
+import type { ShardHeader } from "./protocol.ts";
 
 /** Reads a shard's part of a read-only transaction, without locks or a log entry. The outcome is a `vote`. */
 export interface ReadStep {
@@ -20,8 +20,6 @@ export interface StepRequest extends ShardHeader {
   readonly mayWait?: boolean | undefined;
   /** Maximum number of bytes of the values in a vote. A larger vote is withheld: the outcome is `too_large`, with its size. */
   readonly voteBytesMax?: number | undefined;
-  /** A replica that has not answered this step. If it is the leader, the receiver checks it. */
-  readonly suspect?: Pick<SuspectRequest, "leader" | "evidence"> | undefined;
 }
 
 /** The slot whose owner takes the step. */

@@ -2,9 +2,9 @@
 // detector. Health only decides the order in which replicas are asked. If no other replica is left, an open one is
 // asked too.
 //
-//   closed ──(connection refused, or φ ≥ 8)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
-//                                               ▲                               │
-//                                               └──(a probe fails: the cooldown doubles)
+//   closed ──(two errors in a row, or φ ≥ 8)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
+//                                                ▲                               │
+//                                                └──(a probe fails: the cooldown doubles)
 //
 // φ follows Hayashibara et al., "The φ accrual failure detector" (2004): a live replica reaches φ = n once in 10^n
 // times. As in Cassandra, latencies are assumed to be exponentially distributed, so φ = silence / (mean latency × ln
@@ -66,6 +66,7 @@ export class ReplicaHealth {
   /** Waiting time before this moment is already counted, so that concurrent calls count once. */
   #countedUntilMs = Number.NEGATIVE_INFINITY;
   #failedMs = Number.NEGATIVE_INFINITY;
+  #isErrorExcused = false;
 
   constructor(latency: LatencyEstimator) {
     this.latency = latency;
@@ -117,11 +118,23 @@ export class ReplicaHealth {
 
   /** Records any reply, even a refusal or a late one. */
   onReply(): void {
+    this.#isErrorExcused = false;
     this.#silenceMs = 0;
     if (this.#tripped === undefined) return;
     this.#tripped.isProbing = false;
     this.#tripped.successes += 1;
     if (this.#tripped.successes >= PROBES_TO_CLOSE) this.reset();
+  }
+
+  /**
+   * Called when a call that may be repeated has failed with an error. Returns true for the first such error since a reply
+   * of a healthy replica: the caller should repeat the call, and record no failure. While a share of all calls fails, one
+   * error says nothing about this replica.
+   */
+  excuseError(): boolean {
+    const isExcused = !this.#isErrorExcused && this.#tripped === undefined;
+    this.#isErrorExcused = true;
+    return isExcused;
   }
 
   /** Records that a call that began at `startedMs` was refused, or has no reply yet. */

@@ -402,16 +402,6 @@ export class Edge {
           run: (instance) => instance.atEpoch(request.epoch, () => instance.replica.part(request)),
           ifRetired: ({ refusing }) => refusing.part(request),
         }),
-      suspect: (address, request) => {
-        const leader = world.listedHostsOf(address.shard).find(({ options }) => options.replica === request.leader);
-        if (leader !== undefined && request.evidence === "silent") checks.distance.accused(leader, caller.name);
-        return rpc.call(caller, hostOf(address), {
-          label: `suspect r${request.leader} ${request.evidence}`,
-          kind: "other",
-          isRepeatable: false,
-          run: (instance) => instance.replica.suspect(request),
-        });
-      },
       status: (address) =>
         rpc.call(caller, hostOf(address), {
           label: "status",

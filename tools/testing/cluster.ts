@@ -91,7 +91,6 @@ function portOf(replica: ShardReplica): ReplicaPort {
     scan: async (_, request) => sent(await replica.scan(sent(request))),
     purge: async (_, request) => sent(await replica.purge(sent(request))),
     part: async (_, request) => sent(await replica.part(sent(request))),
-    suspect: (_, request) => replica.suspect(request),
     status: async (_, request) => replica.status(request),
   };
 }

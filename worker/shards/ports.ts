@@ -16,7 +16,6 @@ import type {
   ScanReply,
   ScanRequest,
   StatusRequest,
-  SuspectRequest,
   WriteReply,
   WriteRequest,
 } from "../../durable/wire/protocol.ts";
@@ -31,8 +30,6 @@ export interface ReplicaAddress {
   readonly region: Region;
   /** Name of the Durable Object, from `replicaName()`. */
   readonly name: string;
-  /** Whether the shard has no other voter that a failed call could go to. Default: false. */
-  readonly isOnlyVoter?: boolean | undefined;
 }
 
 /**
@@ -44,7 +41,6 @@ export interface ReplicaPort {
   /** Absent: every strong read goes to the leader. */
   quorumRead?(address: ReplicaAddress, request: QuorumReadRequest): Promise<QuorumReadReply>;
   write(address: ReplicaAddress, request: WriteRequest): Promise<WriteReply>;
-  suspect(address: ReplicaAddress, request: SuspectRequest): Promise<void>;
   status(address: ReplicaAddress, request: StatusRequest): Promise<ReplicaStatus>;
   batch(address: ReplicaAddress, request: BatchRequest): Promise<BatchReply>;
   fill(address: ReplicaAddress, request: FillRequest): Promise<FillReply>;

@@ -68,7 +68,7 @@ export class QuorumFirst {
     if (send === undefined) return undefined;
     return await QuorumRead.run(context, group, async ({ address }, isPrimary) =>
       send(address, {
-        ...header(address, group.epoch, options),
+        ...header(address, { epoch: group.epoch }, options),
         ...query,
         counts: isPrimary ? counts : undefined,
         valueBytesMax: isPrimary ? valueBytesMax : Math.min(valueBytesMax, SMALL_VALUE_BYTES_MAX),

@@ -3,9 +3,10 @@
 import { defined } from "../../client/options/given.ts";
 import { PROTOCOL_VERSION } from "../../durable/wire/protocol.ts";
 import { urgencyField } from "../http/priority.ts";
+import type { Route } from "./call/call-plan.ts";
 import type { WriteOptions } from "./operations.ts";
 import type { ReplicaAddress } from "./ports.ts";
 
-export function header(address: ReplicaAddress, epoch: number, { urgency, trace }: WriteOptions = {}) {
-  return defined({ v: PROTOCOL_VERSION, to: address.name, epoch, ...urgencyField(urgency), trace });
+export function header(address: ReplicaAddress, route: Route, { urgency, trace }: WriteOptions = {}) {
+  return defined({ v: PROTOCOL_VERSION, to: address.name, ...route, ...urgencyField(urgency), trace });
 }

@@ -150,8 +150,8 @@ function createCallContext(
   order: ReplicaOrder,
   groups: Map<number, ShardGroup>,
 ): CallContext {
-  const { port, topology, timers, now, random, region, health } = deps;
-  const pings = health && new HealthPings({ ...health, port, timers, now, random });
+  const { topology, timers, now, random, region, health } = deps;
+  const pings = health && new HealthPings({ ...health, timers, now, random });
   let lastTopologyReadMs = Number.NEGATIVE_INFINITY;
 
   const groupIn = (shard: ShardView): ShardGroup => {
@@ -172,7 +172,6 @@ function createCallContext(
     return true;
   };
   return {
-    port,
     timers,
     times: options,
     now,

@@ -121,14 +121,14 @@ export class ShardRequests {
       ...this.#readPlan(read, namespaceOf(key), [read]),
       slot,
       isPointRead: true,
-      send(address, epoch) {
+      send(address, route) {
         const group = context.groupOfShard(address.shard);
         const after = read.after?.get(address.shard);
         const isAcknowledged = (after && group?.isAcknowledged(after)) || undefined;
         const region = isForLeader ? undefined : group?.near?.requestedRegion;
         return port.read(
           address,
-          defined({ ...header(address, epoch, read), ...fields, after, isAcknowledged, region }),
+          defined({ ...header(address, route, read), ...fields, after, isAcknowledged, region }),
         );
       },
     });
@@ -150,9 +150,9 @@ export class ShardRequests {
         reply.status === "ok" && isRetryable(reply.outcome)
           ? { status: "unknown", reason: REFUSED_ONCE, term: reply.from.term }
           : reply,
-      send: (address, epoch, leftMs) =>
+      send: (address, route, leftMs) =>
         port.write(address, {
-          ...header(address, epoch, options),
+          ...header(address, route, options),
           slot,
           mutation,
           deadlineMs: this.#deadlineMs(leftMs),
@@ -178,9 +178,9 @@ export class ShardRequests {
       ...this.#target(shard, view),
       urgency: options.urgency,
       afterRetry: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(refusalAsUnknown) } : reply),
-      send: (address, epoch, remainingMs) =>
+      send: (address, route, remainingMs) =>
         port.batch(address, {
-          ...header(address, epoch, options),
+          ...header(address, route, options),
           ...freshnessFor(options, address.shard),
           operations,
           replyBytesMax,
@@ -206,9 +206,9 @@ export class ShardRequests {
       ...this.#readPlan(query, namespace),
       ...this.#target(shard, view),
       waitsMs: SCAN_TIMEOUT_MS,
-      send: (address, epoch) =>
+      send: (address, route) =>
         port.scan(address, {
-          ...header(address, epoch, query),
+          ...header(address, route, query),
           slots: slotSet(slots),
           ...freshnessFor(query, address.shard),
           namespace,
@@ -230,12 +230,12 @@ export class ShardRequests {
       // A purge can be repeated, because the shard recognizes `attempt`.
       ...writePlan(true),
       ...this.#target(shard, view),
-      send: (address, _epoch, remainingMs) =>
+      send: (address, route, remainingMs) =>
         port.purge(address, {
           // The purge carries the epoch by which its shards were chosen. Race: another request may bring a newer
           // topology while this call waits for a leader. With the newer epoch, a source shard would accept the purge of
           // a slot that it has given away, and the target shard would never get the purge.
-          ...header(address, view.epoch),
+          ...header(address, { ...route, epoch: view.epoch }),
           ...request,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
@@ -252,7 +252,7 @@ export class ShardRequests {
       // If the reply that grants the lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
       waitsMs: options.waitMs,
-      send: (address, epoch) => port.fill(address, { ...header(address, epoch), ...options }),
+      send: (address, route) => port.fill(address, { ...header(address, route), ...options }),
     };
     if (isEarly) return ShardCall.run(context, call);
     return this.#strong.read<FillOk | FinalRefusal>(
@@ -271,7 +271,7 @@ export class ShardRequests {
       // A part never changes, so the nearby read replica may return it. If it lacks the part, the leader decides.
       order: (group, nowMs) => (group.near?.isUsable(nowMs) === true ? order.anyReplica(group, nowMs) : undefined),
       isRepeatable: true,
-      send: (address, epoch) => port.part(address, { ...header(address, epoch), slot, key, upload, part }),
+      send: (address, route) => port.part(address, { ...header(address, route), slot, key, upload, part }),
     });
     return reply.status === "ok" ? reply.bytes : reply;
   }

@@ -1,14 +1,11 @@
-// Wakes a quiescent group, or starts an election, when a request, an edge's report or a new topology needs a leader.
+// Wakes a quiescent group, or starts an election, when a request or a new topology needs a leader.
 // Platform-free.
 
 import { memberId } from "../../../routing/topology/replica-name.ts";
-import type { SuspectRequest } from "../../wire/protocol.ts";
 import type { Subscribe } from "../log-shipping/protocol.ts";
 import type { SlotMover } from "../migration/slot-mover.ts";
-import { replicaOf } from "../ownership.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
-import { LeaderProbe } from "./leader-probe.ts";
 import type { MembershipReconciler } from "./membership-reconciler.ts";
 
 /** Minimum time between two attempts of a replica to wake its group. */
@@ -21,8 +18,8 @@ const WAKE_INTERVAL_MS = 1_000;
 const LEADER_SILENT_MS = 10_000;
 
 interface GroupWakerDeps
-  extends Options<"region" | "shard" | "timing">,
-    Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected" | "transport">,
+  extends Options<"shard">,
+    Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected">,
     Services<"isReadReplica" | "core" | "driver" | "store" | "guard"> {
   readonly members: Pick<MembershipReconciler, "hasList" | "isSettled">;
   readonly mover: Pick<SlotMover, "isSettled">;
@@ -30,14 +27,11 @@ interface GroupWakerDeps
 
 export class GroupWaker {
   readonly #deps: GroupWakerDeps;
-  readonly #probe: LeaderProbe;
   #lastWokenMs = Number.NEGATIVE_INFINITY;
-  #lastAskedMs = Number.NEGATIVE_INFINITY;
   #wakesWhenElected = false;
 
   constructor(deps: GroupWakerDeps) {
     this.#deps = deps;
-    this.#probe = new LeaderProbe(deps);
   }
 
   /**
@@ -63,8 +57,8 @@ export class GroupWaker {
 
   /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */
   wakeOwnGroup(): void {
-    const { quiescent, id, likelyLeader = id } = this.#deps.core.status;
-    if (quiescent && likelyLeader === id) this.#wake();
+    const { quiescent, id, leader = id } = this.#deps.core.status;
+    if (quiescent && leader === id) this.#wake();
   }
 
   #wake(): void {
@@ -74,7 +68,7 @@ export class GroupWaker {
       // was only silent answers the request for a vote.
       if (core.status.role === "follower" && core.status.leader !== undefined) {
         if (core.status.quiescent || nowMs - core.status.heardMs >= core.status.config.electionMinMs)
-          core.suspect(core.status.leader, nowMs, false);
+          core.suspect(core.status.term, nowMs);
       } else core.wake(nowMs);
       core.tick(nowMs);
     });
@@ -116,51 +110,19 @@ export class GroupWaker {
     }
   }
 
-  /**
-   * Called with each request that only the leader can answer. Race: edges report a leader that does not answer them, but
-   * they do not call one that has left the topology. If it dies before it has transferred its leadership, only its
-   * followers can notice.
-   */
-  askForLeader(): void {
-    const { core, ports } = this.#deps;
-    const nowMs = ports.timers.now();
-    const { config, heardMs, id, leader } = core.status;
-    if (leader === undefined || leader === id || nowMs - heardMs < config.electionMinMs) return;
-    if (nowMs - this.#lastAskedMs < WAKE_INTERVAL_MS) return;
-    this.#lastAskedMs = nowMs;
-    void this.#check(leader, "refused");
-  }
-
-  /**
-   * Called when an edge reports that the leader does not answer it. This replica suspects the leader only if it gets no
-   * answer either.
-   */
-  async suspect(request: SuspectRequest): Promise<void> {
-    const { core } = this.#deps;
-    const { likelyLeader: leader } = core.status;
-    if (leader !== undefined && replicaOf(leader) !== request.leader) return;
-    // A group that has hibernated has no leader, so there is nothing to check. The next request that needs a leader
-    // starts an election.
-    if (leader === undefined && core.status.quiescent) return;
-    const suspected = leader ?? core.status.membership.voters.find((id) => replicaOf(id) === request.leader);
-    if (suspected === undefined || suspected === core.status.id) return;
-    await this.#check(suspected, request.evidence);
-  }
-
-  /** Called when a read replica subscribes. Checks the leader if it did not answer the read replica. */
-  subscribed({ silentLeader }: Subscribe): void {
-    if (silentLeader === undefined || silentLeader !== this.#deps.core.status.likelyLeader) return;
-    // The read replica has waited for little more than a round trip, so the leader gets the full time for its answer. A
-    // failure of this replica ends its instance, and is reported there.
-    this.#check(silentLeader, "refused").catch(() => undefined);
-  }
-
-  async #check(leader: string, evidence: SuspectRequest["evidence"]): Promise<void> {
-    if (!(await this.#probe.misses(leader, evidence))) return;
+  /** Called with each request, before it is served. See `ShardHeader.suspectedTerm`. */
+  suspect(suspectedTerm: number | undefined): void {
     const { core, driver } = this.#deps;
+    if (suspectedTerm === undefined || core.status.role !== "follower" || !core.status.isVoter) return;
     driver.turn((nowMs) => {
-      core.suspect(leader, nowMs);
+      core.suspect(suspectedTerm, nowMs);
       core.tick(nowMs);
     });
+  }
+
+  /** Called when a read replica subscribes. It names the leader that has not answered it, if there is one. */
+  subscribing({ silentLeader }: Subscribe): void {
+    const { leader, term } = this.#deps.core.status;
+    if (silentLeader !== undefined && silentLeader === leader) this.suspect(term);
   }
 }

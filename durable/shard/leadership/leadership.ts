@@ -48,7 +48,7 @@ export class Leadership {
     return this.#ledTerm !== before;
   }
 
-  /** Resolves true once a leader is known and not suspected, and false at the deadline. */
+  /** Resolves true once a leader is known, and false at the deadline. */
   await(deadlineMs: number): Promise<boolean> {
     if (this.#awaiting.length >= AWAITING_MAX) return Promise.resolve(false);
     return new Promise((settle) => this.#awaiting.push({ deadlineMs, settle }));
@@ -62,10 +62,8 @@ export class Leadership {
     for (const { settle } of this.#awaiting.splice(0)) settle(true);
   }
 
-  /** A voter sends its callers to the candidate with its vote. The winner's first append would come two writes later. */
   get #knowsLeader(): boolean {
-    const { leader, likelyLeader, suspectsLeader } = this.#deps.core.status;
-    return leader === undefined ? likelyLeader !== undefined : !suspectsLeader;
+    return this.#deps.core.status.leader !== undefined;
   }
 
   expire(nowMs: number): void {
@@ -76,9 +74,9 @@ export class Leadership {
 
   /**
    * Waits until a leader is known. Returns a refusal if another replica leads, or if no leader is elected in time.
-   * Undefined: this replica leads. `purpose`: as for `Replica.wake`.
+   * Undefined: this replica leads.
    */
-  async require(deadlineMs: number, purpose?: "write"): Promise<Refusal | undefined> {
+  async require(deadlineMs: number): Promise<Refusal | undefined> {
     const { core } = this.#deps;
     if (this.#deps.isReadReplica) return this.notLeader();
     // Race: the limit may have ended. Only a turn finds that out, and a quiescent follower has no other.
@@ -87,7 +85,7 @@ export class Leadership {
       const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
       const known = this.await(waitMs);
       this.#deps.driver.turn((nowMs) => {
-        core.wake(nowMs, purpose);
+        core.wake(nowMs);
         core.tick(nowMs);
       });
       if (!(await known)) {
@@ -120,12 +118,12 @@ export class Leadership {
   }
 
   notLeader(): Refusal {
-    const { term, likelyLeader } = this.#deps.core.status;
-    return { status: "not_leader", leader: replicaOf(likelyLeader), term };
+    const { term, leader } = this.#deps.core.status;
+    return { status: "not_leader", leader: replicaOf(leader), term };
   }
 
   unavailable(reason: string): Refusal {
-    const { term, likelyLeader } = this.#deps.core.status;
-    return { status: "unavailable", reason, term, leader: replicaOf(likelyLeader) };
+    const { term, leader } = this.#deps.core.status;
+    return { status: "unavailable", reason, term, leader: replicaOf(leader) };
   }
 }

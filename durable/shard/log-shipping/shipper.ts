@@ -192,11 +192,10 @@ export class LogShipper {
 
   // --- subscriptions ---
 
-  #subscribe({ from, index, clockMs, instance, silentLeader, wantsLease }: Subscribe, nowMs: number): void {
-    const { id, likelyLeader: leader, role, suspectsLeader } = this.#core.status;
-    if (leader !== undefined && leader !== id && !suspectsLeader) {
-      // The host checks a silent leader. The read replica subscribes again, and by then there may be another.
-      if (leader !== silentLeader) this.#send({ kind: "ship_redirect", to: from, leader });
+  #subscribe({ from, index, clockMs, instance, wantsLease }: Subscribe, nowMs: number): void {
+    const { id, leader, role } = this.#core.status;
+    if (leader !== undefined && leader !== id) {
+      this.#send({ kind: "ship_redirect", to: from, leader });
       return;
     }
     // A replica without a leader campaigns, and answers once it leads. Only a leader with a lease may grant one.
@@ -302,7 +301,7 @@ export class LogShipper {
   }
 
   #continueSync(sync: Sync, from: number, nowMs: number): void {
-    const { likelyLeader, role } = this.#core.status;
+    const { leader, role } = this.#core.status;
     const append = this.#appendFrom(sync.id, from);
     sync.from = from;
     sync.hasEntries = append !== undefined && append.entries.length > 0;
@@ -310,7 +309,7 @@ export class LogShipper {
     if (append !== undefined) this.#send({ ...append, ack: "durable" });
     if (!sync.isWaiting) return;
     // Only a leader sends a snapshot, and it may have no alarm. The group is woken too, because that leader may be gone.
-    if (likelyLeader !== undefined) this.#send({ kind: "standby_behind", to: likelyLeader });
+    if (leader !== undefined) this.#send({ kind: "standby_behind", to: leader });
     this.#core.wake(nowMs);
   }
 
@@ -338,9 +337,9 @@ export class LogShipper {
   #resumeSync(nowMs: number): void {
     const sync = this.#sync;
     if (sync?.isWaiting !== true) return;
-    const { commitIndex, firstIndex, lastIndex, leader, role, suspectsLeader } = this.#core.status;
+    const { commitIndex, firstIndex, lastIndex, leader, role } = this.#core.status;
     const needsSnapshot = sync.from < firstIndex;
-    const hasOtherLeader = role === "follower" && leader !== undefined && !suspectsLeader;
+    const hasOtherLeader = role === "follower" && leader !== undefined;
     if (needsSnapshot ? role === "leader" : sync.from <= commitIndex) this.#continueSync(sync, sync.from, nowMs);
     // Another leader was asked for the snapshot, or has replaced the uncommitted entries.
     else if (needsSnapshot ? hasOtherLeader : sync.from > lastIndex) this.#sync = undefined;

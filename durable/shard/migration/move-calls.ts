@@ -7,6 +7,7 @@ import { LatencyEstimator } from "../../../routing/health/latency-estimator.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import {
+  laterTerm,
   MORE_STEPS_MAX,
   type MoveReply,
   type MoveRequest,
@@ -50,8 +51,8 @@ export class MoveCalls {
   readonly #port: MovePort;
   readonly #isCurrent: () => boolean;
   readonly #lanes = new Map<string, Lane>();
-  /** By shard: number of the replica that led when it last answered. */
-  readonly #leaders = new Map<number, number>();
+  /** By shard: number of the replica to ask first. That is its leader, or the replica after one that has not answered. */
+  readonly #first = new Map<number, number>();
   /** By shard: how long its replicas take to answer. */
   readonly #answers = new Map<number, LatencyEstimator>();
 
@@ -118,7 +119,7 @@ export class MoveCalls {
   ): Promise<MoveReply | undefined> {
     const { ownership, timers } = this.#deps.ports;
     const replicas = ownership.view.shard(to)?.replicas ?? [];
-    const known = this.#leaders.get(to);
+    const known = this.#first.get(to);
     const answers = this.#answers.get(to) ?? new LatencyEstimator(TIMEOUT_MS, 0);
     this.#answers.set(to, answers);
     const left = [...replicas].sort((one, other) => Number(other.replica === known) - Number(one.replica === known));
@@ -127,6 +128,7 @@ export class MoveCalls {
       let open = 0;
       let cancelTimeout = (): void => undefined;
       let isOver = false;
+      let suspectedTerm: number | undefined;
       const end = (reply: MoveReply | undefined): void => {
         isOver = true;
         cancelTimeout();
@@ -141,7 +143,7 @@ export class MoveCalls {
         const leftMs = Math.max(0, endMs - askedMs);
         if (isUrgent) cancelTimeout = timers.after(answers.timeoutMs(askedMs), askNext);
         inTime(
-          this.#port.send(replica, { ...this.#headerFor(replica), ...steps, deadlineMs: leftMs }),
+          this.#port.send(replica, { ...this.#headerFor(replica), ...steps, suspectedTerm, deadlineMs: leftMs }),
           leftMs,
           timers,
         ).then((reply) => {
@@ -152,8 +154,10 @@ export class MoveCalls {
       };
       const heard = (replica: ReplicaView, reply: MoveReply | undefined): void => {
         const leads = reply?.status === "ok" || reply?.status === "each";
-        if (leads) this.#leaders.set(to, replica.replica);
-        else if (this.#leaders.get(to) === replica.replica) this.#leaders.delete(to);
+        if (leads) this.#first.set(to, replica.replica);
+        // Race: a replica that hangs uses up the time of the whole call, so the next call must begin with another.
+        else if (reply === undefined && left[0] !== undefined) this.#first.set(to, left[0].replica);
+        suspectedTerm = laterTerm(suspectedTerm, reply);
         const isAnswer = leads || reply?.status === "overloaded" || reply?.status === "full";
         const leader = reply !== undefined && "leader" in reply ? reply.leader : undefined;
         const at = left.findIndex((other) => other.replica === leader);

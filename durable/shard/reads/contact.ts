@@ -57,8 +57,8 @@ export class Contact {
   async #ask(): Promise<boolean> {
     const { core, ports } = this.#deps;
     const startedMs = ports.timers.now();
-    const { id, lastIndex, likelyLeader, membership } = core.status;
-    const peer = likelyLeader ?? voterOrder(id, membership.voters, lastIndex)[0];
+    const { id, lastIndex, leader, membership } = core.status;
+    const peer = leader ?? voterOrder(id, membership.voters, lastIndex)[0];
     if (peer === undefined) return false;
     const pong = await inTime(ports.transport.ping(peer), ANSWER_MS_MAX, ports.timers);
     if (pong === undefined) return false;

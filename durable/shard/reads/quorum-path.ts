@@ -67,7 +67,7 @@ export class QuorumPath {
     const view = hasLease ? this.#leasedView(request, nowMs) : this.#wholeLogView(request, nowMs);
     const result = view && this.#read(request, view, nowMs);
     if (result !== undefined) this.#count(request, result, nowMs);
-    const { appliedIndex, config, id, isEndReleased, lastIndex, lastTerm, likelyLeader, term } = core.status;
+    const { appliedIndex, config, id, isEndReleased, lastIndex, lastTerm, leader, term } = core.status;
     // A far group keeps a lease for any traffic, because its majority is further from most edges than its leader.
     const wantsLease = nowMs < this.#busyUntilMs || !isNearGroup(core.status);
     const leaseMs = hasLease ? (core.leaderStatus(nowMs)?.leaseRemainingMs ?? 0) : 0;
@@ -81,7 +81,7 @@ export class QuorumPath {
       askLeaderMs: wantsLease ? config.quiesceAfterMs : leaseMs,
       role: leadership.role,
       term,
-      leader: replicaOf(likelyLeader),
+      leader: replicaOf(leader),
     };
   }
 

@@ -2,14 +2,15 @@
 
 import { inTime, pause } from "../../../common/time/in-time.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
-import { type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
+import { laterTerm, type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
-import { ANSWER_MS_MIN } from "../leadership/leader-probe.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 
 /** Longest time for one step. It may have to wait for an abandoned intent, or for the lease of a read replica. */
 export const STEP_MS_MAX = 2_500;
+/** The shortest wait for an answer. It is longer than a pause for garbage collection, and than the start of an object. */
+const ANSWER_MS_MIN = 250;
 /** Pause before the next call, if no replica has named a leader that answers. */
 export const RESEND_MS = 20;
 /** Maximum number of calls for one step. */
@@ -32,8 +33,8 @@ export type ShardCallsDeps = Options<"shard"> &
 
 export class ShardCalls {
   readonly #deps: ShardCallsDeps;
-  /** By shard: name of the replica that led when it last answered. */
-  readonly #leaders = new Map<number, string>();
+  /** By shard: the replica that led when it last answered, and its term if the answer had one. */
+  readonly #leaders = new Map<number, { readonly name: string; readonly term: number | undefined }>();
   /** By slot: where its former owner says that it went. The topology records a move some time later. */
   readonly #moved = new Map<number, MovedSlot>();
 
@@ -77,32 +78,31 @@ export class ShardCalls {
     // A replica is in `idle` or in `open`. The first idle one is asked next.
     const idle = [...ownership.placed(shard)];
     const open = new Map<ReplicaView, Promise<Heard>>();
-    moveToFront(idle, ({ name }) => name === this.#leaders.get(shard));
-    let suspect: StepRequest["suspect"];
+    const known = this.#leaders.get(shard);
+    moveToFront(idle, ({ name }) => name === known?.name);
+    // The leader of this term is asked first. So if a call reaches a follower, that leader was tried in vain.
+    let suspectedTerm = known?.term;
     for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs; calls++) {
       const to = idle.shift();
-      if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspect }, untilMs));
+      if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspectedTerm }, untilMs));
       const listen = () => inTime(Promise.race(open.values()), Math.min(timeoutMs, untilMs - timers.now()), timers);
       let heard = await listen();
       // The silent replica may still lead, and only wait for a lock.
       while (heard !== undefined && open.size > 1 && namesOneOf(heard, open.keys())) {
+        suspectedTerm = laterTerm(suspectedTerm, heard.reply);
         open.delete(heard.from);
         idle.push(heard.from);
         heard = await listen();
       }
-      if (heard === undefined) {
-        const [silent] = open.keys();
-        suspect = silent && { leader: silent.replica, evidence: "silent" };
-        continue;
-      }
+      if (heard === undefined) continue;
       const { from, reply } = heard;
       open.delete(from);
-      if (reply === undefined) suspect = { leader: from.replica, evidence: "refused" };
-      else if (reply.status === "wrong_owner") {
+      suspectedTerm = laterTerm(suspectedTerm, reply);
+      if (reply?.status === "wrong_owner") {
         if (this.#maybeLearn(reply)) return undefined;
-      } else if ("term" in reply) moveToFront(idle, ({ replica }) => replica === reply.leader);
-      else {
-        this.#leaders.set(shard, from.name);
+      } else if (reply !== undefined && "term" in reply) moveToFront(idle, ({ replica }) => replica === reply.leader);
+      else if (reply !== undefined) {
+        this.#leaders.set(shard, { name: from.name, term: reply.status === "ok" ? reply.from.term : undefined });
         return reply;
       }
       idle.push(from);
@@ -113,7 +113,7 @@ export class ShardCalls {
     return undefined;
   }
 
-  async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspect">, untilMs: number): Promise<Heard> {
+  async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspectedTerm">, untilMs: number): Promise<Heard> {
     const { driver, ports } = this.#deps;
     const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
     driver.callsSent++;

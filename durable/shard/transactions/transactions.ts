@@ -1,7 +1,7 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
 import { targetsOf } from "../../store/commands/transaction.ts";
-import { PROTOCOL_VERSION, type WriteReply } from "../../wire/protocol.ts";
+import { type WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { GroupWaker } from "../leadership/group-waker.ts";
 import type { PendingWork } from "../pending-work.ts";
@@ -12,7 +12,7 @@ import { Resolver, type ResolverDeps } from "./resolver.ts";
 import { ShardCalls, type ShardCallsDeps } from "./shard-calls.ts";
 
 type PartsDeps = CoordinatorDeps & ParticipantDeps & PartReaderDeps & ResolverDeps & ShardCallsDeps;
-type TransactionsDeps = PartsDeps & { readonly waker: Pick<GroupWaker, "askForLeader" | "checkLeader" | "suspect"> };
+type TransactionsDeps = PartsDeps & { readonly waker: Pick<GroupWaker, "checkLeader" | "suspect"> };
 
 export class Transactions {
   readonly coordinator: Coordinator;
@@ -42,11 +42,10 @@ export class Transactions {
 
   /** Takes a step from another shard. A vote or a decision leaves only when all read replicas with a lease have it. */
   async take(request: StepRequest): Promise<WriteReply> {
-    const { step, suspect, to } = request;
+    const { step, suspectedTerm } = request;
     const slot = slotOfStep(step);
     this.#deps.waker.checkLeader(slot);
-    if (suspect === undefined) this.#deps.waker.askForLeader();
-    else await this.#deps.waker.suspect({ v: PROTOCOL_VERSION, to, ...suspect });
+    this.#deps.waker.suspect(suspectedTerm);
     // A read holds its own reply back.
     if (step.kind === "read") return this.#participant.take(request);
     const shown = () => (step.kind === "prepare" ? targetsOf(step.transaction).map((one) => one.slot) : [slot]);

@@ -142,20 +142,6 @@ export class Admission {
     return { status: "admitted", mutation: this.#withDefaults(mutation) };
   }
 
-  /**
-   * Whether `admit` would decide the same with a few more entries applied. Near a limit it would not: the last entry may
-   * have taken the remaining space, or freed it.
-   */
-  isFarFromLimits(mutation: KeyMutation): boolean {
-    if (this.space.isFull() || this.#usedBytes >= this.#bytesMax * EVICTION_STOP_SHARE) return false;
-    return growthsOf(mutation).every(({ key }) => {
-      const namespace = chargedNamespaceOf(key) ?? "";
-      const hasLimit =
-        this.#namespaces.get(namespace)?.maxValueBytes !== undefined || Number.isFinite(this.#quota(namespace));
-      return !hasLimit && !isPinnedKey(key);
-    });
-  }
-
   /** Called between turns, when the leader refuses a request for lack of space. Gives garbage collection a turn. */
   requestCapacity(): void {
     this.#isCapacityAwaited = true;

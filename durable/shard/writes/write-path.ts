@@ -4,7 +4,7 @@
 import { invariant } from "../../raft/invariant.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
 import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
-import type { Batch, KeyMutation, Mutation } from "../../store/command.ts";
+import type { Batch, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
 import { targetsOf } from "../../store/commands/transaction.ts";
@@ -142,7 +142,7 @@ export class WritePath {
     const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
     const deadlineMs = ports.timers.now() + waitMs;
     const bytes = mutationBytes(mutation);
-    const lead = this.leadFor(bytes, deadlineMs, request.urgency, mutation);
+    const lead = this.leadFor(bytes, deadlineMs, request.urgency);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return this.firstAnswer(request) ?? elsewhere;
     const clockMs = this.#deps.clock.at(ports.timers.now());
@@ -194,13 +194,12 @@ export class WritePath {
 
   /**
    * Refuses a write of `bytes` if the queue is too full, and waits until a leader is known. Undefined: this replica
-   * leads. `single`: the mutation, if it is all that the caller will submit.
+   * leads.
    */
   leadFor(
     bytes: number,
     deadlineMs: number,
     urgency?: number,
-    single?: KeyMutation,
   ): Refusal | undefined | Promise<Refusal | undefined> {
     const { locks, store } = this.#deps;
     const bytesElsewhere =
@@ -210,14 +209,12 @@ export class WritePath {
     if (shed !== undefined) return shed;
     // Not async: a leader must queue the write in this turn. Race: otherwise thousands of writes would find capacity
     // before the first of them is in the queue.
-    return this.#deps.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs, single);
+    return this.#deps.core.status.role === "leader" ? undefined : this.#park(bytes, deadlineMs);
   }
 
-  async #park(bytes: number, deadlineMs: number, single?: KeyMutation): Promise<Refusal | undefined> {
-    // Race: after an election for a write, the last entry before it may not be applied yet when the write is admitted.
-    const opensTerm = single !== undefined && this.#deps.admission.isFarFromLimits(single);
+  async #park(bytes: number, deadlineMs: number): Promise<Refusal | undefined> {
     this.#parkedBytes += bytes;
-    const elsewhere = await this.#deps.leadership.require(deadlineMs, opensTerm ? "write" : undefined);
+    const elsewhere = await this.#deps.leadership.require(deadlineMs);
     this.#parkedBytes -= bytes;
     return elsewhere;
   }

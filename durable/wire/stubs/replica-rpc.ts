@@ -14,7 +14,6 @@ import type {
   ReadReplicaReport,
   ReplicaStatus,
   StatusRequest,
-  SuspectRequest,
 } from "../protocol.ts";
 import type { StoredStandby } from "../status.ts";
 
@@ -39,7 +38,6 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   move(request: MoveRequest): Promise<MoveReply>;
   /** Carries out a step of a transaction (StepRequest). Called by the leader of another shard. */
   transact(packed: Packed): Promise<Packed>;
-  suspect(request: SuspectRequest): Promise<void>;
   status(request: StatusRequest): Promise<ReplicaStatus>;
   /** Null: this object is no read replica, or has no data yet. Starts no replica. */
   readReplica(name: string): Promise<ReadReplicaReport | null>;

@@ -3,12 +3,13 @@
 
 import type { CallCounts } from "../../../worker/telemetry/edge-metrics.ts";
 import type { Instance } from "../instance.ts";
-import type { ReplicaHost } from "../replica-host.ts";
 import type { World } from "../world.ts";
 import type { Report } from "./report.ts";
 
 /** A message may be later than any before. An edge that learns from that is not wrong again and again. */
 const ALARMS_MAX = 2;
+/** All requests of an edge repeat one suspicion until a follower has checked the leader, which takes less than this. */
+const ALARM_MS = 1_000;
 /** As long as any call waits that was sent when another replica led. */
 const SETTLED_MS = 5_000;
 /** Of the requests: those that are slower than 95 of 100 are hedged. */
@@ -68,24 +69,18 @@ export class DistanceChecker {
     else if (!before.isWanted) this.#report(`${what} in a sleeping group of which no client needs a leader`);
   }
 
-  /** An edge tells the group that its leader is silent. */
-  accused({ current, options }: Pick<ReplicaHost, "current" | "options">, by: string): void {
-    const led = this.#led.get(options.shard);
+  /** Called with each read and write of an edge. See `ShardHeader.suspectedTerm`. */
+  asked(shard: number, suspectedTerm: number | undefined, by: string): void {
+    const led = this.#led.get(shard);
     const { nowMs } = this.#world.loop;
-    if (
-      !this.#isOn ||
-      this.#mayMislead ||
-      led === undefined ||
-      led.leader !== current ||
-      nowMs - led.sinceMs < SETTLED_MS
-    )
-      return;
+    if (!this.#isOn || this.#mayMislead || led === undefined || nowMs - led.sinceMs < SETTLED_MS) return;
+    const { leader } = led;
+    if (!leader.isAlive || suspectedTerm !== leader.core.status.term) return;
     const last = this.#alarms.get(by);
-    // It tells every other replica.
-    if (last?.atMs === nowMs) return;
+    if (last !== undefined && nowMs - last.atMs < ALARM_MS) return;
     const count = (last?.count ?? 0) + 1;
     this.#alarms.set(by, { count, atMs: nowMs });
-    if (count > ALARMS_MAX) this.#report(`${by} takes ${current.label} for dead: its mistake number ${count}`);
+    if (count > ALARMS_MAX) this.#report(`${by} takes ${leader.label} for dead: its mistake number ${count}`);
   }
 
   /** `calls`: of all edges. */

@@ -201,7 +201,7 @@ describe("the timer", () => {
     expect(clock.pending).toBe(0);
     driver.receive(HEARTBEAT);
     expect(clock.pending).toBe(0);
-    for (let at = 0; at < 10; at++) driver.turn((nowMs) => driver.core.suspect(HEARTBEAT.from, nowMs));
+    for (let at = 0; at < 10; at++) driver.turn((nowMs) => driver.core.suspect(HEARTBEAT.term, nowMs));
     expect(clock.pending).toBe(1);
     driver.receive({ ...HEARTBEAT, sequence: 99, quiesce: true, echoInstance: driver.core.status.instance });
     expect(clock.pending).toBe(0);

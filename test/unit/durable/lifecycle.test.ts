@@ -87,7 +87,7 @@ describe("sleep", () => {
     leader.crash();
     const follower = group.host(1);
     const startMs = group.clock.nowMs;
-    await group.clock.until(follower.replica.suspect({ v: 1, to: follower.name, leader: 0, evidence: "refused" }));
+    await group.clock.until(follower.comeBack());
     expect(textIn(await group.clock.until(follower.read("k2")))).toBe("v2");
     expect(group.clock.nowMs - startMs).toBeLessThan(100);
   });

@@ -105,7 +105,7 @@ describe("leadership", () => {
     group.elect("a");
     const { core } = group.node("b");
     const leadership = leadershipOf(core);
-    core.suspect("a", group.nowMs);
+    core.suspect(core.status.term, group.nowMs);
     const known = leadership.await(group.nowMs + 1_000);
     leadership.settle();
     expect(await stateOf(known)).toBe("pending");

@@ -40,7 +40,7 @@ class Edge {
       await wait(1);
       return reply && unpack<never>(pack(reply));
     };
-    const names = ["read", "quorumRead", "write", "batch", "fill", "purge", "suspect"] as const;
+    const names = ["read", "quorumRead", "write", "batch", "fill", "purge"] as const;
     this.#group = group;
     this.client = createShardClient({
       port: Object.fromEntries(names.map((name) => [name, call(name)])) as unknown as ReplicaPort,

@@ -91,7 +91,7 @@ describe("strong", () => {
     await written(group, "k", "old");
     group.network.fault("0.1", "refused");
     for (const host of group.hosts.slice(1)) {
-      void host.replica.suspect({ v: 1, to: host.name, leader: 0, evidence: "refused" });
+      void host.comeBack();
     }
     const successor = await group.newLeader(group.hosts.slice(1));
     await group.clock.until(successor.put("k", "new"));
@@ -106,7 +106,7 @@ describe("strong", () => {
     await written(group, "k", "old");
     const zombie = leader.superseded();
     const request = { v: 1, to: leader.name, epoch: 0, slot: leader.putRequest("k", "").slot, key: "k" };
-    for (const host of group.hosts) host.replica.suspect({ v: 1, to: host.name, leader: 0, evidence: "silent" });
+    for (const host of group.hosts) void host.comeBack();
     let zombieAnswers = 0;
     while (!group.hosts.some((host) => host.replica.status().role === "leader")) {
       const reply = zombie.read({ ...request, level: "strong" });

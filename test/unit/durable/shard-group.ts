@@ -13,7 +13,8 @@ import type { DeleteMutation, PutMutation } from "../../../durable/store/command
 import {
   PROTOCOL_VERSION,
   type ReadReply,
-  type ReadRequest,
+  type ReadReply,
+ type ReadRequest,
   type WriteReply,
   type WriteRequest,
 } from "../../../durable/wire/protocol.ts";
@@ -123,6 +124,11 @@ export class Host {
 
   read(key: string, level: ConsistencyLevel = "strong", options: Partial<ReadRequest> = {}) {
     return this.replica.read(this.readRequest(key, level, options));
+  }
+
+  /** Sends the strong read of a caller that has tried this replica's leader in vain. */
+  async comeBack(): Promise<ReadReply> {
+    return await this.read("k", "strong", { suspectedTerm: this.replica.status().term });
   }
 
   readRequest(key: string, level: ConsistencyLevel = "strong", options: Partial<ReadRequest> = {}): ReadRequest {
@@ -305,10 +311,7 @@ export class ShardGroup {
    * gets no answer. A leader that answers them keeps leading.
    */
   async newLeader(among: readonly Host[]): Promise<Host> {
-    for (const { name, replica } of among) {
-      const { leader } = replica.status();
-      if (leader !== undefined) void replica.suspect({ v: PROTOCOL_VERSION, to: name, leader, evidence: "refused" });
-    }
+    for (const host of among) if (host.replica.status().leader !== undefined) void host.comeBack();
     const leading = () => among.find((host) => host.replica.status().role === "leader");
     await this.clock.when(() => leading() !== undefined);
     return leading() as Host;

@@ -138,7 +138,7 @@ describe("failover", () => {
     leader.crash();
     const crashedMs = group.clock.nowMs;
     for (const host of group.hosts.slice(1)) {
-      void host.replica.suspect({ v: 1, to: host.name, leader: 0, evidence: "refused" });
+      void host.comeBack();
     }
     const successor = await group.newLeader(group.hosts.slice(1));
     await group.clock.until(successor.put("k", "after"));
@@ -150,7 +150,7 @@ describe("failover", () => {
     await group.lead(0);
     for (const evidence of ["refused", "silent"] as const) {
       const follower = group.host(1);
-      await group.clock.until(follower.replica.suspect({ v: 1, to: follower.name, leader: 0, evidence }));
+      await group.clock.until(follower.comeBack());
       const startMs = group.clock.nowMs;
       expect(await group.clock.until(follower.put("k", "v"))).toMatchObject({ status: "not_leader", leader: 0 });
       expect(group.clock.nowMs).toBe(startMs);
@@ -165,7 +165,7 @@ describe("failover", () => {
     group.network.fault("0.1", "silent");
     await group.clock.pass(2 * T.heartbeatMs);
     for (const host of group.hosts.slice(1)) {
-      void host.replica.suspect({ v: 1, to: host.name, leader: 0, evidence: "silent" });
+      void host.comeBack();
     }
     const startMs = group.clock.nowMs;
     await group.newLeader(group.hosts.slice(1));

@@ -106,7 +106,7 @@ export class Node {
 
   /** Tells this follower that its leader is gone. */
   suspectLeader(): void {
-    this.act((core, nowMs) => core.suspect(core.status.leader ?? "", nowMs));
+    this.act((core, nowMs) => core.suspect(core.status.term, nowMs));
   }
 
   propose(text: string): { readonly index: number; readonly term: number } | undefined {
@@ -293,7 +293,7 @@ export class CoreGroup {
     const node = this.node(id);
     node.act((core, nowMs) => {
       if (core.status.quiescent) core.wake(nowMs);
-      core.suspect(core.status.leader ?? "", nowMs);
+      core.suspect(core.status.term, nowMs);
     });
     // A vote is refused until then, even if its pre-vote was granted earlier.
     const freeMs = Math.max(node.core.status.nextDeadlineMs, node.core.status.leaseGrantedUntilMs);

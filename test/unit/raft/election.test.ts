@@ -296,7 +296,7 @@ describe("PreVote", () => {
     voter.step(append({ from: "a", to: "c", term: 1, sequence: 2 }));
     group.outbox = [];
     group.nowMs += 100;
-    candidate.act((core, nowMs) => core.suspect("a", nowMs));
+    candidate.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.leaseMs - 101);
     expect(candidate.core.status.role).toBe("pre_candidate");
     group.pass(1 + CAMPAIGN_JITTER_MS);
@@ -409,7 +409,7 @@ describe("lease grants", () => {
       core.tick(nowMs);
     });
     leader.act((core, nowMs) => {
-      core.suspect("a", nowMs);
+      core.suspect(core.status.term, nowMs);
       core.tick(nowMs);
     });
     expect(leader.core.status.role).toBe("follower");
@@ -434,7 +434,7 @@ describe("suspicion", () => {
     const group = new CoreGroup();
     group.elect("a");
     group.cut("a");
-    for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect("a", nowMs));
+    for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect(core.status.term, nowMs));
     const [first, second] = [group.node("b").core.status.nextDeadlineMs, group.node("c").core.status.nextDeadlineMs];
     expect(second - first).toBe(CAMPAIGN_STAGGER_MS);
     group.pass(T.leaseMs - 1);
@@ -451,7 +451,7 @@ describe("suspicion", () => {
     const follower = group.node("c");
     group.pass(T.leaseMs);
     for (let ms = 0; ms < 100; ms += 5) {
-      follower.act((core, nowMs) => core.suspect("a", nowMs));
+      follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
       group.pass(5);
     }
     expect(follower.core.status.role).toBe("pre_candidate");
@@ -461,7 +461,7 @@ describe("suspicion", () => {
     const group = new CoreGroup();
     group.elect("a");
     const follower = group.node("b");
-    follower.act((core, nowMs) => core.suspect("a", nowMs));
+    follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.electionMaxMs);
     expect(follower.view).toMatchObject({ suspectsLeader: false, role: "follower", term: 1 });
   });
@@ -476,7 +476,7 @@ describe("suspicion", () => {
     group.outbox = [];
     group.cut("a");
     const deadMs = group.nowMs;
-    shorter.act((core, nowMs) => core.suspect("a", nowMs));
+    shorter.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.electionMinMs - T.heartbeatMs);
     expect(longer.view).toMatchObject({ role: "leader", term: 2 });
     expect(shorter.core.status.leader).toBe("c");
@@ -501,7 +501,7 @@ describe("suspicion", () => {
     const group = new CoreGroup();
     group.elect("a");
     const follower = group.node("b");
-    follower.act((core, nowMs) => core.suspect("c", nowMs));
+    follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     expect(follower.core.status.suspectsLeader).toBe(false);
   });
 
@@ -510,7 +510,7 @@ describe("suspicion", () => {
     group.elect("a");
     group.cut("a");
     const follower = group.node("b");
-    follower.act((core, nowMs) => core.suspect("a", nowMs));
+    follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.leaseMs * (1 - PRE_VOTE_LEAD) + CAMPAIGN_JITTER_MS);
     expect(follower.view).toMatchObject({ role: "pre_candidate", vote: "a" });
     expect(follower.core.status.nextDeadlineMs).toBe(
@@ -546,7 +546,7 @@ describe("suspicion", () => {
       voter.step({ v: 1, kind: "pre_vote", from: "c", to: "b", term: 2, lastIndex, lastTerm });
       return only(group.take("pre_vote_reply")).granted;
     };
-    voter.act((core, nowMs) => core.suspect("a", nowMs));
+    voter.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     expect(ask()).toBe(true);
     const deadlineMs = voter.core.status.nextDeadlineMs;
     expect(deadlineMs).toBeGreaterThanOrEqual(group.nowMs + T.campaignMs);
@@ -584,7 +584,7 @@ describe("a voter whose distant candidate may have won", () => {
   test("does not campaign sooner because an edge misses the leader", () => {
     const { voter } = voted();
     const deadlineMs = voter.core.status.nextDeadlineMs;
-    voter.act((core, nowMs) => core.suspect("c", nowMs));
+    voter.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     expect(voter.core.status.nextDeadlineMs).toBe(deadlineMs);
   });
 });

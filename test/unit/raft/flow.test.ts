@@ -52,7 +52,7 @@ describe("a new leader", () => {
     group.cut("a");
     group.nowMs += 2 * T.leaseMs;
     const leader = group.node("b");
-    leader.act((core, nowMs) => core.suspect("a", nowMs));
+    leader.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.nowMs += T.leaseMs;
     leader.tick();
     group.deliver(({ kind }) => kind === "append");

@@ -175,7 +175,7 @@ test("a replica votes for the next leader only after the old lease has expired, 
   const group = new CoreGroup();
   group.elect("a");
   group.cut("a");
-  group.node("b").act((core, nowMs) => core.suspect("a", nowMs));
+  group.node("b").act((core, nowMs) => core.suspect(core.status.term, nowMs));
   while (group.node("b").core.status.role !== "leader") {
     group.pass(1);
     const isServing = group.node("a").core.serveFromLease(group.nowMs);
@@ -290,7 +290,7 @@ describe("the lease of a near group", () => {
     group.cut("a");
     const follower = group.node("b");
     const heardMs = follower.core.status.heardMs;
-    follower.act((core, nowMs) => core.suspect("a", nowMs));
+    follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     expect(follower.core.status.nextDeadlineMs).toBeGreaterThanOrEqual(heardMs + 2 * T.heartbeatMs + HEARTBEAT_SKEW_MS);
     expect(follower.core.status.nextDeadlineMs).toBeLessThan(follower.core.status.leaseGrantedUntilMs);
     group.pass(follower.core.status.leaseGrantedUntilMs - follower.nowMs);

@@ -206,7 +206,7 @@ describe("commitment", () => {
     // Part (c): a leads again, in term 3 or later. It copies the entry of term 2 to c, but not its own new entry.
     const leader = group.node("a");
     group.cut("e");
-    leader.act((core, nowMs) => core.suspect("y", nowMs));
+    leader.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.nowMs += T.leaseMs;
     leader.tick();
     group.deliver((message) => message.kind === "append");

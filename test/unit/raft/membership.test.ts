@@ -96,7 +96,7 @@ describe("learners", () => {
     group.elect("a");
     group.cut("d");
     const learner = group.node("d");
-    learner.act((core, nowMs) => core.suspect("a", nowMs));
+    learner.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.electionMaxMs * 3);
     expect(learner.view).toMatchObject({ role: "follower", term: 1 });
     expect(learner.journal.filter((line) => line.includes("vote"))).toEqual([]);
@@ -148,7 +148,7 @@ describe("a leader changes the members", () => {
     group.cut("a", "e");
     group.nowMs += 2 * T.leaseMs;
     const second = group.node("b");
-    second.act((core, nowMs) => core.suspect("a", nowMs));
+    second.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.nowMs = Math.max(group.nowMs, second.core.status.nextDeadlineMs);
     second.tick();
     group.deliver((message) => message.kind === "append_reply" || (message.kind === "append" && message.to === "d"));
@@ -239,7 +239,7 @@ describe("a leader changes the members", () => {
     group.heal();
     group.cut("a", "c");
     const candidate = group.node("b");
-    candidate.act((core, nowMs) => core.suspect("a", nowMs));
+    candidate.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.electionMaxMs * 2);
     // With the vote of d it would have two of three.
     expect(candidate.core.status.role).not.toBe("leader");
@@ -300,7 +300,7 @@ describe("a removed member that returns", () => {
     group.pass(T.quiesceAfterMs * 4);
     const members = ["a", "b", "c"].map((id) => group.node(id).core);
     expect(members.map(({ status }) => status.quiescent)).toEqual([true, true, true]);
-    returned.act((core, nowMs) => core.suspect(core.status.leader ?? "", nowMs));
+    returned.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     returned.act((core, nowMs) => core.wake(nowMs));
     group.pass(T.electionMaxMs * 2);
     expect(returned.isDisowned).toBe(true);

@@ -232,7 +232,7 @@ describe("waking up", () => {
   test("a leader that was deposed while it was quiescent does not lead when it wakes", () => {
     const group = quiescentGroup();
     group.cut("a");
-    for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect("a", nowMs));
+    for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.campaignMs);
     group.heal();
     const old = group.node("a");

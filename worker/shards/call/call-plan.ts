@@ -1,11 +1,11 @@
 // What a call to one shard needs (CallContext, CallPlan). shard-call.ts carries it out.
 
-import type { MovedSlot, Provenance } from "../../../durable/wire/protocol.ts";
+import type { MovedSlot, Provenance, ShardHeader } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { CallCounts } from "../../telemetry/edge-metrics.ts";
 import type { FinalRefusal, Redirect, WriteResult } from "../operations.ts";
-import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
+import type { ReplicaAddress, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { HealthPings } from "./health-pings.ts";
 import type { ShardGroup } from "./shard-group.ts";
@@ -27,7 +27,6 @@ export interface CallTimes {
 
 /** What all calls of one client share. */
 export interface CallContext {
-  readonly port: Pick<ReplicaPort, "suspect">;
   readonly timers: Timers;
   readonly times: CallTimes;
   now(): number;
@@ -69,6 +68,9 @@ interface Answered {
 /** How a call can end. Redirects are missing here, because the call follows them itself. */
 export type CallResult = Answered | FinalRefusal | Extract<WriteResult, { status: "unknown" }>;
 
+/** What the edge knew when it chose the replica. */
+export type Route = Pick<ShardHeader, "epoch" | "suspectedTerm">;
+
 /** A request to one shard: where it goes, and when it may be repeated. */
 export interface CallPlan<Result extends CallResult> {
   /** The call asks the shard that owns this slot, and follows the slot if it moves. */
@@ -79,7 +81,7 @@ export interface CallPlan<Result extends CallResult> {
    * Sends the request to one replica. `remainingMs`: how long that replica may take, so that its answer arrives before
    * the call stops waiting.
    */
-  send(address: ReplicaAddress, epoch: number, remainingMs: number): Promise<Result | Redirect>;
+  send(address: ReplicaAddress, route: Route, remainingMs: number): Promise<Result | Redirect>;
   /** The replicas that may answer, best first; undefined: only the leader can answer. */
   order(group: ShardGroup, nowMs: number): readonly GroupMember[] | undefined;
   /** For `bounded` reads: the answer may be at most this old, in milliseconds. Absent: the plan has no bound. */

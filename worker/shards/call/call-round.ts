@@ -26,6 +26,8 @@ export interface Attempt {
    * The term of the leader that the edge knew when it sent the attempt. 0: no leader had answered or been named yet.
    */
   readonly term: number;
+  /** What the attempt says in `ShardHeader.suspectedTerm`. */
+  readonly suspectedTerm: number | undefined;
   /** Whether the reply's latency is a fair sample: false if the replica may hold the request on purpose. */
   readonly isTimed: boolean;
   /** Whether a result shows that the replica leads and reaches a majority. */
@@ -126,6 +128,11 @@ export class CallRound<Result extends CallResult> {
     if (member === this.group.leader) this.#askedTerm = this.group.leaderTerm;
   }
 
+  /** Whether the round has asked the replica that the edge takes for the leader. */
+  get hasAskedLeader(): boolean {
+    return this.group.leader !== undefined && this.#asked.includes(this.group.leader);
+  }
+
   /** Whether only the leader can answer. Valid after `choose`. */
   get needsLeader(): boolean {
     return this.#order === undefined;
@@ -199,8 +206,8 @@ export class CallRound<Result extends CallResult> {
     );
   }
 
-  /** Records that the member is called now. */
-  beginAttempt(member: GroupMember, nowMs: number): Attempt {
+  /** Records that the member is called now. `isFirst`: the call has made no attempt before. */
+  beginAttempt(member: GroupMember, nowMs: number, isFirst: boolean): Attempt {
     const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
     const { group } = this;
     const timeoutMs = this.#timeoutMs(member, nowMs);
@@ -224,6 +231,7 @@ export class CallRound<Result extends CallResult> {
       silenceMs: timeoutMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
+      suspectedTerm: this.#suspectedTerm(member, isFirst),
       isTimed: this.#plan.waitsMs === undefined && this.#plan.waitsForOthers !== true && !needsQuorum,
       provesLeader: this.needsLeader && this.#plan.boundMs === undefined,
       mayStart: group.mayHaveHibernated(nowMs),
@@ -234,6 +242,16 @@ export class CallRound<Result extends CallResult> {
       },
       isSilent: false,
     };
+  }
+
+  /**
+   * A call that needs the leader asks another replica only if the leader has failed it. A call that any replica may answer
+   * has no need for an election until it comes back.
+   */
+  #suspectedTerm(member: GroupMember, isFirst: boolean): number | undefined {
+    const { leader, leaderTerm } = this.group;
+    const isSuspected = this.needsLeader ? member !== leader : leader === undefined && !isFirst;
+    return isSuspected && leaderTerm > 0 ? leaderTerm : undefined;
   }
 
   /** Returns the time at which to ask one more replica, if `attempt` has no answer by then. */

@@ -3,7 +3,7 @@
 // quiescent. No request waits for a ping. Pings also start the followers of a hibernated group together with its leader.
 
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
-import type { ReplicaAddress, ReplicaPort, Timers } from "../ports.ts";
+import type { ReplicaAddress, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
 import { HIBERNATE_AFTER_MS, type ShardGroup } from "./shard-group.ts";
 import { classifyTransportError } from "./transport-errors.ts";
@@ -27,7 +27,6 @@ export interface HealthPorts {
 }
 
 export interface HealthPingDeps extends HealthPorts {
-  readonly port: Pick<ReplicaPort, "suspect">;
   readonly timers: Timers;
   now(): number;
   random(): number;
@@ -94,9 +93,9 @@ export class HealthPings {
 
   /** Resolves at the reply or the timeout. A late reply still counts for the replica's health. */
   #ping(group: ShardGroup, member: GroupMember, startedMs: number): Promise<void> {
-    const { ping, port, timers, now } = this.#deps;
+    const { ping, timers, now } = this.#deps;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const fail = (kind: FailureKind) => group.onFailure(member, { kind, startedMs }, now(), port);
+    const fail = (kind: FailureKind) => group.onFailure(member, { kind, startedMs }, now());
     const release = member.health.onCall(startedMs);
     const cancelTimeout = timers.after(PING_TIMEOUT_MS, () => {
       fail("silent");
@@ -109,7 +108,7 @@ export class HealthPings {
     };
     const onError = (error: unknown) => {
       // The platform sheds a ping if the object is busy, which is no sign that the object is down.
-      if (classifyTransportError(error).kind !== "overloaded") fail("refused");
+      if (classifyTransportError(error).kind !== "overloaded" && !member.health.excuseError()) fail("refused");
     };
     void ping(member.address).then(onReply, onError).then(resolve);
     return promise.then(() => {

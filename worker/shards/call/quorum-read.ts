@@ -114,8 +114,10 @@ export class QuorumRead {
       member.heardMs = Number.NEGATIVE_INFINITY;
       const kind = classifyTransportError(error).kind === "overloaded" ? "overloaded" : "refused";
       context.counts[kind]++;
-      if (kind === "refused") this.#group.onFailure(member, { kind, startedMs: sentMs }, context.now(), context.port);
-      else this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
+      if (kind === "overloaded") this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
+      else if (!member.health.excuseError()) this.#group.onFailure(member, { kind, startedMs: sentMs }, context.now());
+      // Asks the same replica again: only the primary sends large values, and a spare one may lack the last write.
+      else if (!this.#isDone) return this.#call(member, context.now(), false);
     }
     const nowMs = context.now();
     if (reply !== undefined) {
@@ -143,7 +145,7 @@ export class QuorumRead {
       if (member.spreadMs === 0) group.servedMs = nowMs;
       group.askLeaderUntil(sentMs + reply.askLeaderMs);
       if (reply.role === "leader") group.confirmLeader(member, reply.term, nowMs);
-      else if (reply.leader !== undefined) group.learnFromRefusal(member, reply.leader, reply.term, nowMs);
+      else if (reply.leader !== undefined) group.learnFromRefusal(member, reply, nowMs);
     } else if (reply.status === "overloaded") group.askLeaderUntil(nowMs + reply.retryAfterMs);
     else if (reply.status === "wrong_owner") {
       this.#context.maybeInstall(reply.topology);
@@ -175,9 +177,9 @@ export class QuorumRead {
     if (isAnswer && answers.length === this.#needed) this.#awaitStragglers(nowMs);
   }
 
-  /** A majority proves nothing. If the others stay silent, the edge reports them, so that the fallback avoids them. */
+  /** A majority proves nothing. If the others stay silent, the edge suspects them, so that the fallback avoids them. */
   #awaitStragglers(nowMs: number): void {
-    const { counts, now, port } = this.#context;
+    const { counts, now } = this.#context;
     const timeouts = [...this.#pending.keys()].map(({ health }) => health.latency.timeoutMs(nowMs));
     const takenMs = nowMs - this.#startedMs;
     this.#after(
@@ -185,7 +187,7 @@ export class QuorumRead {
       () => {
         for (const member of this.#pending.keys()) {
           counts.silent++;
-          this.#group.onFailure(member, { kind: "silent", startedMs: this.#startedMs }, now(), port);
+          this.#group.onFailure(member, { kind: "silent", startedMs: this.#startedMs }, now());
         }
         this.#finish(undefined);
       },

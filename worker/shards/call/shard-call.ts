@@ -5,6 +5,7 @@
 // nothing, or if the store recognises the repetition (`isRepeatable`). Otherwise the call ends with `unknown`: the
 // write may have been applied.
 
+import { QUOTA_REASON, quotaResetsInMs } from "../../../common/plan-limits.ts";
 import type { Refusal } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
@@ -23,6 +24,8 @@ import {
 import type { GroupMember } from "./group-member.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
+const BROKEN_REASON = "the connection to the replica broke";
+
 export class ShardCall<Result extends CallResult> {
   readonly #context: CallContext;
   readonly #plan: CallPlan<Result>;
@@ -40,6 +43,8 @@ export class ShardCall<Result extends CallResult> {
   #isOutcomeUnknown = false;
   /** Whether the call has already followed its slot to another shard. */
   #hasMoved = false;
+  /** The replica that the platform has last shed an attempt for. */
+  #shedAt: GroupMember | undefined;
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
 
@@ -74,9 +79,8 @@ export class ShardCall<Result extends CallResult> {
    * retry to the client, which has no budget.
    */
   #proceed(nowMs: number, budget?: RequestBudget): void {
-    // A write is not sent just before the deadline: it would get no reply in time, and end as `unknown`.
-    const { overloadedRetryAfterMs, replyMarginMs } = this.#context.times;
-    if (isWrite(this.#plan) && nowMs > this.#deadlineAtMs - replyMarginMs) {
+    const { overloadedRetryAfterMs } = this.#context.times;
+    if (!this.#hasTime(nowMs)) {
       this.#giveUp(this.#lastReason);
       return;
     }
@@ -84,6 +88,11 @@ export class ShardCall<Result extends CallResult> {
     if (next !== undefined && this.#round.maySend(next, nowMs, budget)) this.#send(next, nowMs);
     else if (this.#round.isHopeless(this.#deadlineAtMs, nowMs)) this.#onOverloaded(overloadedRetryAfterMs);
     else this.#pause(nowMs);
+  }
+
+  /** A write is not sent just before the deadline: it would get no reply in time, and end as `unknown`. */
+  #hasTime(nowMs: number): boolean {
+    return !isWrite(this.#plan) || nowMs <= this.#deadlineAtMs - this.#context.times.replyMarginMs;
   }
 
   /** Asks again after an attempt without an answer. */
@@ -125,21 +134,22 @@ export class ShardCall<Result extends CallResult> {
     this.#round.noteAsked(member);
     if (this.#round.isShed(member, nowMs)) {
       this.#context.counts.shed++;
-      this.#onOverloaded((member.shedding?.untilMs ?? nowMs) - nowMs);
+      this.#onOverloaded((member.shedding?.untilMs ?? nowMs) - nowMs, member);
       return;
     }
+    const attempt = this.#round.beginAttempt(member, nowMs, this.#cause === "first");
     this.#context.counts[this.#cause]++;
     this.#cause = "redirect";
-    const attempt = this.#round.beginAttempt(member, nowMs);
     this.#attempts.push(attempt);
     this.#hedgeAtMs = this.#round.hedgeAtMs(attempt);
     this.#arm(nowMs);
     // One slow read, such as a cold start, replaces a stale mean. It must not use up the time of the next write.
     const travelMs = Math.min(member.health.latency.meanMs, (attempt.endsAtMs - nowMs) / 2);
     const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - travelMs;
+    const route = { epoch: attempt.group.epoch, suspectedTerm: attempt.suspectedTerm };
     let reply: Promise<Result | Redirect>;
     try {
-      reply = this.#plan.send(member.address, attempt.group.epoch, remainingMs);
+      reply = this.#plan.send(member.address, route, remainingMs);
     } catch (error) {
       this.#onError(attempt, error);
       return;
@@ -161,7 +171,7 @@ export class ShardCall<Result extends CallResult> {
     switch (reply.status) {
       case "not_leader":
       case "unavailable":
-        this.#onRefusal(member, reply);
+        this.#onRefusal(attempt, reply);
         return;
       case "wrong_owner":
         this.#onWrongOwner(reply);
@@ -169,7 +179,7 @@ export class ShardCall<Result extends CallResult> {
       case "overloaded":
         this.#context.counts.overloaded++;
         if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom);
-        this.#onOverloaded(reply.retryAfterMs);
+        this.#onOverloaded(reply.retryAfterMs, member);
         return;
       case "unknown":
         this.#onUnknownOutcome(reply.reason);
@@ -189,13 +199,18 @@ export class ShardCall<Result extends CallResult> {
     }
   }
 
-  #onRefusal(by: GroupMember, reply: Extract<Refusal, { status: "not_leader" | "unavailable" }>): void {
+  #onRefusal({ member, suspectedTerm }: Attempt, reply: Extract<Refusal, { status: "not_leader" | "unavailable" }>): void {
     const nowMs = this.#context.now();
+    const round = this.#round;
     if (reply.status === "unavailable") this.#lastReason = reply.reason;
     // If the refusal names its own sender as leader, that leader is not ready yet. It stays the replica to ask.
-    const isLeaderItself = reply.status === "unavailable" && reply.leader === by.address.replica;
-    if (!isLeaderItself) this.#round.group.learnFromRefusal(by, reply.leader, reply.term, nowMs);
-    this.#proceed(nowMs);
+    const isLeaderItself = reply.status === "unavailable" && reply.leader === member.address.replica;
+    if (isLeaderItself) round.group.confirmLeader(member, reply.term, nowMs);
+    else round.group.learnFromRefusal(member, reply, nowMs, suspectedTerm);
+    // The other followers would only name the same leader.
+    if (!round.needsLeader || !round.hasAskedLeader) this.#proceed(nowMs);
+    else if (round.group.leader === this.#shedAt) this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
+    else this.#pause(nowMs);
   }
 
   /**
@@ -230,30 +245,51 @@ export class ShardCall<Result extends CallResult> {
   }
 
   /**
-   * Continues after a replica has refused because of overload. Asks another replica if one may answer, but not the same
-   * one again.
+   * Continues after a refusal because of overload, `by` this replica or by the edge itself. Asks another replica if one may
+   * answer or name the leader, but not the same one again.
    */
-  #onOverloaded(retryAfterMs: number): void {
+  #onOverloaded(retryAfterMs: number, by?: GroupMember): void {
     const nowMs = this.#context.now();
-    if (this.#round.hasAlternative) this.#proceed(nowMs);
+    const round = this.#round;
+    const next = round.needsLeader && by !== undefined && !round.hasAskedLeader ? round.choose(nowMs) : undefined;
+    if (round.hasAlternative) this.#proceed(nowMs);
+    else if (next !== undefined && round.maySend(next, nowMs, this.#context.retries)) this.#send(next, nowMs);
     else if (this.#attempts.length > 0 && this.#plan.isRepeatable) this.#arm(nowMs);
     else if (this.#isOutcomeUnknown) this.#finish(this.#unknownOutcome("the retry was shed"));
     else this.#finish({ status: "overloaded", retryAfterMs });
   }
 
   #onError(attempt: Attempt, error: unknown): void {
-    const failure = classifyTransportError(error);
-    const nowMs = this.#context.now();
-    if (failure.kind === "overloaded") {
-      this.#context.counts.overloaded++;
+    const { kind, maybeDelivered } = classifyTransportError(error);
+    const { counts, now, retries, times } = this.#context;
+    const { group, member } = attempt;
+    const nowMs = now();
+    const isBroken = kind === "refused" || kind === "failed";
+    const isExcused = isBroken && (this.#plan.isRepeatable || !maybeDelivered) && member.health.excuseError();
+    if (kind === "overloaded") {
+      counts.overloaded++;
       // The platform sheds load without regard to urgency, so requests of every urgency are affected.
-      this.#round.noteShed(attempt.member, this.#context.times.overloadedRetryAfterMs, 0);
-    } else this.#onFailure(attempt, "refused", nowMs);
+      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0);
+      if (this.#round.needsLeader) group.onShed(member, nowMs);
+      this.#shedAt = member;
+    } else if (isBroken && !isExcused) this.#onFailure(attempt, "refused", nowMs);
+    else counts.refused++;
     if (!this.#settle(attempt)) return;
-    if (failure.maybeDelivered && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
-    if (failure.kind === "overloaded") this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
-    else if (failure.maybeDelivered) this.#onUnknownOutcome("the connection to the replica broke");
+    if (maybeDelivered && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
+    this.#cause = "retry";
+    if (kind === "quota") this.#onQuota(nowMs);
+    else if (this.#isOutcomeUnknown && !this.#plan.isRepeatable) this.#finish(this.#unknownOutcome(BROKEN_REASON));
+    else if (kind === "overloaded") this.#onOverloaded(times.overloadedRetryAfterMs, member);
+    // Each call has a new stub.
+    else if (isExcused && this.#hasTime(nowMs) && this.#round.maySend(member, nowMs, retries)) this.#send(member, nowMs);
+    else if (maybeDelivered) this.#onUnknownOutcome(BROKEN_REASON);
     else this.#retry(nowMs);
+  }
+
+  /** The quota is the account's, so no other replica can answer either. */
+  #onQuota(nowMs: number): void {
+    const refusal = { status: "full", reason: QUOTA_REASON, resetsInMs: quotaResetsInMs(nowMs) } as const;
+    this.#finish(this.#mayBeApplied ? this.#unknownOutcome(QUOTA_REASON) : refusal);
   }
 
   /**
@@ -269,7 +305,7 @@ export class ShardCall<Result extends CallResult> {
 
   #onFailure({ group, member, startedMs }: Attempt, kind: FailureKind, nowMs: number): void {
     this.#context.counts[kind]++;
-    group.onFailure(member, { kind, startedMs }, nowMs, this.#context.port);
+    group.onFailure(member, { kind, startedMs }, nowMs);
   }
 
   /** `dueMs`: the time for which the timer was set. The clock may still show a slightly earlier time. */
@@ -333,11 +369,8 @@ export class ShardCall<Result extends CallResult> {
       return;
     }
     attempt.isSilent = true;
-    // The followers check the leader. This call asks them next, and so learns of a successor.
-    if (this.#plan.waitsForOthers === true && this.#plan.isRepeatable && member === group.leader) {
-      group.report(member.address.replica, "silent", nowMs, this.#context.port);
-      return;
-    }
+    // This call asks the followers next. They check the leader, and name its successor.
+    if (this.#plan.waitsForOthers === true && this.#plan.isRepeatable && member === group.leader) return;
     estimatorOf(this.#plan, member).onTimeout(startedMs, nowMs);
     this.#onFailure(attempt, "silent", nowMs);
   }

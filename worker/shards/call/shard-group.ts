@@ -1,27 +1,19 @@
 // What this isolate knows about one shard: its leader, and the health of its replicas. Except for the committed
 // position, all of it is a hint: a wrong hint costs an extra hop, and never a wrong answer.
 
-import { type LogPosition, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import type { LogPosition } from "../../../durable/wire/protocol.ts";
 import { InFlight } from "../../../routing/health/in-flight.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import { readRegionFor, readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import { preferredLeader } from "../../../routing/topology/topology.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
-import type { ReplicaAddress, ReplicaPort } from "../ports.ts";
+import type { ReplicaAddress } from "../ports.ts";
 import { createMember, type GroupMember, type MemberContext } from "./group-member.ts";
 import { NearReplica } from "./near-replica.ts";
 
-/**
- * How long the edge suspects a leader that has not answered. Meanwhile it ignores hints that this replica still leads
- * the same term. An election takes less time. If only this edge cannot reach the leader, it tries again afterwards.
- */
-export const SUSPICION_MS = 1_000;
-/**
- * The minimum time between two reports of a silent leader. The followers check a report among themselves, so one
- * report in this time is enough.
- */
-export const REPORT_EVERY_MS = 100;
+/** How long the edge takes a leader whose calls the platform sheds for busy, after a follower has confirmed it. */
+export const CONFIRMED_MS = 1_000;
 
 /**
  * How long a group's objects certainly stay in memory after a leader has answered this edge. Later, they may have
@@ -41,11 +33,11 @@ export interface FailedCall {
   readonly startedMs: number;
 }
 
-interface Suspicion {
-  readonly replica: number;
-  /** The edge ignores hints that this replica leads this term or an earlier one. */
+/** The part of a refusal that says which replica leads. */
+export interface LeaderHint {
+  /** Absent: the refusing replica follows none. */
+  readonly leader?: number | undefined;
   readonly term: number;
-  readonly untilMs: number;
 }
 
 export class ShardGroup {
@@ -72,10 +64,12 @@ export class ShardGroup {
   /** When the edge first heard that `#leader` leads this term. */
   #ledSinceMs = Number.NEGATIVE_INFINITY;
   #leaderRepliedMs = Number.NEGATIVE_INFINITY;
-  #suspicion: Suspicion | undefined;
+  /** The replica that the edge last took for the leader. Undefined while it knows a leader. */
+  #suspected: GroupMember | undefined;
+  /** When a follower last confirmed a leader that the edge had suspected. */
+  #confirmedMs = Number.NEGATIVE_INFINITY;
   /** The highest log position that a leader has reported to this edge as committed. */
   #acknowledged: LogPosition | undefined;
-  #lastReportMs = Number.NEGATIVE_INFINITY;
 
   /**
    * `previous`: the group of the same shard in an earlier epoch. The new group keeps what the edge knows about the
@@ -87,7 +81,7 @@ export class ShardGroup {
     this.view = view;
     this.epoch = epoch;
     this.members = view.replicas.map((placed) => {
-      const address = addressOf(shard, placed, regions.length === 1);
+      const address = addressOf(shard, placed);
       const known = previous?.memberNamed(placed.name);
       return known === undefined ? createMember(address, regions, edge) : { ...known, address };
     });
@@ -100,7 +94,7 @@ export class ShardGroup {
     const known = previous?.leader === undefined ? undefined : this.memberNamed(previous.leader.address.name);
     // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
     const suspected = previous?.suspectedLeader && this.memberNamed(previous.suspectedLeader.address.name);
-    if (suspected !== undefined && previous !== undefined) this.#suspicion = previous.#suspicion;
+    this.#suspected = suspected;
     this.#leader = known ?? (suspected === undefined ? this.member(preferredLeader(view)) : undefined);
     if ((known ?? suspected) !== undefined && previous !== undefined) this.#leaderTerm = previous.#leaderTerm;
     // The acknowledged position of `previous` is still valid if the shard has the same log. One remaining replica
@@ -114,9 +108,9 @@ export class ShardGroup {
     return this.#leader;
   }
 
-  /** The replica that did not answer as leader. Undefined: a leader has answered since. */
+  /** The replica that did not answer as leader. Undefined: a leader is known. */
   get suspectedLeader(): GroupMember | undefined {
-    return this.#suspicion === undefined ? undefined : this.member(this.#suspicion.replica);
+    return this.#suspected;
   }
 
   get leaderTerm(): number {
@@ -167,8 +161,9 @@ export class ShardGroup {
   }
 
   /** Whether the edge expects the replica to answer. */
-  isTrusted({ address, health }: GroupMember, nowMs: number): boolean {
-    return health.state(nowMs) === "closed" && !this.#isSuspected(address.replica, nowMs);
+  isTrusted(member: GroupMember, nowMs: number): boolean {
+    const isShedding = member !== this.#leader && nowMs < (member.shedding?.untilMs ?? nowMs);
+    return member.health.state(nowMs) === "closed" && member !== this.#suspected && !isShedding;
   }
 
   /** Returns the number of trusted replicas. If it grows, requests that no replica could serve may succeed now. */
@@ -190,71 +185,62 @@ export class ShardGroup {
   confirmLeader(member: GroupMember, term: number, nowMs: number): void {
     if (term < this.#leaderTerm && this.#leader !== undefined) return;
     this.#leaderRepliedMs = nowMs;
+    this.#follow(member, term, nowMs);
+  }
+
+  /**
+   * Notes that `by` refused a request because it does not lead. `suspectedTerm`: what the request said. The replica has
+   * then checked the leader of that term before it names it.
+   */
+  learnFromRefusal(by: GroupMember, { leader, term }: LeaderHint, nowMs: number, suspectedTerm = -1): void {
+    this.#suspect(by);
+    if (leader === undefined || term < this.#leaderTerm) return;
+    const hinted = leader === by.address.replica ? undefined : this.member(leader);
+    const isConfirmed = term <= suspectedTerm;
+    // If the edge had only guessed who leads, it learns the term of the suspected leader now.
+    const isTried = this.#leaderTerm === 0 ? hinted === this.#suspected : term === this.#leaderTerm;
+    // A leader that the topology does not list cannot be asked. The next request says so, and its followers check it.
+    if (hinted === undefined || (this.#leader === undefined && isTried && !isConfirmed)) {
+      if (this.#leader === undefined) this.#leaderTerm = term;
+      return;
+    }
+    if (isConfirmed) this.#confirmedMs = nowMs;
+    // The hinted replica has reached a follower or won an election since its breaker opened, so it is up.
+    if (isConfirmed || (term > this.#leaderTerm && this.#leaderTerm > 0)) hinted.health.reset();
+    this.#follow(hinted, term, nowMs);
+  }
+
+  /** Notes that a replica did not answer. If it was the leader, the next request asks a follower, which checks it. */
+  onFailure(member: GroupMember, { kind, startedMs }: FailedCall, nowMs: number): void {
+    member.health.onFailure(kind, startedMs, nowMs);
+    // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
+    // election, which it has won.
+    if (kind !== "silent" || startedMs >= this.#ledSinceMs) this.#suspect(member);
+  }
+
+  /**
+   * Notes that the platform has shed a call to the replica. Only its followers can tell a leader that is busy from one that
+   * no call reaches. The edge asks them rarely, because a busy group needs no more calls.
+   */
+  onShed(member: GroupMember, nowMs: number): void {
+    if (this.members.length > 1 && nowMs - this.#confirmedMs >= CONFIRMED_MS) this.#suspect(member);
+  }
+
+  #follow(member: GroupMember, term: number, nowMs: number): void {
+    // Calls that began before `#ledSinceMs` do not make the leader suspect. A repeated hint must not move that time.
     if (this.#leader !== member || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
     this.#leader = member;
     this.#leaderTerm = term;
-    this.#suspicion = undefined;
+    this.#suspected = undefined;
   }
 
-  /**
-   * Notes that `by` refused a request because it does not lead. `leader`: the replica that `by` follows in `term`.
-   * Undefined: it follows none.
-   */
-  learnFromRefusal(by: GroupMember, leader: number | undefined, term: number, nowMs: number): void {
-    if (this.#leader === by) this.#leader = undefined;
-    const hinted = leader === undefined || leader === by.address.replica ? undefined : this.member(leader);
-    if (hinted === undefined || term < this.#leaderTerm) return;
-    if (this.#isSuspected(hinted.address.replica, nowMs) && term <= (this.#suspicion?.term ?? 0)) return;
-    // The hinted replica has won an election since its breaker opened, so it is up.
-    if (term > this.#leaderTerm && this.#leaderTerm > 0) hinted.health.reset();
-    // Calls that began before `#ledSinceMs` do not make the leader suspect. A repeated hint must not move that time.
-    if (this.#leader !== hinted || term > this.#leaderTerm) this.#ledSinceMs = nowMs;
-    this.#leader = hinted;
-    this.#leaderTerm = term;
-  }
-
-  /**
-   * Notes that a replica did not answer. If the edge believes that this replica leads, the edge reports the silence to
-   * the other replicas, at a limited rate.
-   */
-  onFailure(member: GroupMember, call: FailedCall, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
-    const { kind, startedMs } = call;
-    member.health.onFailure(kind, startedMs, nowMs);
-    const { replica } = member.address;
-    if (this.#leader !== member && this.#suspicion?.replica !== replica) return;
-    // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
-    // election, which it has won.
-    if (kind === "silent" && this.#leader === member && startedMs < this.#ledSinceMs) return;
-    // If the edge only guessed who leads, it does not know the leader's term. So it ignores all hints that name this
-    // replica for a while.
-    const term = this.#leaderTerm === 0 ? Number.POSITIVE_INFINITY : this.#leaderTerm;
-    this.#suspicion = { replica, term, untilMs: nowMs + SUSPICION_MS };
-    if (this.#leader === member) this.#leader = undefined;
-    this.report(replica, kind, nowMs, port);
-  }
-
-  #isSuspected(replica: number, nowMs: number): boolean {
-    return this.#suspicion?.replica === replica && nowMs < this.#suspicion.untilMs;
-  }
-
-  /** Asks the followers to check their leader. */
-  report(leader: number, evidence: FailureKind, nowMs: number, port: Pick<ReplicaPort, "suspect">): void {
-    if (nowMs - this.#lastReportMs < REPORT_EVERY_MS) return;
-    this.#lastReportMs = nowMs;
-    for (const { address } of this.members) {
-      if (address.replica === leader) continue;
-      port.suspect(address, { v: PROTOCOL_VERSION, to: address.name, leader, evidence }).catch(ignore);
-    }
+  #suspect(member: GroupMember): void {
+    if (this.#leader !== member) return;
+    this.#leader = undefined;
+    this.#suspected = member;
   }
 }
 
-function addressOf(
-  shard: number,
-  { replica, generation, region, name }: ReplicaView,
-  isOnlyVoter = false,
-): ReplicaAddress {
-  return { shard, replica, generation, region, name, ...(isOnlyVoter ? { isOnlyVoter } : {}) };
+function addressOf(shard: number, { replica, generation, region, name }: ReplicaView): ReplicaAddress {
+  return { shard, replica, generation, region, name };
 }
-
-/** A lost report is harmless, because the next failing request sends another. */
-function ignore(): void {}

@@ -1,51 +1,53 @@
 // Pure. What the error of a call to a Durable Object says about the object, and about whether the call was carried out.
-// The platform sets the properties (Durable Objects, "Error handling"): `overloaded` forbids a retry on the same
-// object, `durableObjectReset` means that the object was restarted, `remote` that the far side threw the error. Clients
-// never see the error itself: its message can hold names and paths.
+// Clients never see the error itself: its message can hold names and paths.
+//
+// The invariant: an error proves that a call never ran only if its message is in NEVER_RAN. The flags prove nothing. The
+// runtime also sets `overloaded` when it resets an object in mid-call for its memory or for a storage timeout (workerd,
+// io/worker.c++ and io/actor-cache.c++).
+
+import { isQuotaError } from "../../../common/plan-limits.ts";
 
 /**
- * How a call to a Durable Object failed. `overloaded`: the platform shed the call before it ran. `refused`: the
- * connection or the object broke. `failed`: the object's own code threw. In Halo, that means a broken invariant and a
- * restart.
+ * How a call to a Durable Object failed. `overloaded`: the object must not be called again soon. `quota`: the account has
+ * used up a daily quota of the free plan. `refused`: the connection or the object broke. `failed`: the object's own code
+ * threw. In Halo, that means a broken invariant and a restart.
  */
 export interface TransportFailure {
-  readonly kind: "overloaded" | "refused" | "failed";
+  readonly kind: "overloaded" | "quota" | "refused" | "failed";
   /** Whether the object may have received the call. A write may then have been applied. */
   readonly maybeDelivered: boolean;
 }
 
-const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: true };
-const FAILED: TransportFailure = { kind: "failed", maybeDelivered: true };
+/** The errors with which the platform turns a call away before it reaches the object. */
+const NEVER_RAN: readonly RegExp[] = [
+  // Cloudflare's documentation, Durable Objects, "Troubleshooting".
+  /^Durable Object is overloaded\. (Too many requests queued|Too much data queued|Requests queued for too long)/,
+  /^Durable Object is overloaded\. Too many requests for the same object/,
+  /^Your account is generating too much load on Durable Objects/,
+  // Durable Objects, "Pricing": beyond a daily limit of the free plan, further operations of that kind fail. Rows are not
+  // listed here, because the object runs out of them in mid-call.
+  /^Exceeded allowed (volume of requests|duration) in Durable Objects free tier/,
+];
 
 /**
- * Matches errors after which the connection was never opened: the local registry has no such Worker, or nothing listens
- * at its address.
+ * The errors of a local cluster after which no connection was opened: Miniflare's registry has no such Worker, or nothing
+ * listens at its address. Miniflare's proxy throws them, so they have the flag `remote`.
  */
-const NEVER_CONNECTED = /Worker ".*" not found|connection refused|ECONNREFUSED/i;
-/**
- * Matches errors after which the far side went away. The runtime sets `remote` on these errors, although no code of
- * Halo threw them.
- */
+const NEVER_CONNECTED = /^Worker ".*" not found|connection refused|ECONNREFUSED/i;
+
+/** The runtime sets `remote` on these errors, although no code of Halo threw them. */
 const CONNECTION_LOST = /network connection lost|disconnected|connection reset/i;
 
-/**
- * Marks the error of a call that the runtime may have retried. Race: an earlier attempt was applied and its reply lost.
- * The error describes only the last attempt, so it cannot show that nothing was changed.
- */
-export function afterRetries(error: unknown): unknown {
-  return Object.assign(Object(error), { isAfterRetries: true });
-}
-
 export function classifyTransportError(error: unknown): TransportFailure {
-  if (typeof error !== "object" || error === null) return BROKEN;
-  const maybeDelivered = has(error, "isAfterRetries");
-  if (has(error, "overloaded")) return { kind: "overloaded", maybeDelivered };
-  const message = "message" in error && typeof error.message === "string" ? error.message : "";
-  if (NEVER_CONNECTED.test(message)) return { kind: "refused", maybeDelivered };
-  if (has(error, "retryable") || has(error, "durableObjectReset") || CONNECTION_LOST.test(message)) return BROKEN;
-  return has(error, "remote") ? FAILED : BROKEN;
-}
-
-function has(error: object, flag: string): boolean {
-  return (error as Record<string, unknown>)[flag] === true;
+  const { message, durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);
+  const text = typeof message === "string" ? message : "";
+  const isReset = durableObjectReset === true;
+  // An error with `remote` may have come from a call that the object itself made.
+  const isTurnedAway = remote !== true && NEVER_RAN.some((pattern) => pattern.test(text));
+  const maybeDelivered = isReset || !(isTurnedAway || NEVER_CONNECTED.test(text));
+  if (isQuotaError(text)) return { kind: "quota", maybeDelivered };
+  // A reset ends the overload, and the leadership too.
+  if (overloaded === true && !isReset) return { kind: "overloaded", maybeDelivered };
+  const isOwn = remote === true && retryable !== true && !isReset && maybeDelivered && !CONNECTION_LOST.test(text);
+  return { kind: isOwn ? "failed" : "refused", maybeDelivered };
 }

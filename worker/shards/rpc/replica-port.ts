@@ -1,6 +1,5 @@
 // Calls replicas through Durable Object stubs. Each call makes its own stub, because a stub belongs to one request.
 
-import { waitUntil } from "cloudflare:workers";
 import { LruCache } from "../../../common/lru-cache.ts";
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
 import type { RegionCorrection } from "../../../durable/wire/bootstrap-regions.ts";
@@ -17,16 +16,14 @@ import { type HaloEnv, replicaNamespace } from "../../../durable/wire/stubs/name
 import type { ReplicaRpc } from "../../../durable/wire/stubs/replica-rpc.ts";
 import { isReadReplica } from "../../../routing/regions/read-replicas.ts";
 import type { HealthPorts } from "../call/health-pings.ts";
-import { afterRetries } from "../call/transport-errors.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../ports.ts";
 import type { RegionCheck } from "./region-check.ts";
 import type { BatcherPlatform } from "./request-batcher.ts";
 import { RequestBatcher } from "./request-batcher.ts";
 
 /**
- * Turns off the runtime's own retries, because the shard client can ask another replica. The runtime would try for up
- * to ten seconds, and hide a dead leader for that time. With one voter its retries stay on: there is no other replica,
- * and only the runtime can repeat any write without applying it twice.
+ * Turns off the runtime's own retries, because the shard client repeats calls itself. The runtime would try for up to ten
+ * seconds and hide a dead leader for that time, and its last error would not show whether an earlier attempt was applied.
  */
 const NO_RETRIES = { maxRetries: 0 } as const;
 
@@ -51,20 +48,14 @@ export function createReplicaPort(
 
   const stubOf = (address: ReplicaAddress): DurableObjectStub<ReplicaRpc> => {
     const namespace = replicaNamespace(env, address);
-    const retry = address.isOnlyVoter === true ? {} : { retry: NO_RETRIES };
-    return namespace.get(namespace.idFromName(address.name), { locationHint: address.region, ...retry });
+    return namespace.get(namespace.idFromName(address.name), { locationHint: address.region, retry: NO_RETRIES });
   };
 
   const ask = async <Reply>(address: ReplicaAddress, call: EdgeCall, request: ShardHeader): Promise<Reply> => {
     const assumedRegions = isReadReplica(address.replica)
       ? undefined
       : regionCheck?.maybeBegin(request.epoch, Date.now());
-    let reply: Reply & RegionCorrection;
-    try {
-      reply = unpack(await stubOf(address).ask(call, pack({ ...request, assumedRegions })));
-    } catch (error) {
-      throw address.isOnlyVoter === true ? afterRetries(error) : error;
-    }
+    const reply = unpack<Reply & RegionCorrection>(await stubOf(address).ask(call, pack({ ...request, assumedRegions })));
     if (assumedRegions !== undefined) regionCheck?.onReply(reply);
     return reply;
   };
@@ -90,12 +81,6 @@ export function createReplicaPort(
     scan: (address, request) => ask(address, "scan", request),
     purge: (address, request) => ask(address, "purge", request),
     part: (address, request) => ask(address, "part", request),
-    async suspect(address, request) {
-      const sent = stubOf(address).suspect(request);
-      // The report must leave even if the request that made it is answered first.
-      waitUntil(sent.catch(() => undefined));
-      await sent;
-    },
     status: (address, request) => stubOf(address).status(request),
     pauseBackground: (address, forMs) => stubOf(address).pauseBackground(address.name, forMs),
     // Needs a cast: the reply is plain data, but the platform's type wraps every part of it in promises.

@@ -32,7 +32,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   elect: (scenario, [id]) => scenario.elect(idOf(id)),
   wake: (scenario, [id]) => scenario.act(idOf(id), ({ core, nowMs }) => core.wake(nowMs)),
   heartbeat: (scenario, [id]) => scenario.act(idOf(id), (node) => node.heartbeat()),
-  suspect: (scenario, [id, leader]) => scenario.act(idOf(id), ({ core, nowMs }) => core.suspect(idOf(leader), nowMs)),
+  suspect: (scenario, [id]) => scenario.act(idOf(id), ({ core, nowMs }) => core.suspect(core.status.term, nowMs)),
   propose: (scenario, [id, ...texts]) => {
     for (const text of texts) scenario.propose(idOf(id), text);
   },
@@ -162,7 +162,7 @@ export class Scenario {
     const startMs = this.#group.nowMs;
     this.act(id, ({ core, nowMs }) => {
       if (core.status.quiescent) core.wake(nowMs);
-      core.suspect(core.status.leader ?? "", nowMs);
+      core.suspect(core.status.term, nowMs);
     });
     const { core, clockOffsetMs } = this.node(id);
     if (core.status.role === "leader") throw new Error(`server ${id} leads already`);

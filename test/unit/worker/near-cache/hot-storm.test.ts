@@ -59,7 +59,6 @@ async function storm(): Promise<Storm> {
       }),
     write: (address, request) => call(address, ({ replica }) => replica.write(request)),
     purge: (address, request) => call(address, ({ replica }) => replica.purge(request)),
-    suspect: (address, request) => call(address, ({ replica }) => replica.suspect(request)),
   } as Partial<ReplicaPort> as ReplicaPort;
   const isolates = Array.from({ length: ISOLATES }, () => {
     const balancers = new Balancers({ from: "weur", weights: new Map() });
