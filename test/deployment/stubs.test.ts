@@ -1,4 +1,4 @@
-// How the Worker creates its stubs: where the Directory lives, and which calls the runtime may retry.
+// How the Worker creates its stubs: where the Directory lives, and that the runtime retries no call of the edge.
 
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
@@ -18,30 +18,37 @@ test.each([
   }),
 );
 
-test.each([
-  ["1", true],
-  ["3", false],
-])("with %s voters, the runtime retries the calls of the edge: %s", (voters, isRetried) =>
+test.each(["1", "3"])("with %s voters, the runtime does not retry the calls of the edge", (voters) =>
   withCluster({ ...ONE_SHARD, HALO_REPLICAS: voters }, async ({ deployment, halo }) => {
     const seen = new Set<boolean>();
     deployment.onCall = (call) => call.method === "ask" && seen.add(call.isRetried);
     await halo.set("k", "v", text);
     await halo.get("k", text);
-    expect([...seen]).toEqual([isRetried]);
+    expect([...seen]).toEqual([false]);
   }),
 );
 
-test.each([new Error("connection refused"), Object.assign(new Error("overloaded"), { overloaded: true })])(
-  "race: a write whose last retry ends with %s may have been applied by an earlier one",
-  (error) =>
-    withCluster({ ...ONE_SHARD, HALO_REPLICAS: "1" }, async ({ deployment, halo }) => {
-      await halo.increment("n");
-      let calls = 0;
-      deployment.onCall = ({ method }) => {
-        if (method === "ask" && ++calls === 1) throw error;
-      };
-      const once = deployment.client({ retry: { attemptsMax: 1 }, idempotency: false });
-      await expect(once.increment("n")).rejects.toMatchObject({ slug: "unknown-outcome" });
-      expect(calls).toBe(1);
-    }),
-);
+/** Fails the first call of an increment without an idempotency key at a single voter. */
+function withFailedIncrement(error: Error, check: (increment: Promise<unknown>, calls: () => number) => Promise<void>) {
+  return withCluster({ ...ONE_SHARD, HALO_REPLICAS: "1" }, async ({ deployment, halo }) => {
+    await halo.increment("n");
+    let calls = 0;
+    deployment.onCall = ({ method }) => {
+      if (method === "ask" && ++calls === 1) throw error;
+    };
+    const once = deployment.client({ retry: { attemptsMax: 1 }, idempotency: false });
+    await check(once.increment("n"), () => calls);
+  });
+}
+
+test("the edge itself repeats a write that never reached the single voter", () =>
+  withFailedIncrement(new Error("connection refused"), async (increment, calls) => {
+    await increment;
+    expect(calls()).toBe(2);
+  }));
+
+test("race: a write that fails with the flag `overloaded` alone may have been applied", () =>
+  withFailedIncrement(Object.assign(new Error("overloaded"), { overloaded: true }), async (increment, calls) => {
+    await expect(increment).rejects.toMatchObject({ slug: "unknown-outcome" });
+    expect(calls()).toBe(1);
+  }));

@@ -17,7 +17,6 @@ import type {
   ScanReply,
   ScanRequest,
   StatusRequest,
-  SuspectRequest,
   WriteReply,
   WriteRequest,
 } from "../../../durable/wire/protocol.ts";
@@ -77,11 +76,11 @@ export class FakeClock implements Timers {
 type Answer<Reply> = Reply | Error | "silence" | Promise<Reply>;
 
 export interface Call {
-  readonly kind: "read" | "write" | "suspect";
+  readonly kind: "read" | "write";
   readonly replica: number;
   readonly shard: number;
   readonly atMs: number;
-  readonly request: ReadRequest | WriteRequest | SuspectRequest;
+  readonly request: ReadRequest | WriteRequest;
 }
 
 /** Answers with the result of a function, and records every call. An Error is thrown. "silence" never answers. */
@@ -104,6 +103,11 @@ export class ScriptedPort implements ReplicaPort {
   /** Replica numbers, in the order of the calls. */
   asked(kind: Call["kind"]): number[] {
     return this.calls.filter((call) => call.kind === kind).map(({ replica }) => replica);
+  }
+
+  /** The replicas that were asked to check their leader, in the order of the calls. */
+  get checks(): number[] {
+    return this.calls.filter(({ request }) => request.suspectedTerm !== undefined).map(({ replica }) => replica);
   }
 
   /** The write that was sent. Fails if there were several. */
@@ -141,12 +145,6 @@ export class ScriptedPort implements ReplicaPort {
 
   part(address: ReplicaAddress, request: PartRequest): Promise<PartReply> {
     return answer(this.onPart(address, request));
-  }
-
-  suspect(address: ReplicaAddress, request: SuspectRequest): Promise<void> {
-    this.#note("suspect", address, request);
-    // Reports may get lost, and no result may depend on them.
-    return Promise.reject(new Error("lost"));
   }
 
   status(address: ReplicaAddress, request: StatusRequest): Promise<ReplicaStatus> {
@@ -217,6 +215,11 @@ export class FakeReplicas implements AdminPort {
 
 export function connectionLost(): Error {
   return Object.assign(new Error("Network connection lost."), { retryable: true, remote: true });
+}
+
+/** The error of a call that the platform has turned away. */
+export function shedByPlatform(): Error {
+  return Object.assign(new Error("Durable Object is overloaded. Too many requests queued."), { overloaded: true });
 }
 
 export function from(replica: number, role: ReplicaRole = "leader", term = 1, index = 1, shard = 0): Provenance {

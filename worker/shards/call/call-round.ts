@@ -1,15 +1,17 @@
-// One round of a call: it asks the replicas of one shard, each at most once, which bounds the hops. The round chooses
-// the next replica, and says how long to wait for its answer. shard-call.ts decides what follows from the answers.
+// One round of a call: it asks the replicas of one shard, each once (twice after an error), which bounds the hops. The
+// round chooses the next replica, and says how long to wait for its answer. shard-call.ts decides
+// what follows from the answers.
 
 import { DEFAULT_URGENCY } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import { type CallWindow, OVERDUE_MS } from "../../../routing/health/call-window.ts";
 import { type LatencyEstimator, RECENT_MS } from "../../../routing/health/latency-estimator.ts";
 import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
+import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { Redirect } from "../operations.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import type { GroupMember } from "./group-member.ts";
-import type { ShardGroup } from "./shard-group.ts";
+import { CONFIRMED_MS, type ShardGroup } from "./shard-group.ts";
 
 export interface Attempt {
   /** The group that `member` belongs to. The call may have gone on to another shard before the answer arrives. */
@@ -74,6 +76,8 @@ export class CallRound<Result extends CallResult> {
   readonly #context: CallContext;
   readonly #plan: CallPlan<Result>;
   readonly #asked: GroupMember[] = [];
+  /** The replicas that have refused the request in this round because of overload. */
+  readonly #busy = new Set<GroupMember>();
   /**
    * The replicas that may answer, best first. Undefined: only the leader can answer, or `choose` was not called yet.
    */
@@ -147,6 +151,25 @@ export class CallRound<Result extends CallResult> {
     return budget === undefined || isNewLeader || budget.maybeSpend(nowMs);
   }
 
+  /** Whether the failed attempt may be repeated at its replica: once in a round, if the retry budget pays for it. */
+  mayRepeat({ member }: Attempt, nowMs: number): boolean {
+    const isFirst = this.#asked.indexOf(member) === this.#asked.lastIndexOf(member);
+    return isFirst && this.maySend(member, nowMs, this.#context.retries);
+  }
+
+  noteBusy(member: GroupMember): void {
+    this.#busy.add(member);
+  }
+
+  /**
+   * Whether the known leader or a majority has refused the request because of overload. One busy replica that does not
+   * lead must not fail a request, and neither must a suspected leader while its followers elect a successor.
+   */
+  get isLeaderBusy(): boolean {
+    const { leader, members } = this.group;
+    return (leader !== undefined && this.#busy.has(leader)) || this.#busy.size >= quorumSize(members.length);
+  }
+
   /** Whether the leader is overloaded, and its answer would probably come after the deadline. */
   isHopeless(deadlineAtMs: number, nowMs: number): boolean {
     return deadlineAtMs - nowMs < OVERDUE_MS && this.#isOverloaded(nowMs);
@@ -194,8 +217,13 @@ export class CallRound<Result extends CallResult> {
     return leader !== undefined && (leader !== this.#known.leader || term !== this.#known.term);
   }
 
-  noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
-    member.shedding = { untilMs: this.#context.now() + forMs, fromUrgency };
+  /** Notes that the replica, or the platform in front of it, sheds requests. */
+  noteShed(member: GroupMember, forMs: number, fromUrgency: number, by: "replica" | "platform"): void {
+    const nowMs = this.#context.now();
+    member.shedding = { untilMs: nowMs + forMs, fromUrgency };
+    // A busy follower sheds requests before it redirects them. So a replica that serves none may not be the leader.
+    const isLeading = by === "replica" && nowMs - member.ledMs < CONFIRMED_MS;
+    if (this.needsLeader && !isLeading) this.group.onShed(member, nowMs);
   }
 
   /** Whether to reject the request at the edge, because the replica currently sheds requests of this urgency. */
@@ -345,7 +373,8 @@ export function learnFromReply<Result extends CallResult>(
   const hadElection = term > 0 && from.term > term;
   estimatorOf(plan, member).onReply(isTimed && !hadElection ? nowMs - startedMs : undefined, nowMs, mayStart);
   if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
-  else if (boundMs !== undefined) member.lag.onServed(boundMs);
+  else group.confirmFollower(member);
+  if (from.role !== "leader" && boundMs !== undefined) member.lag.onServed(boundMs);
   if ("hasReadReplica" in reply) group.near?.begin();
   if (provesLeader && from.role === "leader") member.ledMs = nowMs;
   // Race: a follower answers a retry with its current term. The leader of that term may have another, uncommitted entry

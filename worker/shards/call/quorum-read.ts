@@ -105,19 +105,21 @@ export class QuorumRead {
   }
 
   /** `isTimed`: whether the latency is a fair sample, because the object need not start. */
-  async #call(member: GroupMember, sentMs: number, isTimed: boolean): Promise<void> {
+  async #call(member: GroupMember, sentMs: number, isTimed: boolean, mayRepeat = true): Promise<void> {
     const context = this.#context;
     let reply: QuorumReadReply | undefined;
     try {
       reply = await this.#send(member, member === this.#primary);
     } catch (error) {
       member.heardMs = Number.NEGATIVE_INFINITY;
-      const kind = classifyTransportError(error).kind === "overloaded" ? "overloaded" : "refused";
-      context.counts[kind]++;
-      if (kind === "overloaded") this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
-      else if (!member.health.excuseError()) this.#group.onFailure(member, { kind, startedMs: sentMs }, context.now());
+      const { kind } = classifyTransportError(error);
+      context.counts[kind === "overloaded" ? kind : "refused"]++;
+      if (kind === "overloaded" || kind === "quota")
+        this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
+      else if (!member.health.excuseError())
+        this.#group.onFailure(member, { kind: "refused", startedMs: sentMs }, context.now());
       // Asks the same replica again: only the primary sends large values, and a spare one may lack the last write.
-      else if (!this.#isDone) return this.#call(member, context.now(), false);
+      else if (mayRepeat && !this.#isDone) return this.#call(member, context.now(), false, false);
     }
     const nowMs = context.now();
     if (reply !== undefined) {

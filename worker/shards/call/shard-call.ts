@@ -10,6 +10,7 @@ import type { Refusal } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { FinalRefusal, Redirect } from "../operations.ts";
+import { Attempts } from "./attempts.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import {
   type Attempt,
@@ -33,8 +34,7 @@ export class ShardCall<Result extends CallResult> {
   readonly #result = Promise.withResolvers<Result | FinalRefusal>();
   #cancelTimer: (() => void) | undefined;
   #round: CallRound<Result>;
-  /** The attempts in flight. The first answer to any of them counts. */
-  #attempts: Attempt[] = [];
+  readonly #attempts = new Attempts();
   /** Why the next attempt is sent. The metrics count attempts by this. */
   #cause: "first" | "hedge" | "retry" | "redirect" = "first";
   #hedgeAtMs = NEVER;
@@ -43,8 +43,6 @@ export class ShardCall<Result extends CallResult> {
   #isOutcomeUnknown = false;
   /** Whether the call has already followed its slot to another shard. */
   #hasMoved = false;
-  /** The replica that the platform has last shed an attempt for. */
-  #shedAt: GroupMember | undefined;
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
 
@@ -105,7 +103,7 @@ export class ShardCall<Result extends CallResult> {
     this.#context.refreshTopology();
     this.#resumeAtMs = this.#round.pause(nowMs);
     // A bounded read waits for the leader's reply until it times out: lagging followers would only redirect it again.
-    const atLeader = this.#attempts.find(({ member }) => member === this.#round.group.leader);
+    const atLeader = this.#attempts.all.find(({ member }) => member === this.#round.group.leader);
     if (this.#plan.boundMs !== undefined) this.#resumeAtMs = Math.max(this.#resumeAtMs, atLeader?.silentAtMs ?? nowMs);
     this.#arm(nowMs);
   }
@@ -115,7 +113,7 @@ export class ShardCall<Result extends CallResult> {
     const group = currentGroup(this.#context, this.#plan) ?? this.#round.group;
     const isFree = this.#round.hasGroupImproved(group, nowMs);
     this.#cause = "retry";
-    this.#round = this.#round.next(group, this.#attempts);
+    this.#round = this.#round.next(group, this.#attempts.all);
     this.#proceed(nowMs, isFree ? undefined : this.#context.retries);
   }
 
@@ -125,7 +123,7 @@ export class ShardCall<Result extends CallResult> {
     const next = this.#round.choose(nowMs);
     if (next === undefined) return;
     // If every replica that was asked counts as silent, the next request is a retry and not a hedge.
-    const isHedge = isHedged(this.#plan, this.#context) && this.#attempts.some(({ isSilent }) => !isSilent);
+    const isHedge = isHedged(this.#plan, this.#context) && this.#attempts.all.some(({ isSilent }) => !isSilent);
     if (this.#round.maySend(next, nowMs, isHedge ? hedges : retries)) this.#send(next, nowMs);
     else this.#hedgeAtMs = nowMs + times.backoffMaxMs;
   }
@@ -140,7 +138,7 @@ export class ShardCall<Result extends CallResult> {
     const attempt = this.#round.beginAttempt(member, nowMs, this.#cause === "first");
     this.#context.counts[this.#cause]++;
     this.#cause = "redirect";
-    this.#attempts.push(attempt);
+    this.#attempts.add(attempt);
     this.#hedgeAtMs = this.#round.hedgeAtMs(attempt);
     this.#arm(nowMs);
     // One slow read, such as a cold start, replaces a stale mean. It must not use up the time of the next write.
@@ -167,7 +165,7 @@ export class ShardCall<Result extends CallResult> {
     learnFromReply(this.#plan, attempt, reply, this.#context.now());
     // A result counts even after its attempt has expired. Otherwise a slow shard would do all its work in vain.
     const isLateResult = reply.status === "ok" && !this.#isDone && attempt.group === this.#round.group;
-    if (!this.#settle(attempt) && !isLateResult) return;
+    if (!this.#attempts.settle(attempt) && !isLateResult) return;
     switch (reply.status) {
       case "not_leader":
       case "unavailable":
@@ -178,7 +176,7 @@ export class ShardCall<Result extends CallResult> {
         return;
       case "overloaded":
         this.#context.counts.overloaded++;
-        if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom);
+        if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom, "replica");
         this.#onOverloaded(reply.retryAfterMs, member);
         return;
       case "unknown":
@@ -188,7 +186,7 @@ export class ShardCall<Result extends CallResult> {
       case "full":
         // An object without data cannot start while its storage refuses writes. Another replica may answer the read.
         if (reply.status === "full" && this.#round.hasAlternative) this.#proceed(this.#context.now());
-        else if (reply.status === "full" && !isWrite(this.#plan) && this.#attempts.length > 0) this.#hedgeAtMs = NEVER;
+        else if (reply.status === "full" && !isWrite(this.#plan) && !this.#attempts.isEmpty) this.#hedgeAtMs = NEVER;
         // Race: the replica has refused, but an earlier attempt whose answer is late or lost may have been applied. After
         // a cold start it is only late, so the call waits for it.
         else if (this.#mayBeApplied && !this.#isOutcomeUnknown) this.#hedgeAtMs = NEVER;
@@ -199,7 +197,10 @@ export class ShardCall<Result extends CallResult> {
     }
   }
 
-  #onRefusal({ member, suspectedTerm }: Attempt, reply: Extract<Refusal, { status: "not_leader" | "unavailable" }>): void {
+  #onRefusal(
+    { member, suspectedTerm }: Attempt,
+    reply: Extract<Refusal, { status: "not_leader" | "unavailable" }>,
+  ): void {
     const nowMs = this.#context.now();
     const round = this.#round;
     if (reply.status === "unavailable") this.#lastReason = reply.reason;
@@ -207,9 +208,10 @@ export class ShardCall<Result extends CallResult> {
     const isLeaderItself = reply.status === "unavailable" && reply.leader === member.address.replica;
     if (isLeaderItself) round.group.confirmLeader(member, reply.term, nowMs);
     else round.group.learnFromRefusal(member, reply, nowMs, suspectedTerm);
-    // The other followers would only name the same leader.
-    if (!round.needsLeader || !round.hasAskedLeader) this.#proceed(nowMs);
-    else if (round.group.leader === this.#shedAt) this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
+    // After a follower has named a leader that was asked, the other followers would only name the same one.
+    const isKnown = !isLeaderItself && round.hasAskedLeader && reply.leader === round.group.leader?.address.replica;
+    if (!round.needsLeader || !isKnown) this.#proceed(nowMs);
+    else if (round.isLeaderBusy) this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
     else this.#pause(nowMs);
   }
 
@@ -238,8 +240,8 @@ export class ShardCall<Result extends CallResult> {
     this.#hasMoved = true;
     // Race: the old shard may have applied another attempt of this write. From now on, the call ignores the answer to
     // that attempt.
-    if (isWrite(this.#plan) && this.#attempts.length > 0) this.#isOutcomeUnknown = true;
-    this.#abandon(this.#attempts);
+    if (isWrite(this.#plan) && !this.#attempts.isEmpty) this.#isOutcomeUnknown = true;
+    this.#attempts.abandon();
     this.#round = this.#round.next(owner, []);
     this.#proceed(nowMs);
   }
@@ -251,37 +253,40 @@ export class ShardCall<Result extends CallResult> {
   #onOverloaded(retryAfterMs: number, by?: GroupMember): void {
     const nowMs = this.#context.now();
     const round = this.#round;
-    const next = round.needsLeader && by !== undefined && !round.hasAskedLeader ? round.choose(nowMs) : undefined;
-    if (round.hasAlternative) this.#proceed(nowMs);
+    if (by !== undefined) round.noteBusy(by);
+    const seeksLeader = round.needsLeader && by !== undefined;
+    const next = seeksLeader && !round.hasAskedLeader ? round.choose(nowMs) : undefined;
+    if (round.hasAlternative || (seeksLeader && !round.isLeaderBusy)) this.#proceed(nowMs);
     else if (next !== undefined && round.maySend(next, nowMs, this.#context.retries)) this.#send(next, nowMs);
-    else if (this.#attempts.length > 0 && this.#plan.isRepeatable) this.#arm(nowMs);
+    else if (!this.#attempts.isEmpty && this.#plan.isRepeatable) this.#arm(nowMs);
     else if (this.#isOutcomeUnknown) this.#finish(this.#unknownOutcome("the retry was shed"));
     else this.#finish({ status: "overloaded", retryAfterMs });
   }
 
   #onError(attempt: Attempt, error: unknown): void {
     const { kind, maybeDelivered } = classifyTransportError(error);
-    const { counts, now, retries, times } = this.#context;
-    const { group, member } = attempt;
+    const { counts, now, times } = this.#context;
+    const { member } = attempt;
     const nowMs = now();
     const isBroken = kind === "refused" || kind === "failed";
     const isExcused = isBroken && (this.#plan.isRepeatable || !maybeDelivered) && member.health.excuseError();
     if (kind === "overloaded") {
       counts.overloaded++;
       // The platform sheds load without regard to urgency, so requests of every urgency are affected.
-      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0);
-      if (this.#round.needsLeader) group.onShed(member, nowMs);
-      this.#shedAt = member;
+      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0, "platform");
     } else if (isBroken && !isExcused) this.#onFailure(attempt, "refused", nowMs);
     else counts.refused++;
-    if (!this.#settle(attempt)) return;
+    if (!this.#attempts.settle(attempt)) return;
     if (maybeDelivered && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
     this.#cause = "retry";
-    if (kind === "quota") this.#onQuota(nowMs);
+    // Race: a write has run out of rows, and has reset the object under a read. The restarted object still serves reads.
+    const isBystander = kind === "quota" && maybeDelivered && !isWrite(this.#plan);
+    // Each call has a new stub.
+    if ((isExcused || isBystander) && this.#hasTime(nowMs) && this.#round.mayRepeat(attempt, nowMs))
+      this.#send(member, nowMs);
+    else if (kind === "quota") this.#onQuota(nowMs);
     else if (this.#isOutcomeUnknown && !this.#plan.isRepeatable) this.#finish(this.#unknownOutcome(BROKEN_REASON));
     else if (kind === "overloaded") this.#onOverloaded(times.overloadedRetryAfterMs, member);
-    // Each call has a new stub.
-    else if (isExcused && this.#hasTime(nowMs) && this.#round.maySend(member, nowMs, retries)) this.#send(member, nowMs);
     else if (maybeDelivered) this.#onUnknownOutcome(BROKEN_REASON);
     else this.#retry(nowMs);
   }
@@ -325,7 +330,12 @@ export class ShardCall<Result extends CallResult> {
       this.#giveUp(this.#lastReason);
       return;
     }
-    const hasExpired = this.#expireAttempts(nowMs);
+    for (const attempt of this.#attempts.all) {
+      if (!attempt.isSilent && nowMs >= attempt.silentAtMs) this.#onSilence(attempt, nowMs);
+    }
+    const hasExpired = this.#attempts.expire(nowMs);
+    if (hasExpired && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
+    if (hasExpired) this.#context.refreshTopology();
     if (hasExpired && !this.#plan.isRepeatable) {
       this.#finish(this.#unknownOutcome("the leader did not answer in time"));
       return;
@@ -336,24 +346,10 @@ export class ShardCall<Result extends CallResult> {
     } else if (hasExpired || nowMs >= this.#hedgeAtMs) {
       this.#hedgeAtMs = NEVER;
       this.#cause = hasExpired ? "retry" : "hedge";
-      if (this.#attempts.length > 0) this.#hedge(nowMs);
+      if (!this.#attempts.isEmpty) this.#hedge(nowMs);
       else if (this.#resumeAtMs === NEVER) this.#retry(nowMs);
     }
     this.#arm(nowMs);
-  }
-
-  /** Records the silence of late attempts, and removes attempts that have ended. Returns whether it removed any. */
-  #expireAttempts(nowMs: number): boolean {
-    for (const attempt of this.#attempts) {
-      if (!attempt.isSilent && nowMs >= attempt.silentAtMs) this.#onSilence(attempt, nowMs);
-    }
-    const expired = this.#attempts.filter(({ endsAtMs }) => nowMs >= endsAtMs);
-    for (const { window, startedMs } of expired) window?.onEnd(startedMs, nowMs);
-    this.#abandon(expired);
-    const hasExpired = expired.length > 0;
-    if (hasExpired && isWrite(this.#plan)) this.#isOutcomeUnknown = true;
-    if (hasExpired) this.#context.refreshTopology();
-    return hasExpired;
   }
 
   /**
@@ -377,31 +373,15 @@ export class ShardCall<Result extends CallResult> {
 
   /** Sets the timer for the next event. */
   #arm(nowMs: number): void {
-    let nextMs = Math.min(this.#deadlineAtMs, this.#hedgeAtMs, this.#resumeAtMs);
-    for (const { silentAtMs, endsAtMs, isSilent } of this.#attempts) {
-      nextMs = Math.min(nextMs, isSilent ? endsAtMs : silentAtMs);
-    }
+    const nextMs = Math.min(this.#deadlineAtMs, this.#hedgeAtMs, this.#resumeAtMs, this.#attempts.nextDueMs);
     this.#cancelTimer?.();
-    if (this.#isDone || (this.#context.alwaysAnswers && this.#attempts.length > 0)) return;
+    if (this.#isDone || (this.#context.alwaysAnswers && !this.#attempts.isEmpty)) return;
     this.#cancelTimer = this.#context.timers.after(Math.max(0, nextMs - nowMs), () => this.#onTimer(nextMs));
-  }
-
-  /** Ends the attempt. Returns false if the call has already gone on without it, and ignores its result. */
-  #settle(attempt: Attempt): boolean {
-    if (!this.#attempts.includes(attempt)) return false;
-    this.#abandon([attempt]);
-    return true;
-  }
-
-  /** Stops waiting for these attempts. Their replies still count for the replicas' health. */
-  #abandon(attempts: readonly Attempt[]): void {
-    for (const { release } of attempts) release();
-    this.#attempts = this.#attempts.filter((attempt) => !attempts.includes(attempt));
   }
 
   #abort(error: unknown): void {
     this.#isDone = true;
-    this.#abandon(this.#attempts);
+    this.#attempts.abandon();
     this.#cancelTimer?.();
     this.#result.reject(error);
   }
@@ -412,7 +392,7 @@ export class ShardCall<Result extends CallResult> {
 
   /** Whether the call is a write that an earlier attempt, or one in flight, may have applied. */
   get #mayBeApplied(): boolean {
-    return this.#isOutcomeUnknown || (isWrite(this.#plan) && this.#attempts.length > 0);
+    return this.#isOutcomeUnknown || (isWrite(this.#plan) && !this.#attempts.isEmpty);
   }
 
   #unknownOutcome(reason: string): Result | FinalRefusal {
@@ -427,9 +407,9 @@ export class ShardCall<Result extends CallResult> {
     this.#isDone = true;
     this.#cancelTimer?.();
     // Attempts that have lost to another replica count as silence. Race: a late result overtakes its own repetition.
-    for (const { member, startedMs } of this.#attempts)
+    for (const { member, startedMs } of this.#attempts.all)
       if (member !== answeredBy) member.health.onFailure("silent", startedMs, this.#context.now());
-    this.#abandon(this.#attempts);
+    this.#attempts.abandon();
     this.#result.resolve(result);
   }
 }

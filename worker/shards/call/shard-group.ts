@@ -12,7 +12,7 @@ import type { ReplicaAddress } from "../ports.ts";
 import { createMember, type GroupMember, type MemberContext } from "./group-member.ts";
 import { NearReplica } from "./near-replica.ts";
 
-/** How long the edge takes a leader whose calls the platform sheds for busy, after a follower has confirmed it. */
+/** How long the edge takes a leader whose calls are shed for busy, after a follower has confirmed it. */
 export const CONFIRMED_MS = 1_000;
 
 /**
@@ -64,7 +64,7 @@ export class ShardGroup {
   /** When the edge first heard that `#leader` leads this term. */
   #ledSinceMs = Number.NEGATIVE_INFINITY;
   #leaderRepliedMs = Number.NEGATIVE_INFINITY;
-  /** The replica that the edge last took for the leader. Undefined while it knows a leader. */
+  /** The replica that the edge last took for the leader. Undefined while it knows a leader, or once that replica serves again. */
   #suspected: GroupMember | undefined;
   /** When a follower last confirmed a leader that the edge had suspected. */
   #confirmedMs = Number.NEGATIVE_INFINITY;
@@ -108,7 +108,7 @@ export class ShardGroup {
     return this.#leader;
   }
 
-  /** The replica that did not answer as leader. Undefined: a leader is known. */
+  /** The replica that did not answer as leader. Undefined: a leader is known, or that replica serves as follower. */
   get suspectedLeader(): GroupMember | undefined {
     return this.#suspected;
   }
@@ -210,6 +210,11 @@ export class ShardGroup {
     this.#follow(hinted, term, nowMs);
   }
 
+  /** Notes that a replica has served a request as follower. If it was suspected as leader, it is trusted again. */
+  confirmFollower(member: GroupMember): void {
+    if (this.#suspected === member) this.#suspected = undefined;
+  }
+
   /** Notes that a replica did not answer. If it was the leader, the next request asks a follower, which checks it. */
   onFailure(member: GroupMember, { kind, startedMs }: FailedCall, nowMs: number): void {
     member.health.onFailure(kind, startedMs, nowMs);
@@ -219,7 +224,7 @@ export class ShardGroup {
   }
 
   /**
-   * Notes that the platform has shed a call to the replica. Only its followers can tell a leader that is busy from one that
+   * Notes that a call to the replica was shed. Only its followers can tell a leader that is busy from one that
    * no call reaches. The edge asks them rarely, because a busy group needs no more calls.
    */
   onShed(member: GroupMember, nowMs: number): void {

@@ -47,7 +47,7 @@ export function classifyTransportError(error: unknown): TransportFailure {
   const maybeDelivered = isReset || !(isTurnedAway || NEVER_CONNECTED.test(text));
   if (isQuotaError(text)) return { kind: "quota", maybeDelivered };
   // A reset ends the overload, and the leadership too.
-  if (overloaded === true && !isReset) return { kind: "overloaded", maybeDelivered };
+  if ((overloaded === true || isTurnedAway) && !isReset) return { kind: "overloaded", maybeDelivered };
   const isOwn = remote === true && retryable !== true && !isReset && maybeDelivered && !CONNECTION_LOST.test(text);
   return { kind: isOwn ? "failed" : "refused", maybeDelivered };
 }

@@ -55,7 +55,9 @@ export function createReplicaPort(
     const assumedRegions = isReadReplica(address.replica)
       ? undefined
       : regionCheck?.maybeBegin(request.epoch, Date.now());
-    const reply = unpack<Reply & RegionCorrection>(await stubOf(address).ask(call, pack({ ...request, assumedRegions })));
+    const reply = unpack<Reply & RegionCorrection>(
+      await stubOf(address).ask(call, pack({ ...request, assumedRegions })),
+    );
     if (assumedRegions !== undefined) regionCheck?.onReply(reply);
     return reply;
   };

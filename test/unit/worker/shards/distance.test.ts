@@ -17,6 +17,7 @@ const REGIONS: readonly Region[] = ["weur", "enam", "wnam", "apac", "sam", "oc"]
 const KEY = "greeting";
 const SLOT = slotOf(KEY);
 const DELETE: KeyMutation = { kind: "delete", key: KEY, slot: SLOT };
+const REPEATABLE: KeyMutation = { ...DELETE, idempotency: { id: "once", fingerprint: "f" } };
 const EVENTUAL: ClientRead = { key: KEY, slot: SLOT, level: "eventual" };
 
 /**
@@ -47,7 +48,7 @@ function setUp(region: Region, regions: readonly Region[], jitterMs = 10) {
 const GROUPS = REGIONS.flatMap((edge) => REGIONS.map((home) => ({ edge, home })));
 
 describe("a leader that is far away", () => {
-  it.each(GROUPS)("in $home is not reported by an edge in $edge, from the first call on", async ({ edge, home }) => {
+  it.each(GROUPS)("in $home is not suspected by an edge in $edge, from the first call on", async ({ edge, home }) => {
     const others = REGIONS.filter((region) => region !== home);
     for (const regions of [
       [home, ...others.slice(0, 2)],
@@ -60,7 +61,7 @@ describe("a leader that is far away", () => {
         await clock.advance(1_000);
         expect([(await write).status, (await read).status]).toEqual(["ok", "ok"]);
       }
-      expect(port.asked("suspect")).toEqual([]);
+      expect(port.checks).toEqual([]);
       // Each request has asked one replica, once.
       expect([port.asked("write").length, port.asked("read").length]).toEqual([30, 30]);
       expect(client.breakers().map(({ state }) => state)).toEqual(["closed", "closed", "closed"]);
@@ -78,18 +79,18 @@ describe("a leader that is far away", () => {
     await clock.advance(1_000);
     await Promise.all(reads);
     expect(port.asked("read")).toHaveLength(2);
-    expect(port.asked("suspect")).toEqual([]);
+    expect(port.checks).toEqual([]);
   });
 
   it("gets as much time as its answers take if this edge does not know its own region", async () => {
     const { port, clock, ...world } = setUp("weur", ["oc", "oc", "oc"], 500);
     const client = createShardClient({ ...world, port });
     for (let call = 0; call < 20; call++) {
-      void client.write(DELETE);
+      void client.write(REPEATABLE);
       await clock.advance(1_000);
     }
     // Only the first calls could be mistaken for silence.
-    expect(port.calls.filter(({ kind, atMs }) => kind === "suspect" && atMs > clock.nowMs - 15_000)).toEqual([]);
+    expect(port.calls.filter(({ replica, atMs }) => replica !== 0 && atMs > clock.nowMs - 15_000)).toEqual([]);
   });
 
   it("always gets one more round trip to its majority, however steady its answers were", async () => {
@@ -110,7 +111,7 @@ describe("a leader that is far away", () => {
     port.onRead = (to, request) => later(() => onRead(to, request) as Promise<ReadReply>);
     await ask();
     await clock.advance(1_000);
-    expect(port.asked("suspect")).toEqual([]);
+    expect(port.checks).toEqual([]);
   });
 
   it("gets as its deadline for a write the edge's remaining time, less the round trip", async () => {
@@ -128,7 +129,7 @@ describe("a leader that is far away", () => {
 });
 
 describe("a neighbour", () => {
-  it("is reported after the shortest silence, however far its group is spread and however long no request came", async () => {
+  it("is suspected after the shortest silence, however far its group is spread and however long no request came", async () => {
     const { client, port, clock } = setUp("weur", ["weur", "weur", "oc"], 1);
     for (let call = 0; call < 20; call++) {
       void client.write(DELETE);
@@ -136,11 +137,11 @@ describe("a neighbour", () => {
     }
     await clock.advance(60_000);
     port.onWrite = () => "silence";
-    void client.write(DELETE);
+    void client.write(REPEATABLE);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin - 1);
-    expect(port.asked("suspect")).toEqual([]);
+    expect(port.checks).toEqual([]);
     await clock.advance(1);
-    expect(port.asked("suspect")).toEqual([1, 2]);
+    expect(port.checks).toEqual([1]);
   });
 });
 
@@ -170,9 +171,9 @@ describe("an answer that had to wait for an election", () => {
     await clock.advance(1_000);
     port.onWrite = () => "silence";
     port.calls.length = 0;
-    void client.write(DELETE);
+    void client.write(REPEATABLE);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin);
-    expect(port.asked("suspect")).toEqual([1, 2]);
+    expect(port.checks).toEqual([1]);
   });
 });
 

@@ -61,12 +61,12 @@ it("serves most of what the thread can do, at twice that load", async () => {
   expect((await serve(4)).length).toBeGreaterThan(0.8 * 4 * (PER_SECOND / 2));
 });
 
-it("reports no leader that is working through its queue", async () => {
+it("suspects no leader that is working through its queue", async () => {
   const { clock, port, read, serve } = setUp(EVERY_MS);
   await serve(0.1);
   for (let count = 0; count < (3 * silenceMsMin) / EVERY_MS; count++) void read();
   await clock.advance(3 * silenceMsMin);
-  expect(port.asked("suspect")).toEqual([]);
+  expect(port.checks).toEqual([]);
 });
 
 it("lets only a few calls look for a silent leader", async () => {

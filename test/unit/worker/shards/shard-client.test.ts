@@ -3,10 +3,10 @@ import { storedKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { BatchReply, ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
+import { WINDOW_MIN } from "../../../../routing/health/call-window.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
-import { SUSPICION_MS } from "../../../../worker/shards/call/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import {
   createShardClient,
@@ -14,7 +14,7 @@ import {
   type ShardClientOptions,
   TOPOLOGY_READ_INTERVAL_MS,
 } from "../../../../worker/shards/shard-client.ts";
-import { CLUSTER, connectionLost, createWorld, from, readOk, settle, stored } from "../fake-world.ts";
+import { CLUSTER, connectionLost, createWorld, from, readOk, settle, shedByPlatform, stored } from "../fake-world.ts";
 
 const KEY = "greeting";
 const SLOT = slotOf(KEY);
@@ -150,25 +150,22 @@ describe("a leader that is known", () => {
 });
 
 describe("a leader that dies", () => {
-  it("is reported to the others at once, and a strong read goes to its successor", async () => {
+  it("is checked by the others at once, and a strong read goes to its successor", async () => {
     const { client, port, clock } = setUp();
     let hasSuccessor = false;
-    port.onRead = ({ replica }) => {
+    port.onRead = ({ replica }, { suspectedTerm }) => {
       if (replica === 0) return connectionLost();
-      if (!hasSuccessor) return notLeader(0);
+      if (!hasSuccessor) return suspectedTerm === undefined ? notLeader(0) : notLeader();
       return replica === 1 ? readOk(from(1, "leader", 2)) : notLeader(1, 2);
     };
     const call = track(client.read(STRONG));
+    await settle();
+    // The edge has guessed the leader, so it learns the term from the first follower.
+    expect(port.calls.map(({ request }) => request.suspectedTerm)).toEqual([undefined, undefined, undefined, 1]);
     await clock.advance(300);
-    expect(
-      port.calls.filter(({ kind }) => kind === "suspect").map(({ replica, request }) => [replica, request]),
-    ).toEqual([
-      [1, { v: 1, to: "halo:test:s0:r1:g1", leader: 0, evidence: "refused" }],
-      [2, { v: 1, to: "halo:test:s0:r2:g1", leader: 0, evidence: "refused" }],
-    ]);
     expect(call.result).toBeUndefined();
-    // The dead replica is not asked again, although both others still name it as leader.
-    expect(port.asked("read").filter((replica) => replica === 0)).toEqual([0]);
+    // The dead replica is not asked a third time, although a follower has named it as leader.
+    expect(port.asked("read").filter((replica) => replica === 0)).toEqual([0, 0]);
     hasSuccessor = true;
     await clock.advance(50);
     expect(call.result).toMatchObject({ status: "ok", from: { replica: 1 } });
@@ -207,20 +204,21 @@ describe("a leader that dies", () => {
     port.onWrite = ({ replica }) => (replica === 0 ? connectionLost() : replica === 1 ? "silence" : deleted(2, 2));
     void client.write(REPEATABLE);
     await settle();
-    expect(port.asked("write")).toEqual([0, 1]);
+    expect(port.asked("write")).toEqual([0, 0, 1]);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin - 1);
     port.onWrite = ({ replica }) => (replica === 1 ? deleted(1, 2) : notLeader(1, 2));
     await client.write(DELETE);
-    port.calls.length = 0;
     await clock.advance(1);
+    port.calls.length = 0;
     await client.write(DELETE);
-    expect(port.asked("suspect")).toEqual([]);
-    expect(port.asked("write").at(-1)).toBe(1);
+    expect([port.asked("write"), port.checks]).toEqual([[1], []]);
     // If the replica already led when the call was sent, its silence counts.
     port.onWrite = () => "silence";
     void client.write(DELETE);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin);
-    expect(port.asked("suspect")).toEqual([0, 2]);
+    port.calls.length = 0;
+    void client.write(DELETE);
+    expect(port.checks).toEqual([2]);
   });
 
   it("is asked again as soon as it wins an election", async () => {
@@ -243,31 +241,34 @@ describe("a leader that dies", () => {
 });
 
 describe("a leader that only this edge cannot reach", () => {
-  it("is tried again by a few requests at first, not by all", async () => {
-    const { client, port, clock } = setUp();
-    port.onWrite = ({ replica }) => (replica === 0 ? connectionLost() : notLeader(0));
+  it("gets no further write until a follower has confirmed it", async () => {
+    const { client, port } = setUp();
+    port.onWrite = () => deleted(0);
     await client.write(DELETE);
-    await clock.advance(SUSPICION_MS);
+    const check = Promise.withResolvers<WriteReply>();
+    port.onWrite = ({ replica }) => (replica === 0 ? connectionLost() : check.promise);
+    await client.write(DELETE);
     port.calls.length = 0;
-    port.onWrite = ({ replica }) => (replica === 0 ? "silence" : notLeader(0));
     for (let write = 0; write < 5; write++) void client.write(DELETE);
     await settle();
-    expect(port.asked("write").filter((replica) => replica === 0)).toEqual([0]);
+    expect(port.asked("write")).not.toContain(0);
+    check.resolve(notLeader(0));
+    await settle();
+    expect(port.asked("write")).toContain(0);
   });
 });
 
 describe("a leader that freezes", () => {
-  it("is reported after a longer silence than a garbage collection causes", async () => {
+  it("is suspected after a longer silence than a garbage collection causes", async () => {
     const { client, port, clock } = setUp();
-    void client.write(DELETE);
+    void client.write(REPEATABLE);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin - 1);
-    expect(port.asked("suspect")).toEqual([]);
+    expect(port.asked("write")).toEqual([0]);
     await clock.advance(1);
-    expect(port.asked("suspect")).toEqual([1, 2]);
-    expect(port.calls.at(-1)?.request).toMatchObject({ leader: 0, evidence: "silent" });
+    expect(port.asked("write")).toEqual([0, 1]);
   });
 
-  it("is reported in time even if a follower still names it as leader", async () => {
+  it("is suspected in time even if a follower still names it as leader", async () => {
     const { client, port, clock } = setUp();
     port.onWrite = () => deleted(0, 1);
     await client.write(DELETE);
@@ -279,14 +280,15 @@ describe("a leader that freezes", () => {
     await settle();
     void client.read({ ...EVENTUAL, level: "session" });
     await clock.advance(1);
-    expect(port.asked("suspect")).toEqual([1, 2]);
+    void client.write(DELETE);
+    expect(port.checks).toHaveLength(1);
   });
 
-  it("is reported at a limited rate, however many requests wait for it", async () => {
+  it("is checked by a limited number of calls, however many requests wait for it", async () => {
     const { client, port, clock } = setUp();
-    for (let write = 0; write < 20; write++) void client.write(DELETE);
+    for (let write = 0; write < 10 * WINDOW_MIN; write++) void client.write(REPEATABLE);
     await clock.advance(SHARD_CLIENT_DEFAULTS.silenceMsMin);
-    expect(port.asked("suspect")).toEqual([1, 2]);
+    expect(port.asked("write").filter((replica) => replica !== 0).length).toBeLessThanOrEqual(2 * WINDOW_MIN);
   });
 
   it("is asked last by an edge that had lost all replicas, however the policy orders them", async () => {
@@ -683,7 +685,7 @@ describe("reads that any replica may serve", () => {
     let isDead = true;
     port.onRead = ({ replica }) => (replica === 1 && isDead ? connectionLost() : readOk(from(replica, "follower")));
     for (let read = 0; read < 12; read++) await client.read(EVENTUAL);
-    expect(port.asked("read").filter((replica) => replica === 1)).toEqual([1]);
+    expect(port.asked("read").filter((replica) => replica === 1)).toEqual([1, 1]);
     isDead = false;
     await clock.advance(10_000);
     for (let read = 0; read < 12; read++) await client.read(EVENTUAL);
@@ -990,6 +992,9 @@ describe("refusals that end a request", () => {
     // A random number above SHED_TRICKLE.
     const client = createShardClient({ ...world, random: () => 0.5 });
     const { port, clock } = world;
+    port.onWrite = () => deleted(0);
+    await client.write(DELETE);
+    port.calls.length = 0;
     port.onWrite = () => ({ status: "overloaded", retryAfterMs: 400, shedFrom: 3 });
     await client.write(DELETE);
     expect(await client.write(DELETE)).toEqual({ status: "overloaded", retryAfterMs: 400 });
@@ -1010,6 +1015,9 @@ describe("refusals that end a request", () => {
     const world = createWorld();
     let draw = 0.05;
     const client = createShardClient({ ...world, random: () => draw });
+    world.port.onWrite = () => deleted(0);
+    await client.write(DELETE);
+    world.port.calls.length = 0;
     world.port.onWrite = () => ({ status: "overloaded", retryAfterMs: 400, shedFrom: 0 });
     await client.write(DELETE);
     await client.write(DELETE);
@@ -1036,10 +1044,10 @@ describe("refusals that end a request", () => {
 
   it("a call shed by the platform keeps the next ones from the object for a while", async () => {
     const { client, port, clock } = setUp();
-    port.onWrite = () => Object.assign(new Error("overloaded"), { overloaded: true });
+    port.onWrite = ({ replica }) => (replica === 0 ? shedByPlatform() : notLeader(0));
     await client.write(REPEATABLE);
     expect(await client.write(DELETE, { urgency: 0 })).toMatchObject({ status: "overloaded" });
-    expect(port.asked("write")).toEqual([0]);
+    expect(port.asked("write").toSorted()).toEqual([0, 1, 2]);
     await clock.advance(SHARD_CLIENT_DEFAULTS.overloadedRetryAfterMs);
     port.onWrite = () => deleted(0);
     expect(await client.write(DELETE)).toMatchObject({ status: "ok" });
@@ -1047,10 +1055,10 @@ describe("refusals that end a request", () => {
 
   it("a call shed by the platform is not repeated, and does not count against the replica", async () => {
     const { client, port } = setUp();
-    port.onWrite = () => Object.assign(new Error("overloaded"), { overloaded: true });
+    port.onWrite = ({ replica }) => (replica === 0 ? shedByPlatform() : notLeader(0));
     expect(await client.write(REPEATABLE)).toMatchObject({ status: "overloaded" });
-    expect(port.asked("write")).toEqual([0]);
-    expect(port.asked("suspect")).toEqual([]);
+    expect(port.asked("write").filter((replica) => replica === 0)).toEqual([0]);
+    expect(client.breakers().map(({ state }) => state)).toEqual(["closed", "closed", "closed"]);
   });
 
   it("a request that the replica calls invalid is not sent again", async () => {

@@ -44,7 +44,7 @@ describe("a leader that did not answer", () => {
   function afterSilence(): ShardGroup {
     const group = new ShardGroup(viewOf("test"), 0, NEAR);
     if (group.leader === undefined) throw new Error("a new group guesses its leader");
-    group.onFailure(group.leader, { kind: "silent", startedMs: 0 }, 250, { suspect: async () => {} });
+    group.onFailure(group.leader, { kind: "silent", startedMs: 0 }, 250);
     return group;
   }
 

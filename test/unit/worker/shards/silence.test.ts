@@ -38,32 +38,32 @@ function setUp() {
   };
 }
 
-it("reports a stalled leader after the shortest silence, although its first answer included a cold start", async () => {
+it("suspects a stalled leader after the shortest silence, although its first answer included a cold start", async () => {
   const { clock, port, hold, write } = setUp();
   await write(800);
   await write(36);
   port.calls.length = 0;
   hold();
   await clock.advance(silenceMsMin);
-  expect(port.asked("suspect")).toEqual([1, 2]);
+  expect(port.checks).toEqual([1]);
 });
 
-it("reports no leader that acknowledges other writes, until these stop too", async () => {
+it("suspects no leader that acknowledges other writes, until these stop too", async () => {
   const { clock, port, hold, write } = setUp();
   await write(36);
   hold();
   for (let count = 0; count < 15; count++) await write(36);
   await clock.advance(silenceMsMin - 1);
-  expect(port.asked("suspect")).toEqual([]);
+  expect(port.checks).toEqual([]);
   await clock.advance(1);
-  expect(port.asked("suspect")).toEqual([1, 2]);
+  expect(port.checks).toEqual([1]);
 });
 
 it("has the leader of a silent transaction checked, but still sends it other writes", async () => {
   const { clock, port, hold, write } = setUp();
   await write(36);
   hold(transactionOf({ onSuccess: [remove("{k}held"), remove("elsewhere")] }));
-  await clock.advance(2 * silenceMsMin);
-  expect(port.asked("suspect")).toEqual([1, 2]);
+  await clock.advance(silenceMsMin);
+  expect(port.checks).toEqual([1]);
   expect(await write(36)).toEqual([0]);
 });

@@ -3,6 +3,49 @@ import { classifyTransportError } from "../../../../worker/shards/call/transport
 
 const withFlags = (message: string, flags: Record<string, unknown>) => Object.assign(new Error(message), flags);
 
+const FLAGS = ["overloaded", "retryable", "durableObjectReset", "remote"] as const;
+const COMBINATIONS = Array.from({ length: 2 ** FLAGS.length }, (_, bits) =>
+  Object.fromEntries(FLAGS.filter((_, index) => (bits >> index) & 1).map((flag) => [flag, true])),
+);
+const SHED = [
+  "Durable Object is overloaded. Too many requests queued.",
+  "Durable Object is overloaded. Too much data queued.",
+  "Durable Object is overloaded. Requests queued for too long.",
+  "Durable Object is overloaded. Too many requests for the same object within a 10 second window.",
+  "Your account is generating too much load on Durable Objects. Please back off and try again later.",
+];
+const quota = (name: string) => `Exceeded allowed ${name} in Durable Objects free tier.`;
+const LISTED = [...SHED, quota("volume of requests"), quota("duration")];
+const UNLISTED = [
+  "",
+  "Durable Object is overloaded.",
+  "Durable Object's isolate exceeded its memory limit and was reset.",
+  "Durable Object storage operation exceeded timeout which caused object to be reset.",
+  "Durable Object reset because its code was updated.",
+  "Your account is doing too many concurrent storage operations. Please back off and try again later.",
+  "Network connection lost.",
+  quota("rows written"),
+  quota("rows read"),
+  ...LISTED.map((message) => `a call of the object failed: ${message}`),
+];
+
+describe.each(COMBINATIONS)("with the flags %o", (flags) => {
+  const classify = (message: string) => classifyTransportError(withFlags(message, flags));
+  const neverRan = (messages: string[]) => messages.filter((message) => !classify(message).maybeDelivered);
+
+  it("only a listed message of the platform, without a reset, proves that the call never ran", () => {
+    expect(neverRan([...LISTED, ...UNLISTED])).toEqual(flags.durableObjectReset || flags.remote ? [] : LISTED);
+    expect(neverRan(["connect(): Connection refused"])).toHaveLength(flags.durableObjectReset ? 0 : 1);
+  });
+
+  it("every exhausted quota is recognized, and a reset is never taken for overload", () => {
+    for (const name of ["volume of requests", "duration", "rows written", "rows read"])
+      expect(classify(quota(name)).kind).toBe("quota");
+    const isOverload = !flags.durableObjectReset && (flags.overloaded === true || !flags.remote);
+    for (const message of SHED) expect(classify(message).kind === "overloaded").toBe(isOverload);
+  });
+});
+
 describe("an error of a call to a Durable Object", () => {
   const table: [string, unknown, ReturnType<typeof classifyTransportError>][] = [
     [

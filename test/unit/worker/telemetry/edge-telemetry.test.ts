@@ -283,17 +283,12 @@ describe("a request", () => {
 
   test("counts its calls by their cause", async () => {
     const world = edge();
-    let isLost = true;
-    world.port.onRead = () => {
-      if (!isLost) return readOk(from(1));
-      isLost = false;
-      return connectionLost();
-    };
+    world.port.onRead = ({ replica }) => (replica === 0 ? connectionLost() : readOk(from(1)));
     await world.call("GET", "/v1/kv/k");
     const text = await metricsOf(world);
     expect(text).toMatch(/halo_edge_calls_total\{kind="first",[^}]*\} 1\n/);
-    expect(text).toMatch(/halo_edge_calls_total\{kind="retry",[^}]*\} 1\n/);
-    expect(text).toMatch(/halo_edge_calls_failed_total\{kind="refused",[^}]*\} 1\n/);
+    expect(text).toMatch(/halo_edge_calls_total\{kind="retry",[^}]*\} 2\n/);
+    expect(text).toMatch(/halo_edge_calls_failed_total\{kind="refused",[^}]*\} 2\n/);
     expect(text).toMatch(/halo_edge_breaker_state\{shard="0",replica="0",[^}]*\} 2\n/);
   });
 });

@@ -1,0 +1,158 @@
+// No single faulty replica makes the edge fail a request, and a leader that is only busy gets few checks.
+
+import { describe, expect, it } from "vitest";
+import type { KeyMutation } from "../../../../durable/store/command.ts";
+import type { WriteReply } from "../../../../durable/wire/protocol.ts";
+import { CONFIRMED_MS } from "../../../../worker/shards/call/shard-group.ts";
+import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/shard-client.ts";
+import { target } from "../../../simulation/transactions/requests.ts";
+import { connectionLost, createWorld, from, readOk, settle, shedByPlatform, stored } from "../fake-world.ts";
+
+const ONCE: KeyMutation = { kind: "delete", ...target("k") };
+const REPEATABLE: KeyMutation = { ...ONCE, idempotency: { id: "once", fingerprint: "f" } };
+const STRONG = { ...target("k"), level: "strong" } as const;
+const notLeader = (leader?: number, term = 1) => ({ status: "not_leader", leader, term }) as const;
+const quotaError = (name: string) => new Error(`Exceeded allowed ${name} in Durable Objects free tier.`);
+
+/** `isKnown`: whether replica 0 has answered the edge as the leader of term 1. Otherwise the edge only guesses so. */
+async function setUp(isKnown = true) {
+  const world = createWorld();
+  const { clock, port } = world;
+  const client = createShardClient(world);
+  port.onWrite = () => stored(from(0));
+  if (isKnown) await client.write(ONCE);
+  port.calls.length = 0;
+  await clock.advance(CONFIRMED_MS);
+  /** Returns the status of a write, and lets as much time pass as it needs. */
+  const write = async (mutation = REPEATABLE) => {
+    let status: string | undefined;
+    void client.write(mutation).then((result) => {
+      status = result.status;
+    });
+    await settle();
+    while (status === undefined) await clock.advance(10);
+    return status;
+  };
+  return { ...world, client, write };
+}
+
+const FAULTS: Record<string, (replica: number) => WriteReply | Error | "silence"> = {
+  "rejects calls": connectionLost,
+  "has all calls shed by the platform": shedByPlatform,
+  "sheds all calls itself": () => ({ status: "overloaded", retryAfterMs: 1_000, shedFrom: 0 }),
+  hangs: () => "silence",
+  "redirects wrongly": (replica) => notLeader((replica + 1) % 3),
+  "knows no leader": () => notLeader(),
+  "claims to lead, but is never ready": (leader) => ({ status: "unavailable", reason: "not ready", leader, term: 1 }),
+};
+
+describe.each(Object.entries(FAULTS))("a replica that %s", (_, fault) => {
+  it.each([true, false])("is replaced as leader (known to the edge: %s)", async (isKnown) => {
+    const { port, write } = await setUp(isKnown);
+    let isReplaced = false;
+    port.onWrite = ({ replica }, { suspectedTerm }) => {
+      if (replica === 0) return fault(0);
+      isReplaced ||= suspectedTerm === 1;
+      if (!isReplaced) return notLeader(0);
+      return replica === 1 ? stored(from(1, "leader", 2)) : notLeader(1, 2);
+    };
+    expect(await write()).toBe("ok");
+    port.calls.length = 0;
+    expect([await write(ONCE), port.asked("write")]).toEqual(["ok", [1]]);
+  });
+
+  it.each([0, 1])("fails no write as follower %s, while the others elect a leader", async (faulty) => {
+    const { clock, port, write } = await setUp(false);
+    const electedAtMs = clock.nowMs + 100;
+    port.onWrite = ({ replica }) => {
+      if (replica === faulty) return fault(faulty);
+      if (clock.nowMs < electedAtMs) return notLeader(undefined, 2);
+      return replica === 2 ? stored(from(2, "leader", 2)) : notLeader(2, 2);
+    };
+    expect(await write()).toBe("ok");
+  });
+});
+
+it("redirects in a cycle end with a request that has the leader checked", async () => {
+  const { port, write } = await setUp(false);
+  port.onWrite = ({ replica }, { suspectedTerm }) =>
+    suspectedTerm === 4 ? stored(from(replica, "leader", 5)) : notLeader((replica + 1) % 3, 4);
+  expect([await write(ONCE), port.asked("write"), port.checks]).toEqual(["ok", [0, 1, 2], [2]]);
+});
+
+describe("errors of a healthy leader", () => {
+  const failing = async (errors: number) => {
+    const world = await setUp();
+    let left = errors;
+    world.port.onWrite = ({ replica }) => {
+      if (replica !== 0) return notLeader(0);
+      return left-- > 0 ? connectionLost() : stored(from(0));
+    };
+    return world;
+  };
+
+  it("one is repeated at the same replica, and diverts no later request", async () => {
+    const { port, write } = await failing(1);
+    expect([await write(), await write(ONCE), port.asked("write")]).toEqual(["ok", "ok", [0, 0, 0]]);
+  });
+
+  it("two cost one check, and the edge returns to the leader at once", async () => {
+    const { clock, port, write } = await failing(2);
+    const startedMs = clock.nowMs;
+    expect([await write(), await write(ONCE)]).toEqual(["ok", "ok"]);
+    expect([port.asked("write"), port.checks]).toEqual([[0, 0, 1, 0, 0], [1]]);
+    expect(clock.nowMs - startedMs).toBeLessThan(SHARD_CLIENT_DEFAULTS.backoffMaxMs);
+  });
+
+  it("race: a request that always fails is repeated once in a round, although other replies excuse each error", async () => {
+    const { client, port } = await setUp();
+    port.onRead = () => readOk(from(0));
+    port.onWrite = ({ replica }) =>
+      replica === 0 ? client.read(STRONG).then(() => Promise.reject(connectionLost())) : "silence";
+    void client.write(REPEATABLE);
+    await settle();
+    expect(port.asked("write")).toEqual([0, 0, 1]);
+  });
+});
+
+it("a leader that is only busy is checked about once a second", async () => {
+  const { client, clock, port } = await setUp();
+  port.onWrite = ({ replica }) => (replica === 0 ? shedByPlatform() : notLeader(0));
+  const seconds = 5;
+  for (let passedMs = 0; passedMs < seconds * 1_000; passedMs += 10) {
+    expect(await client.write(REPEATABLE)).toMatchObject({ status: "overloaded" });
+    await clock.advance(10);
+  }
+  expect(port.checks).toHaveLength(seconds);
+  expect(port.asked("write").filter((replica) => replica !== 0)).toEqual(port.checks);
+});
+
+it("a request is refused at once if the platform sheds the calls to all replicas", async () => {
+  const { client, port } = await setUp();
+  port.onWrite = shedByPlatform;
+  expect(await client.write(ONCE)).toMatchObject({ status: "overloaded" });
+});
+
+describe("an exhausted quota", () => {
+  it.each(["volume of requests", "duration"])("of %s refuses a request after one call", async (name) => {
+    const { client, port } = await setUp();
+    port.onRead = port.onWrite = () => quotaError(name);
+    const refusal = { status: "full", resetsInMs: expect.any(Number) };
+    expect([await client.write(REPEATABLE), await client.read(STRONG)]).toMatchObject([refusal, refusal]);
+    expect(port.calls).toHaveLength(2);
+  });
+
+  it("race: leaves the outcome unknown if an earlier attempt may have been applied", async () => {
+    const { port, write } = await setUp();
+    port.onWrite = () => (port.calls.length === 1 ? connectionLost() : quotaError("volume of requests"));
+    expect(await write()).toBe("unknown");
+  });
+
+  it("race: of rows fails no read that was in flight when a write reset the object", async () => {
+    const { client, port } = await setUp();
+    port.onRead = () => (port.calls.length === 1 ? quotaError("rows written") : readOk(from(0)));
+    expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
+    port.onRead = () => quotaError("rows read");
+    expect(await client.read(STRONG)).toMatchObject({ status: "full" });
+  });
+});
