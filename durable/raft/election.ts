@@ -62,7 +62,7 @@ export function electionTimedOut(replica: ReplicaState): void {
     return;
   }
   // Race: the votes may only be slow. A new round would discard them, and its own would be late again, for ever.
-  if (replica.role === "candidate" && [...replica.ballot.votes.values()].every(Boolean)) {
+  if (mayStillWin(replica)) {
     const silent = replica.membership.voters.filter((id) => !replica.ballot.votes.has(id));
     askForVotes(replica, silent);
     replica.electionDeadlineMs = retryMs(replica);
@@ -190,13 +190,20 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   });
 }
 
-/**
- * Whether this replica is campaigning with the same log as a rival, and comes before it in the list of voters. Race: two
- * replicas that grant each other a pre-vote then both vote for themselves, and neither wins.
- */
-function goesFirst({ id, log, membership, role, term }: ReplicaState, rival: PreVoteMessage): boolean {
+/** Whether this replica is campaigning itself, and is ahead of the rival. */
+function goesFirst(replica: ReplicaState, rival: PreVoteMessage): boolean {
+  const { ballot, config, id, log, membership, nowMs, role, term } = replica;
+  // Race: its votes are on their way, and the rival would depose it as soon as it has won.
+  if (mayStillWin(replica)) return nowMs < ballot.startedMs + answerEstimator(config).timeoutMs(nowMs);
+  // Race: two replicas that grant each other a pre-vote both vote for themselves, and neither wins. So between equal
+  // logs, the list of voters decides.
   const isTie = rival.term === term + 1 && rival.lastIndex === log.lastIndex && rival.lastTerm === log.lastTerm;
   return role === "pre_candidate" && isTie && membership.voters.indexOf(id) < membership.voters.indexOf(rival.from);
+}
+
+/** Whether this replica is a candidate that no voter has refused. */
+function mayStillWin({ ballot, role }: ReplicaState): boolean {
+  return role === "candidate" && [...ballot.votes.values()].every(Boolean);
 }
 
 /** Ends a round of pre-votes or votes. The next one begins as planned, unless a leader appears. */

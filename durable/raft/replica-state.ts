@@ -140,7 +140,12 @@ export class ReplicaState {
     this.leaseGrantedUntilMs = this.leasesReleased ? Number.NEGATIVE_INFINITY : nowMs + grantedMs;
     this.ballot = new Ballot("pre_vote", this, Number.NEGATIVE_INFINITY);
     // The candidate that a hibernated replica has voted for can usually wake the group with a single vote.
-    if (this.quiescent && isNearGroup(this) && this.vote !== this.id && this.membership.voters.includes(this.vote ?? "")) {
+    if (
+      this.quiescent &&
+      isNearGroup(this) &&
+      this.vote !== this.id &&
+      this.membership.voters.includes(this.vote ?? "")
+    ) {
       this.leader = this.vote;
     }
   }

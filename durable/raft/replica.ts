@@ -337,7 +337,9 @@ function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: ReplicaState,
   const messages = leaving.messages
     .filter((message) => message.kind === "pre_vote_reply")
     // A refusal must not name a term that is not stored.
-    .map((reply) => (reply.granted || reply.term <= stored.term ? reply : { ...reply, term: stored.term, leader: undefined }));
+    .map((reply) =>
+      reply.granted || reply.term <= stored.term ? reply : { ...reply, term: stored.term, leader: undefined },
+    );
   return { ...leaving, requests: [], messages, entries: [], committed };
 }
 

@@ -23,8 +23,8 @@ import {
   type ReplicaStatus,
   type ScanReply,
   type ScanRequest,
-  type StatusRequest,
   type ShardHeader,
+  type StatusRequest,
   type WriteReply,
   type WriteRequest,
 } from "../wire/protocol.ts";

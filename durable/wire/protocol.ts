@@ -212,7 +212,9 @@ export type Refusal =
 
 /** The `suspectedTerm` of a caller's next request, if it follows each redirect at once and has got this reply. */
 export function laterTerm(term: number | undefined, reply: object | undefined): number | undefined {
-  return reply !== undefined && "term" in reply && typeof reply.term === "number" ? Math.max(term ?? 0, reply.term) : term;
+  return reply !== undefined && "term" in reply && typeof reply.term === "number"
+    ? Math.max(term ?? 0, reply.term)
+    : term;
 }
 
 /**

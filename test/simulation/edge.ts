@@ -319,6 +319,7 @@ export class Edge {
               isRepeatable: true,
               run: (instance) => {
                 checks.asked(address.shard, request);
+                checks.distance.asked(address.shard, request.suspectedTerm, caller.name);
                 const committed = checks.truthOf(address.shard).lastIndex;
                 return this.#noteRead(request, instance, committed, instance.read(this.#decorated(request)));
               },
@@ -343,6 +344,7 @@ export class Edge {
             isRepeatable: false,
             run: (instance) => {
               checks.asked(address.shard, request);
+              checks.distance.asked(address.shard, request.suspectedTerm, caller.name);
               return instance.write(this.#decorated(request));
             },
             ifRetired: ({ refusing }) => refusing.write(request),

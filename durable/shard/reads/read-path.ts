@@ -272,9 +272,7 @@ export class ReadPath {
     const { core, driver, ports } = this.#deps;
     // A leader that skips this follower sends the entry only with the next one.
     if (core.status.mayBeSkipped || this.#queue.isFull || index - core.status.appliedIndex > SESSION_ENTRIES_MAX)
-      return core.status.leader === undefined
-        ? this.#fromLeader(request, answer)
-        : this.#deps.leadership.notLeader();
+      return core.status.leader === undefined ? this.#fromLeader(request, answer) : this.#deps.leadership.notLeader();
     const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
     driver.turn();
     if (await waited) return answer("session", ports.timers.now());

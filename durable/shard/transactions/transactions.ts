@@ -1,7 +1,7 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
 import { targetsOf } from "../../store/commands/transaction.ts";
-import { type WriteReply } from "../../wire/protocol.ts";
+import type { WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { GroupWaker } from "../leadership/group-waker.ts";
 import type { PendingWork } from "../pending-work.ts";

@@ -196,11 +196,7 @@ export class WritePath {
    * Refuses a write of `bytes` if the queue is too full, and waits until a leader is known. Undefined: this replica
    * leads.
    */
-  leadFor(
-    bytes: number,
-    deadlineMs: number,
-    urgency?: number,
-  ): Refusal | undefined | Promise<Refusal | undefined> {
+  leadFor(bytes: number, deadlineMs: number, urgency?: number): Refusal | undefined | Promise<Refusal | undefined> {
     const { locks, store } = this.#deps;
     const bytesElsewhere =
       this.#parkedBytes + this.#moving.bytes + locks.bytes + store.shardMetadata.transactions.bytes;

@@ -7,14 +7,7 @@ import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply } from "../.
 import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
 import type { ProbeReply, ProbeRequest } from "../probe.ts";
-import type {
-  EdgeCall,
-  MoveReply,
-  MoveRequest,
-  ReadReplicaReport,
-  ReplicaStatus,
-  StatusRequest,
-} from "../protocol.ts";
+import type { EdgeCall, MoveReply, MoveRequest, ReadReplicaReport, ReplicaStatus, StatusRequest } from "../protocol.ts";
 import type { StoredStandby } from "../status.ts";
 
 /**

@@ -62,10 +62,10 @@ describe("an edge that takes a leader for dead", () => {
   const accusing = (times: number, isLeader = true) =>
     reportsOf((checker, loop) => {
       const current = instance("a", true);
-      checker.leads(isLeader ? current : instance("b", true), false);
+      checker.leads(current, false);
       for (let time = 1; time <= times; time++) {
         loop.nowMs = LATER_MS * time;
-        checker.accused({ current, options: current.host.options }, "edge");
+        checker.asked(0, current.core.status.term - Number(!isLeader), "edge");
       }
     });
 

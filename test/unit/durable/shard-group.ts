@@ -13,7 +13,6 @@ import type { DeleteMutation, PutMutation } from "../../../durable/store/command
 import {
   PROTOCOL_VERSION,
   type ReadReply,
-  type ReadReply,
  type ReadRequest,
   type WriteReply,
   type WriteRequest,

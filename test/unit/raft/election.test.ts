@@ -1,12 +1,7 @@
 // Elections, one rule per test: Raft sections 5.2 and 5.4.1, Ongaro's dissertation sections 3.10, 6.4.1 and 9.6.
 
 import { describe, expect, test } from "vitest";
-import {
-  CAMPAIGN_JITTER_MS,
-  CAMPAIGN_STAGGER_MS,
-  LEADER_ANSWER_MS_MIN,
-  PRE_VOTE_LEAD,
-} from "../../../durable/raft/config.ts";
+import { CAMPAIGN_PAUSE_MS, LEADER_ANSWER_MS_MIN, PRE_VOTE_LEAD } from "../../../durable/raft/config.ts";
 import { append, CoreGroup, entry, only, T } from "./core-group.ts";
 
 function vote(from: string, to: string, term: number, log: readonly [lastIndex: number, lastTerm: number]) {
@@ -68,7 +63,7 @@ describe("winning", () => {
     const follower = group.node("b");
     expect(follower.view).toMatchObject({ role: "follower", leader: "a", term: 1 });
     follower.suspectLeader();
-    group.pass(CAMPAIGN_JITTER_MS);
+    group.pass(LEADER_ANSWER_MS_MIN);
     expect(follower.view).toMatchObject({ role: "leader", term: 2 });
   });
 
@@ -84,7 +79,7 @@ describe("winning", () => {
     group.pass(1);
     // The silent voter may be a leader that lives.
     expect(restarted.view).toMatchObject({ role: "pre_candidate", term: 1 });
-    group.pass(LEADER_ANSWER_MS_MIN + 2 * CAMPAIGN_STAGGER_MS);
+    group.pass(LEADER_ANSWER_MS_MIN);
     expect(restarted.view).toMatchObject({ role: "leader", term: 2 });
   });
 
@@ -299,7 +294,7 @@ describe("PreVote", () => {
     candidate.act((core, nowMs) => core.suspect(core.status.term, nowMs));
     group.pass(T.leaseMs - 101);
     expect(candidate.core.status.role).toBe("pre_candidate");
-    group.pass(1 + CAMPAIGN_JITTER_MS);
+    group.pass(1);
     expect(candidate.core.status.role).toBe("leader");
   });
 
@@ -436,7 +431,7 @@ describe("suspicion", () => {
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect(core.status.term, nowMs));
     const [first, second] = [group.node("b").core.status.nextDeadlineMs, group.node("c").core.status.nextDeadlineMs];
-    expect(second - first).toBe(CAMPAIGN_STAGGER_MS);
+    expect(second - first).toBe(CAMPAIGN_PAUSE_MS);
     group.pass(T.leaseMs - 1);
     expect(group.node("b").view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(1);
@@ -511,7 +506,7 @@ describe("suspicion", () => {
     group.cut("a");
     const follower = group.node("b");
     follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    group.pass(T.leaseMs * (1 - PRE_VOTE_LEAD) + CAMPAIGN_JITTER_MS);
+    group.pass(T.leaseMs * (1 - PRE_VOTE_LEAD));
     expect(follower.view).toMatchObject({ role: "pre_candidate", vote: "a" });
     expect(follower.core.status.nextDeadlineMs).toBe(
       group.nowMs + group.node("b").core.status.leaseGrantedUntilMs - follower.nowMs,
@@ -681,7 +676,7 @@ describe("a restarted replica with a client waiting", () => {
     group.pass(T.leaseMs - 1);
     expect(node.view).toMatchObject({ role: "pre_candidate", term: 1 });
     // Both other voters may vote by then, and at most two candidates take turns.
-    group.pass(2 * CAMPAIGN_STAGGER_MS);
+    group.pass(2 * CAMPAIGN_PAUSE_MS);
     expect(node.view).toMatchObject({ role: "leader", term: 2 });
   });
 });

@@ -1,7 +1,7 @@
 // Quiescent groups that serve single requests: one call to one follower, no lease, and no timer.
 
 import { describe, expect, test } from "vitest";
-import { ANSWER_DUE_MS_MIN, answerEstimator, NEXT_EVENT_MS } from "../../../durable/raft/config.ts";
+import { ANSWER_DUE_MS_MIN, answerEstimator } from "../../../durable/raft/config.ts";
 import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -334,7 +334,7 @@ describe("a write after hibernation", () => {
       node.journal = [];
     }
     group.node("a").act((core, nowMs) => {
-      core.wake(nowMs, "write");
+      core.wake(nowMs);
       core.tick(nowMs);
     });
     group.deliver();
@@ -352,7 +352,6 @@ describe("a write after hibernation", () => {
       expect([count(group, /a: send/), count(group, /persist/)]).toEqual([2, 4]);
       const behind = ["b", "c"].map((id) => leader.core.status.lastIndex - group.node(id).core.status.lastIndex);
       expect(behind.sort()).toEqual([0, 1]);
-      group.pass(NEXT_EVENT_MS);
       expectQuiescence(group);
     }
     expect(group.node("a").log).toBe("1:noop 1:x 2:1 3:2 4:3 5:4");
@@ -366,7 +365,6 @@ describe("a write after hibernation", () => {
       expect(leader.core.status.lastIndex - leader.core.status.commitIndex).toBeLessThanOrEqual(1);
       leader.propose("y");
       group.deliver();
-      group.pass(NEXT_EVENT_MS);
       rows += count(group, /persist/);
     }
     expect(rows).toBe(6 * 4 + 3);
@@ -380,7 +378,7 @@ describe("a write after hibernation", () => {
     leader.act((core, nowMs) => core.readIndex(1, nowMs));
     group.deliver();
     expect(leader.reads).toEqual([]);
-    group.pass(2 * NEXT_EVENT_MS);
+    group.pass(2);
     expect(leader.log).toBe("1:noop 1:x 1:y 2:noop");
     expect(leader.reads).toEqual([{ id: 1, index: 4 }]);
     expectQuiescence(group);
