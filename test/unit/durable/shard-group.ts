@@ -13,7 +13,7 @@ import type { DeleteMutation, PutMutation } from "../../../durable/store/command
 import {
   PROTOCOL_VERSION,
   type ReadReply,
- type ReadRequest,
+  type ReadRequest,
   type WriteReply,
   type WriteRequest,
 } from "../../../durable/wire/protocol.ts";
