@@ -6,7 +6,7 @@
 // Those cannot depose a leader that commits: its next append ends the campaign, and the voters that hear it refuse.
 
 import { othersNeeded, voteResult } from "../../routing/topology/quorum.ts";
-import { answerEstimator, CAMPAIGN_PAUSE_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
+import { answerEstimator, CAMPAIGN_PAUSE_MS, isNearGroup } from "./config.ts";
 import { earliestCampaignMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { isMember } from "./membership/membership.ts";
@@ -228,18 +228,20 @@ export function handlePreVoteReply(replica: ReplicaState, message: PreVoteReplyM
   const { from, granted, leader, term } = message;
   const isLater = !granted && term > replica.term;
   if (isLater) becomeFollower(replica, term, undefined);
-  else if (replica.role !== "pre_candidate" || (granted && term !== replica.term + 1)) return;
   // A replica that has lost entries goes on asking until a leader sends them.
-  if (replica.log.lost !== undefined) return;
+  if (replica.log.lost !== undefined || replica.leader !== undefined) return;
   // Ignores the leader of an earlier term. It would be a second leader for the current term.
   if (message.leads === true && term === replica.term) {
     // This replica sends its clients to the leader, and is quiescent until the leader's next append.
     becomeFollower(replica, term, from);
     replica.quiescent = true;
-  } else if (!isLater) recordVote(replica, from, granted, message.grantRemainingMs);
-  // Race: this replica asked before it knew of the election that is just ending. Asking again would depose the winner.
-  else if (leader !== undefined && leader !== replica.id) presumeLeader(replica, leader);
-  else replica.electionDeadlineMs = earliestCampaignMs(replica);
+  } else if (isLater) {
+    // Race: this replica asked before it knew of the election that is just ending. Asking again would depose the winner.
+    if (leader !== undefined && leader !== replica.id) presumeLeader(replica, leader);
+    else replica.electionDeadlineMs = earliestCampaignMs(replica);
+  } else if (replica.role === "pre_candidate" && (!granted || term === replica.term + 1)) {
+    recordVote(replica, from, granted, message.grantRemainingMs);
+  }
 }
 
 export function handleVote(replica: ReplicaState, message: VoteMessage): void {
@@ -305,8 +307,12 @@ function sendVote(replica: ReplicaState, message: VoteMessage, granted: boolean,
 function recordVote(replica: ReplicaState, from: string, granted: boolean, grantedMs: number): void {
   if (!replica.membership.voters.includes(from)) return;
   if (!replica.ballot.votes.has(from)) replica.ballot.votes.set(from, granted);
-  if (granted) replica.ballot.electableMs = Math.max(replica.ballot.electableMs, replica.nowMs + grantedMs);
-  else {
+  if (granted) {
+    const { ballot, nowMs } = replica;
+    ballot.electableMs = Math.max(ballot.electableMs, nowMs + grantedMs);
+    // Race: the links are slower than the regions suggest, and the leader's answer takes a little longer than this one.
+    ballot.leaderDueMs = Math.max(ballot.leaderDueMs, nowMs + (nowMs - ballot.startedMs) / 2);
+  } else {
     // A single refusal leaves the election undecided if one of three members is dead, so this replica asks again. If
     // the voter has refused because of a lease, this replica asks when that lease ends. Otherwise another candidate has
     // a newer log or already has the vote, and the delay gives that candidate time to win.
@@ -339,8 +345,8 @@ function isElectable(replica: ReplicaState): boolean {
  * When this pre-candidate may ask for votes. Race: another voter's pre-vote may arrive before the answer of a leader
  * that lives, and would make a majority.
  */
-function electableFromMs({ ballot, config, membership }: ReplicaState): number {
-  const { electableMs, lateVoters, startedMs, votes } = ballot;
+function electableFromMs({ ballot, membership }: ReplicaState): number {
+  const { electableMs, lateVoters, leaderDueMs, votes } = ballot;
   const hasHeardAll = membership.voters.every((voter) => votes.has(voter) || lateVoters.includes(voter));
-  return hasHeardAll ? electableMs : Math.max(electableMs, startedMs + leaderAnswerMs(config));
+  return hasHeardAll ? electableMs : Math.max(electableMs, leaderDueMs);
 }

@@ -1,7 +1,7 @@
 // Pure. What a replica knows, whatever its role: its log, its term and vote, the members, and the leases that it has
 // granted. It is private to the core: replica.ts owns it, and the role files change it by their rules.
 
-import { checkConfig, isNearGroup, type ReplicationConfig } from "./config.ts";
+import { checkConfig, isNearGroup, leaderAnswerMs, type ReplicationConfig } from "./config.ts";
 import { invariant } from "./invariant.ts";
 import type { LeaderState } from "./leader-state.ts";
 import type { LogEntry } from "./log/entry.ts";
@@ -29,6 +29,8 @@ export class Ballot {
   leasesReleased: boolean;
   /** When the lease grants end of this replica and of all that have granted its pre-vote. */
   electableMs: number;
+  /** Until then, a voter that has not answered the pre-vote may be a live leader. */
+  leaderDueMs: number;
 
   constructor(kind: Ballot["kind"], replica: ReplicaState, startedMs = replica.nowMs) {
     this.kind = kind;
@@ -36,6 +38,7 @@ export class Ballot {
     this.votes = new Map([[replica.id, true]]);
     this.leasesReleased = replica.leasesReleased;
     this.electableMs = replica.leaseGrantedUntilMs;
+    this.leaderDueMs = startedMs + leaderAnswerMs(replica.config);
   }
 }
 

@@ -1,7 +1,6 @@
 // Pure. How a replica changes its role.
 
 import { othersNeeded } from "../../routing/topology/quorum.ts";
-import { leaderAnswerMs } from "./config.ts";
 import { resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { LeaderState } from "./leader-state.ts";
@@ -23,7 +22,7 @@ export function becomePreCandidate(replica: ReplicaState): void {
   replica.leader = undefined;
   replica.ballot = new Ballot("pre_vote", replica);
   // A live leader would have answered the round that this one repeats.
-  if (role === "pre_candidate" && nowMs >= last.startedMs + leaderAnswerMs(replica.config))
+  if (role === "pre_candidate" && nowMs >= last.leaderDueMs)
     replica.ballot.lateVoters = membership.voters.filter((id) => !last.votes.has(id));
 }
 

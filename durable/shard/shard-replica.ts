@@ -345,7 +345,8 @@ export class ShardReplica {
     if (leader !== undefined && telemetry.maybeRenewed(leader.quorumAckMs)) {
       telemetry.count("lease_renewals");
     }
-    if (leadership.changed()) {
+    const hasChanged = leadership.changed();
+    if (hasChanged) {
       collector.leadershipChanged();
       mover.leadershipChanged();
       target.leadershipChanged();
@@ -376,7 +377,8 @@ export class ShardReplica {
       writes.expire(nowMs);
       leadership.expire(nowMs);
     }
-    collector.turnEnded(nowMs);
+    // The writes that have waited for an election follow in the next turn, and removals should share their row.
+    if (!hasChanged) collector.turnEnded(nowMs);
     checkpoints.turnEnded();
     states.turnEnded(nowMs);
     standby.turnEnded();

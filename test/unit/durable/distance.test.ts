@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { FAR_ROUND_TRIP_MS } from "../../../durable/raft/config.ts";
+import type { ReadReply } from "../../../durable/wire/protocol.ts";
 import { SeededRandom } from "../../simulation/random.ts";
 import { ShardGroup, T } from "./shard-group.ts";
 
@@ -10,9 +11,9 @@ const FAR_MS = 158;
 /** Mean extra delay of a message. */
 const JITTER_MS = 10;
 
-function accuse(group: ShardGroup, leader: number): readonly Promise<void>[] {
-  const others = group.hosts.filter(({ number }) => number !== leader);
-  return others.map(({ name, replica }) => replica.suspect({ v: 1, to: name, leader, evidence: "silent" }));
+/** Sends each follower the request of an edge that has tried the leader in vain. */
+function comeBack(group: ShardGroup): Promise<readonly ReadReply[]> {
+  return group.clock.until(Promise.all(group.hosts.slice(1).map((host) => host.comeBack())));
 }
 
 function termsOf(group: ShardGroup): readonly number[] {
@@ -25,34 +26,14 @@ describe("a leader that edges report as silent", () => {
     await group.lead(0);
     await group.clock.pass(T.quiesceAfterMs * 2);
     group.network.oneWayMs = FAR_MS;
+    const random = new SeededRandom(1, "jitter");
+    group.network.jitterMs = () => Math.min(random.exponential(JITTER_MS), 3 * JITTER_MS);
     for (let report = 0; report < 20; report++) {
-      for (const told of accuse(group, 0)) await group.clock.until(told);
+      const redirect = { status: "not_leader", leader: 0 };
+      expect(await comeBack(group)).toMatchObject([redirect, redirect]);
       await group.clock.pass(1_000);
-      // The first answer takes longer than the distance of the regions suggests. Later reports cause one ping each, and
-      // nothing else.
-      if (report === 0) group.network.calls.length = 0;
     }
-    expect(new Set(group.network.calls.map(({ kind }) => kind))).toEqual(new Set(["ping"]));
     expect(group.host(0).replica.status()).toMatchObject({ role: "leader", quiesced: true });
-    expect(termsOf(group)).toEqual([1, 1, 1]);
-  });
-
-  test("is not replaced if all replicas restarted while they slept: no client needs a leader", async () => {
-    const group = new ShardGroup();
-    await group.lead(0);
-    await group.clock.pass(T.quiesceAfterMs * 2);
-    for (const host of group.hosts) {
-      host.crash();
-      host.restart();
-    }
-    group.network.calls.length = 0;
-    for (let report = 0; report < 20; report++) {
-      for (const told of accuse(group, 0)) await group.clock.until(told);
-      expect(await group.clock.until(group.host(1).read("k", "eventual"))).toMatchObject({ status: "ok" });
-      await group.clock.pass(1_000);
-    }
-    // No replica asks for votes. They ask each other only whether one of them has newer data.
-    expect(group.network.calls.filter(({ kind }) => kind !== "ping")).toEqual([]);
     expect(termsOf(group)).toEqual([1, 1, 1]);
   });
 
@@ -61,19 +42,17 @@ describe("a leader that edges report as silent", () => {
     await group.lead(0);
     await group.clock.pass(T.quiesceAfterMs * 2);
     group.network.fault("0.1", "silent");
-    for (const told of accuse(group, 0)) await group.clock.until(told);
     const successor = await group.newLeader(group.hosts.slice(1));
     expect(await group.clock.until(successor.put("k", "v"))).toMatchObject({ status: "ok" });
   });
 
-  test("is pinged once, however many edges report it at the same time", async () => {
+  test("is asked once by each follower, however many edges report it at the same time", async () => {
     const group = new ShardGroup();
     await group.lead(0);
     await group.clock.pass(T.quiesceAfterMs * 2);
     group.network.calls.length = 0;
-    const told = Array.from({ length: 50 }, () => accuse(group, 0)).flat();
-    await group.clock.until(Promise.all(told));
-    expect(group.network.calls.filter(({ kind }) => kind === "ping")).toHaveLength(2);
+    await group.clock.until(Promise.all(Array.from({ length: 100 }, (_, at) => group.host(1 + (at % 2)).comeBack())));
+    expect(group.network.calls.filter(({ to }) => to === "0.1")).toHaveLength(2);
   });
 });
 

@@ -128,7 +128,7 @@ describe("the order of writes and messages", () => {
     await made.clock.pass(0);
   }
 
-  test("a request leaves before its vote or entry is stored, and a leader acts only after its vote is", async () => {
+  test("a request for votes leaves after the own vote is stored, and an append before its entry is", async () => {
     const atSend: string[] = [];
     const made = rig((message) => {
       const { hardState, lastIndex } = made.disk.content;
@@ -153,8 +153,8 @@ describe("the order of writes and messages", () => {
     expect(atSend).toEqual([
       "pre_vote to b: vote none, log 0",
       "pre_vote to c: vote none, log 0",
-      "vote to b: vote none, log 0",
-      "vote to c: vote none, log 0",
+      "vote to b: vote a, log 0",
+      "vote to c: vote a, log 0",
       "append to b: vote a, log 0",
       "append to c: vote a, log 0",
     ]);

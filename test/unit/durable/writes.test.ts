@@ -148,8 +148,7 @@ describe("failover", () => {
   test("a report about a leader that answers its followers changes nothing", async () => {
     const group = new ShardGroup();
     await group.lead(0);
-    for (const evidence of ["refused", "silent"] as const) {
-      const follower = group.host(1);
+    for (const follower of group.hosts.slice(1)) {
       await group.clock.until(follower.comeBack());
       const startMs = group.clock.nowMs;
       expect(await group.clock.until(follower.put("k", "v"))).toMatchObject({ status: "not_leader", leader: 0 });
@@ -281,8 +280,7 @@ describe("what an answer means", () => {
     group.host(0).crash();
     group.host(1).crash();
     const survivor = group.host(2);
-    const report = { v: 1, to: survivor.name, leader: 0, evidence: "refused" } as const;
-    await group.clock.until(survivor.replica.suspect(report));
+    void survivor.comeBack();
     expect(await group.clock.until(survivor.put("k", "v", { deadlineMs: 300 }))).toMatchObject({
       status: "unavailable",
       leader: undefined,

@@ -234,8 +234,8 @@ export class CallRound<Result extends CallResult> {
     );
   }
 
-  /** Records that the member is called now. `isFirst`: the call has made no attempt before. */
-  beginAttempt(member: GroupMember, nowMs: number, isFirst: boolean): Attempt {
+  /** Records that the member is called now. `wasRedirected`: a replica has sent the call to the leader. */
+  beginAttempt(member: GroupMember, nowMs: number, wasRedirected: boolean): Attempt {
     const { isRepeatable, rarelyWaitsMs = 0, waitsMs = 0 } = this.#plan;
     const { group } = this;
     const timeoutMs = this.#timeoutMs(member, nowMs);
@@ -259,7 +259,7 @@ export class CallRound<Result extends CallResult> {
       silenceMs: timeoutMs + expectedMs,
       endsAtMs: mayWake ? NEVER : nowMs + attemptMs,
       term: group.leaderTerm,
-      suspectedTerm: this.#suspectedTerm(member, isFirst),
+      suspectedTerm: this.#suspectedTerm(member, wasRedirected),
       isTimed: this.#plan.waitsMs === undefined && this.#plan.waitsForOthers !== true && !needsQuorum,
       provesLeader: this.needsLeader && this.#plan.boundMs === undefined,
       mayStart: group.mayHaveHibernated(nowMs),
@@ -274,11 +274,11 @@ export class CallRound<Result extends CallResult> {
 
   /**
    * A call that needs the leader asks another replica only if the leader has failed it. A call that any replica may answer
-   * has no need for an election until it comes back.
+   * needs no election until it is redirected.
    */
-  #suspectedTerm(member: GroupMember, isFirst: boolean): number | undefined {
+  #suspectedTerm(member: GroupMember, wasRedirected: boolean): number | undefined {
     const { leader, leaderTerm } = this.group;
-    const isSuspected = this.needsLeader ? member !== leader : leader === undefined && !isFirst;
+    const isSuspected = this.needsLeader ? member !== leader : leader === undefined && wasRedirected;
     return isSuspected && leaderTerm > 0 ? leaderTerm : undefined;
   }
 

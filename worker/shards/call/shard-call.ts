@@ -43,6 +43,7 @@ export class ShardCall<Result extends CallResult> {
   #isOutcomeUnknown = false;
   /** Whether the call has already followed its slot to another shard. */
   #hasMoved = false;
+  #wasRedirected = false;
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
 
@@ -135,7 +136,7 @@ export class ShardCall<Result extends CallResult> {
       this.#onOverloaded((member.shedding?.untilMs ?? nowMs) - nowMs, member);
       return;
     }
-    const attempt = this.#round.beginAttempt(member, nowMs, this.#cause === "first");
+    const attempt = this.#round.beginAttempt(member, nowMs, this.#wasRedirected);
     this.#context.counts[this.#cause]++;
     this.#cause = "redirect";
     this.#attempts.add(attempt);
@@ -203,6 +204,7 @@ export class ShardCall<Result extends CallResult> {
   ): void {
     const nowMs = this.#context.now();
     const round = this.#round;
+    this.#wasRedirected = true;
     if (reply.status === "unavailable") this.#lastReason = reply.reason;
     // If the refusal names its own sender as leader, that leader is not ready yet. It stays the replica to ask.
     const isLeaderItself = reply.status === "unavailable" && reply.leader === member.address.replica;
