@@ -22,5 +22,8 @@ export function resetElectionTimer(replica: ReplicaState): void {
 export function earliestCampaignMs({ ballot, config, heardMs, leaseGrantedUntilMs, nowMs }: ReplicaState): number {
   const missedMs = heardMs + 2 * config.heartbeatMs + HEARTBEAT_SKEW_MS;
   const askMs = Math.min(Math.max(leaseGrantedUntilMs - config.leaseMs * PRE_VOTE_LEAD, missedMs), leaseGrantedUntilMs);
-  return Math.max(nowMs, askMs, ballot.startedMs + CAMPAIGN_PAUSE_MS);
+  // Race: a replica that has withdrawn asks again while the replies to its last round are on their way. It would count
+  // them, become a candidate together with its rival, and split the vote.
+  const pauseMs = Math.max(CAMPAIGN_PAUSE_MS, config.roundTripMsMax);
+  return Math.max(nowMs, askMs, ballot.startedMs + pauseMs);
 }
