@@ -18,8 +18,10 @@ import { MemoryDisk } from "../../support/memory-disk.ts";
 
 export const T = DEFAULT_TIMING;
 const START_MS = 1_000_000;
+/** More ticks than this at one instant mean that a deadline does not advance. */
+const TICKS_AT_ONCE_MAX = 1_000;
 
-type Limits = Readonly<Record<keyof typeof DEFAULT_LIMITS | "nearLeaseMs" | "roundTripMsMax", number>>;
+type Limits = Readonly<Record<keyof typeof DEFAULT_LIMITS | "nearLeaseMs" | "roundTripMsMax" | "campaignMs", number>>;
 
 export type MessageOf<K extends PeerMessage["kind"]> = Extract<PeerMessage, { readonly kind: K }>;
 
@@ -44,6 +46,8 @@ export class Node {
   readonly snapshotsNeeded: string[] = [];
   /** Whether a member has replied that this node is not in the group. */
   isDisowned = false;
+  /** Whether the storage refuses writes. The first refusal makes the core read-only, as in the driver. */
+  refusesWrites = false;
 
   constructor(group: CoreGroup, id: string, voters: readonly string[], learners: readonly string[]) {
     this.group = group;
@@ -188,6 +192,10 @@ export class Node {
 
   #carryOut(ready: Ready): void {
     for (const request of ready.requests) this.#send(request);
+    if (this.refusesWrites && (ready.hardState !== undefined || ready.entries.length > 0)) {
+      this.core.setReadOnly(true);
+      return;
+    }
     if (ready.hardState !== undefined) {
       this.storage.saveHardState(ready.hardState);
       this.journal.push("persist state");
@@ -224,6 +232,7 @@ export class CoreGroup {
   /** Messages that were sent and not yet delivered. */
   outbox: PeerMessage[] = [];
   readonly #cut = new Set<string>();
+  readonly #silent = new Set<string>();
 
   constructor(
     voters: readonly string[] = ["a", "b", "c"],
@@ -243,13 +252,19 @@ export class CoreGroup {
     return node;
   }
 
-  /** Drops all messages to and from these nodes until `heal`. */
+  /** Drops all messages to and from these nodes until `heal`. A lost call for a pre-vote or vote fails at once. */
   cut(...ids: readonly string[]): void {
     for (const id of ids) this.#cut.add(id);
   }
 
+  /** Like `cut`, but calls hang: no failure is reported. */
+  silence(...ids: readonly string[]): void {
+    for (const id of ids) this.#silent.add(id);
+  }
+
   heal(): void {
     this.#cut.clear();
+    this.#silent.clear();
   }
 
   /** Delivers all messages, including those sent in response. Messages that `isHeld` selects stay in the outbox. */
@@ -257,9 +272,21 @@ export class CoreGroup {
     const held: PeerMessage[] = [];
     for (let message = this.outbox.shift(); message !== undefined; message = this.outbox.shift()) {
       if (isHeld(message)) held.push(message);
-      else if (!this.#cut.has(message.from) && !this.#cut.has(message.to)) this.nodes.get(message.to)?.step(message);
+      else this.#deliverOne(message);
     }
     this.outbox = held;
+  }
+
+  #deliverOne(message: PeerMessage): void {
+    const { from, to } = message;
+    if (this.#silent.has(from) || this.#silent.has(to)) return;
+    if (!this.#cut.has(from) && !this.#cut.has(to)) {
+      this.nodes.get(to)?.step(message);
+      return;
+    }
+    const call = electionCallOf(message);
+    if (call !== undefined)
+      this.nodes.get(call.caller)?.act((core, nowMs) => core.reportUnreachable(call.callee, nowMs));
   }
 
   /** Removes the undelivered messages of one kind from the network and returns them. */
@@ -273,14 +300,17 @@ export class CoreGroup {
 
   /** Advances the clock. Ticks every core when it is due, and delivers the messages that it sends. */
   pass(ms: number): void {
+    if (!Number.isFinite(ms)) throw new Error(`expected a finite time, not ${ms}`);
     const untilMs = this.nowMs + ms;
-    for (;;) {
+    for (let ticks = 0; ; ticks++) {
       const due = [...this.nodes.values()].map((node) => ({
         node,
         atMs: node.core.status.nextDeadlineMs - node.clockOffsetMs,
       }));
       const next = due.sort((left, right) => left.atMs - right.atMs)[0];
       if (next === undefined || next.atMs > untilMs) break;
+      if (next.atMs > this.nowMs) ticks = 0;
+      if (ticks > TICKS_AT_ONCE_MAX) throw new Error(`the deadline of ${next.node.id} does not advance`);
       this.nowMs = Math.max(this.nowMs, next.atMs);
       next.node.tick();
       this.deliver();
@@ -295,14 +325,22 @@ export class CoreGroup {
       if (core.status.quiescent) core.wake(nowMs);
       core.suspect(core.status.term, nowMs);
     });
+    const { leaseGrantedUntilMs, nextDeadlineMs, role } = node.core.status;
     // A vote is refused until then, even if its pre-vote was granted earlier.
-    const freeMs = Math.max(node.core.status.nextDeadlineMs, node.core.status.leaseGrantedUntilMs);
-    this.nowMs = Math.max(this.nowMs, freeMs - node.clockOffsetMs);
+    const freeMs = Math.max(nextDeadlineMs, leaseGrantedUntilMs);
+    // The last leader of a quiescent group has campaigned already.
+    if (role !== "candidate") this.nowMs = Math.max(this.nowMs, freeMs - node.clockOffsetMs);
     node.tick();
     this.deliver();
     if (node.core.status.role !== "leader") throw new Error(`${id} did not win: it is ${node.core.status.role}`);
     return node;
   }
+}
+
+/** The call that carries a request for a pre-vote or vote, or its reply. Undefined for other messages. */
+export function electionCallOf({ kind, from, to }: PeerMessage): { caller: string; callee: string } | undefined {
+  if (kind === "pre_vote" || kind === "vote") return { caller: from, callee: to };
+  return kind === "pre_vote_reply" || kind === "vote_reply" ? { caller: to, callee: from } : undefined;
 }
 
 /** An append from the leader `from` in the middle of a term. */

@@ -1,7 +1,7 @@
 // Elections, one rule per test: Raft sections 5.2 and 5.4.1, Ongaro's dissertation sections 3.10, 6.4.1 and 9.6.
 
 import { describe, expect, test } from "vitest";
-import { CAMPAIGN_PAUSE_MS, LEADER_ANSWER_MS_MIN, PRE_VOTE_LEAD } from "../../../durable/raft/config.ts";
+import { LEADER_ANSWER_MS_MIN, PRE_VOTE_LEAD } from "../../../durable/raft/config.ts";
 import { append, CoreGroup, entry, only, T } from "./core-group.ts";
 
 function vote(from: string, to: string, term: number, log: readonly [lastIndex: number, lastTerm: number]) {
@@ -70,7 +70,7 @@ describe("winning", () => {
   test("a replica that knows no leader campaigns after the election timeout", () => {
     const group = new CoreGroup();
     group.elect("a");
-    group.cut("a");
+    group.silence("a");
     const restarted = group.node("b");
     restarted.draw = 0;
     restarted.restart();
@@ -78,12 +78,13 @@ describe("winning", () => {
     expect(restarted.core.status.role).toBe("follower");
     group.pass(1);
     // The silent voter may be a leader that lives.
+    group.pass(LEADER_ANSWER_MS_MIN - 1);
     expect(restarted.view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(LEADER_ANSWER_MS_MIN);
     expect(restarted.view).toMatchObject({ role: "leader", term: 2 });
   });
 
-  test("a replica that lost sight of an idle leader follows it, although another voter answered first", () => {
+  test("race: a replica that lost sight of an idle leader follows it, although another voter answered first", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.pass(T.leaseMs * 2);
@@ -103,18 +104,20 @@ describe("winning", () => {
   test("two candidates that split the votes try again at different times until one wins", () => {
     const group = new CoreGroup();
     const [b, c] = [group.node("b"), group.node("c")];
-    group.cut("a");
-    for (const node of [b, c]) {
-      node.act((core, nowMs) => {
-        core.wake(nowMs);
-        core.tick(nowMs);
-      });
-    }
     b.draw = 0;
     c.draw = 0.9;
+    // Each has the pre-vote of `a`, which then dies, and neither has heard of the other.
+    for (const node of [b, c]) node.suspectLeader();
+    for (const node of [b, c]) node.tick();
+    group.deliver(({ from, to }) => from !== "a" && to !== "a");
+    group.outbox = [];
+    group.cut("a");
+    group.nowMs += LEADER_ANSWER_MS_MIN;
+    for (const node of [b, c]) node.tick();
     group.deliver();
-    group.pass(T.campaignMs * 4);
-    expect([b.core.status.role, c.core.status.role].sort()).toEqual(["follower", "leader"]);
+    for (const { view } of [b, c]) expect(view).toMatchObject({ term: 1, vote: view.id, leader: undefined });
+    group.pass(T.campaignMs);
+    for (const { view } of [b, c]) expect(view).toMatchObject({ term: 2, leader: "b" });
   });
 });
 
@@ -150,14 +153,14 @@ describe("voting", () => {
     expect(voter.disk.content.hardState).toMatchObject({ term: 1, vote: "a" });
   });
 
-  test("a candidate asks for votes while it persists its own, so that both writes overlap", () => {
+  test("a candidate persists its term and its own vote before it asks for votes", () => {
     const group = new CoreGroup(["a", "b", "c"]);
     const candidate = group.node("a");
     candidate.act((core, nowMs) => core.wake(nowMs));
     candidate.tick();
     group.deliver((message) => message.kind === "vote");
     const { journal } = candidate;
-    expect(journal.slice(-3)).toEqual(["send vote b", "send vote c", "persist state"]);
+    expect(journal.slice(-3)).toEqual(["persist state", "send vote b", "send vote c"]);
   });
 
   test("an outdated instance cannot vote: its reply is never sent", () => {
@@ -245,7 +248,6 @@ describe("PreVote", () => {
       leader: "a",
       quiescent: false,
       heardMs: group.nowMs,
-      suspectsLeader: false,
     });
     expect(leader.view).toMatchObject({ role: "leader", term: 1 });
   });
@@ -303,25 +305,25 @@ describe("PreVote", () => {
     const old = group.elect("a");
     group.pass(T.quiesceAfterMs * 2);
     expect(old.core.status.quiescent).toBe(true);
-    const candidate = group.node("b");
+    const candidate = group.node("c");
     candidate.restart();
     candidate.act((core, nowMs) => core.wake(nowMs));
     candidate.tick();
     group.deliver((message) => message.kind === "pre_vote_reply");
     const late = only(group.outbox.filter(({ from }) => from === "a"));
     group.outbox = [];
-    // In the meantime another leader has been elected, and b asks for pre-votes again in the new term.
+    // In the meantime another leader has been elected, and c asks for pre-votes again in the new term.
     group.cut("a");
-    const leader = group.elect("c");
-    group.cut("c");
+    const leader = group.elect("b");
+    group.cut("b");
     candidate.suspectLeader();
     group.pass(T.electionMaxMs);
     expect(candidate.view).toMatchObject({ role: "pre_candidate", term: leader.core.status.term });
     candidate.step(late);
     candidate.step(
-      append({ from: "c", to: "b", term: leader.core.status.term, sequence: 99, prevIndex: 2, prevTerm: 2 }),
+      append({ from: "b", to: "c", term: leader.core.status.term, sequence: 99, prevIndex: 2, prevTerm: 2 }),
     );
-    expect(candidate.core.status.leader).toBe("c");
+    expect(candidate.core.status.leader).toBe("b");
   });
 
   test("a quiescent replica wakes if a candidate with a shorter log asks for its vote", () => {
@@ -425,13 +427,11 @@ describe("lease grants", () => {
 });
 
 describe("suspicion", () => {
-  test("followers that suspect the leader wait until their lease grants end, then campaign one after the other", () => {
+  test("followers that suspect the leader wait until their lease grants end, and the first in the list wins", () => {
     const group = new CoreGroup();
     group.elect("a");
     group.cut("a");
     for (const id of ["b", "c"]) group.node(id).act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    const [first, second] = [group.node("b").core.status.nextDeadlineMs, group.node("c").core.status.nextDeadlineMs];
-    expect(second - first).toBe(CAMPAIGN_PAUSE_MS);
     group.pass(T.leaseMs - 1);
     expect(group.node("b").view).toMatchObject({ role: "pre_candidate", term: 1 });
     group.pass(1);
@@ -457,8 +457,10 @@ describe("suspicion", () => {
     group.elect("a");
     const follower = group.node("b");
     follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    group.pass(T.electionMaxMs);
-    expect(follower.view).toMatchObject({ suspectsLeader: false, role: "follower", term: 1 });
+    expect(follower.view.leader).toBeUndefined();
+    group.node("a").heartbeat();
+    group.deliver();
+    expect(follower.view).toMatchObject({ leader: "a", nextDeadlineMs: Number.POSITIVE_INFINITY });
   });
 
   // Race: the dead leader's last append reached only one follower, and cleared its suspicion.
@@ -478,7 +480,7 @@ describe("suspicion", () => {
     expect(group.nowMs - deadMs).toBeLessThan(T.electionMinMs);
   });
 
-  test("a follower that hears its leader does not campaign in place of a candidate", () => {
+  test("a follower that hears its leader does not depose it in place of a candidate", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     leader.propose("x");
@@ -489,15 +491,17 @@ describe("suspicion", () => {
     const follower = group.node("c");
     follower.step({ v: 1, kind: "pre_vote", from: "b", to: "c", term: 2, lastIndex: 1, lastTerm: 1 });
     expect(only(group.take("pre_vote_reply")).granted).toBe(false);
-    expect(follower.core.status.suspectsLeader).toBe(false);
+    group.node("a").heartbeat();
+    group.pass(T.electionMaxMs);
+    expect(follower.view).toMatchObject({ role: "follower", leader: "a", term: 1 });
   });
 
-  test("a suspicion against a replica that does not lead has no effect", () => {
+  test("a report about the leader of an earlier term has no effect", () => {
     const group = new CoreGroup();
     group.elect("a");
     const follower = group.node("b");
-    follower.act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    expect(follower.core.status.suspectsLeader).toBe(false);
+    follower.act((core, nowMs) => core.suspect(core.status.term - 1, nowMs));
+    expect(follower.view).toMatchObject({ leader: "a", nextDeadlineMs: Number.POSITIVE_INFINITY });
   });
 
   test("a follower asks for pre-votes before its lease grant ends, but votes for no candidate before, not even itself", () => {
@@ -528,59 +532,6 @@ describe("suspicion", () => {
     group.nowMs += 1;
     expect(ask("a").granted).toBe(false);
     expect(ask("b")).toMatchObject({ granted: true, grantRemainingMs: T.leaseMs - 2 * T.heartbeatMs });
-  });
-
-  test("a replica that grants a pre-vote lets the candidate go first, once per term", () => {
-    const group = new CoreGroup();
-    group.elect("a");
-    group.cut("a");
-    group.nowMs += T.leaseMs;
-    const voter = group.node("b");
-    const ask = () => {
-      const { lastIndex, lastTerm } = group.node("c").core.status;
-      voter.step({ v: 1, kind: "pre_vote", from: "c", to: "b", term: 2, lastIndex, lastTerm });
-      return only(group.take("pre_vote_reply")).granted;
-    };
-    voter.act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    expect(ask()).toBe(true);
-    const deadlineMs = voter.core.status.nextDeadlineMs;
-    expect(deadlineMs).toBeGreaterThanOrEqual(group.nowMs + T.campaignMs);
-    // The other candidate makes no further progress.
-    group.nowMs += 10;
-    expect(ask()).toBe(true);
-    expect(voter.core.status.nextDeadlineMs).toBe(deadlineMs);
-  });
-});
-
-describe("a voter whose distant candidate may have won", () => {
-  const FAR_MS = 300;
-
-  function voted() {
-    const group = new CoreGroup(undefined, undefined, { roundTripMsMax: FAR_MS });
-    const voter = group.node("b");
-    group.nowMs += T.leaseMs;
-    voter.step({ v: 1, kind: "vote", from: "a", to: "b", term: 1, lastIndex: 0, lastTerm: 0, transfer: false });
-    expect(only(group.take("vote_reply")).granted).toBe(true);
-    return { group, voter };
-  }
-
-  test("grants no other pre-vote before the winner's first message can have arrived", () => {
-    const { group, voter } = voted();
-    const ask = () => {
-      voter.step({ v: 1, kind: "pre_vote", from: "c", to: "b", term: 2, lastIndex: 0, lastTerm: 0 });
-      return only(group.take("pre_vote_reply"));
-    };
-    group.nowMs += FAR_MS - 1;
-    expect(ask()).toMatchObject({ granted: false, grantRemainingMs: 1 });
-    group.nowMs += 1;
-    expect(ask()).toMatchObject({ granted: true });
-  });
-
-  test("does not campaign sooner because an edge misses the leader", () => {
-    const { voter } = voted();
-    const deadlineMs = voter.core.status.nextDeadlineMs;
-    voter.act((core, nowMs) => core.suspect(core.status.term, nowMs));
-    expect(voter.core.status.nextDeadlineMs).toBe(deadlineMs);
   });
 });
 
@@ -675,8 +626,7 @@ describe("a restarted replica with a client waiting", () => {
     group.cut("a");
     group.pass(T.leaseMs - 1);
     expect(node.view).toMatchObject({ role: "pre_candidate", term: 1 });
-    // Both other voters may vote by then, and at most two candidates take turns.
-    group.pass(2 * CAMPAIGN_PAUSE_MS);
+    group.pass(1);
     expect(node.view).toMatchObject({ role: "leader", term: 2 });
   });
 });

@@ -155,11 +155,13 @@ describe("the window", () => {
 });
 
 describe("a broken connection", () => {
-  test("is not retried before the next heartbeat, however often it breaks", () => {
+  test("is probed once at once, and then not before the next heartbeat, however often it breaks", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     leader.propose("x");
     group.outbox = [];
+    leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    expect(only(group.take("append", "b")).entries.map(({ index }) => index)).toEqual([2]);
     leader.journal = [];
     for (let failure = 0; failure < 50; failure++) {
       leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
@@ -173,11 +175,12 @@ describe("a broken connection", () => {
     expect(probe?.entries.map(({ index }) => index)).toEqual([2, 3]);
   });
 
-  test("is left out of the round that confirms a read", () => {
+  test("is left out of the round that confirms a read once the probe has failed too", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
     group.nowMs += T.leaseMs;
-    leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    for (let failure = 0; failure < 2; failure++) leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    group.outbox = [];
     leader.act((core, nowMs) => core.readIndex(1, nowMs));
     expect(group.outbox.map(({ to }) => to)).toEqual(["c"]);
     group.deliver();

@@ -103,7 +103,7 @@ describe("falling quiescent", () => {
     expect(missed.view).toMatchObject({ quiescent: false, nextDeadlineMs: Number.POSITIVE_INFINITY });
     missed.suspectLeader();
     group.pass(T.electionMaxMs);
-    expect(missed.view).toMatchObject({ quiescent: true, leader: "a", suspectsLeader: false });
+    expect(missed.view).toMatchObject({ quiescent: true, leader: "a" });
     expect(leader.view).toMatchObject({ role: "leader", term: 1, quiescent: true });
   });
 });
@@ -165,7 +165,7 @@ describe("waking up", () => {
       core.tick(nowMs);
     });
     group.deliver();
-    expect(follower.view).toMatchObject({ leader: "a", quiescent: true, suspectsLeader: false });
+    expect(follower.view).toMatchObject({ leader: "a", quiescent: true });
   });
 
   test("a restarted leader that a client wakes campaigns at once: the group was quiescent, so there is no lease", () => {

@@ -171,8 +171,8 @@ describe("a leader that restarted", () => {
     expect(leader.reads).toEqual([{ id: 1, index: 2 }]);
     expect(leader.view).toMatchObject({ role: "leader", term: 2 });
     expect(journals(group).filter((line) => !line.includes("apply"))).toEqual([
-      "a: send vote b",
       "a: persist state",
+      "a: send vote b",
       "a: send append b",
       "a: check fence",
       "b: persist state",
@@ -342,14 +342,14 @@ describe("a write after hibernation", () => {
   }
   const count = (group: CoreGroup, what: RegExp) => journals(group).filter((line) => what.test(line)).length;
 
-  test("costs two calls and four rows, needs no empty entry, and leaves no follower two entries behind", () => {
+  test("costs two calls and five rows, needs no empty entry, and leaves no follower two entries behind", () => {
     const group = quiescentGroup();
     for (const text of ["1", "2", "3", "4"]) {
       const leader = elect(group);
       leader.propose(text);
       group.deliver();
       expect(leader.appliedTexts.at(-1)).toBe(text);
-      expect([count(group, /a: send/), count(group, /persist/)]).toEqual([2, 4]);
+      expect([count(group, /a: send/), count(group, /persist/)]).toEqual([2, 5]);
       const behind = ["b", "c"].map((id) => leader.core.status.lastIndex - group.node(id).core.status.lastIndex);
       expect(behind.sort()).toEqual([0, 1]);
       expectQuiescence(group);
@@ -357,42 +357,37 @@ describe("a write after hibernation", () => {
     expect(group.node("a").log).toBe("1:noop 1:x 2:1 3:2 4:3 5:4");
   });
 
-  test("finds at most one entry undecided, for one more row after every second write", () => {
+  test("finds no entry undecided, because the vote proves the last one committed", () => {
     const group = quiescentGroup();
-    let rows = 0;
     for (let written = 0; written < 6; written++) {
       const leader = elect(group);
-      expect(leader.core.status.lastIndex - leader.core.status.commitIndex).toBeLessThanOrEqual(1);
+      expect(leader.core.status.commitIndex).toBe(leader.core.status.lastIndex);
       leader.propose("y");
       group.deliver();
-      rows += count(group, /persist/);
     }
-    expect(rows).toBe(6 * 4 + 3);
   });
 
-  test("that is refused leaves the term to an empty entry, for which reads wait", () => {
+  test("does not wait for a follower whose call fails", () => {
     const group = quiescentGroup();
-    group.node("a").propose("y");
-    group.deliver();
+    group.cut("b");
     const leader = elect(group);
-    leader.act((core, nowMs) => core.readIndex(1, nowMs));
+    leader.propose("y");
     group.deliver();
-    expect(leader.reads).toEqual([]);
-    group.pass(2);
-    expect(leader.log).toBe("1:noop 1:x 1:y 2:noop");
-    expect(leader.reads).toEqual([{ id: 1, index: 4 }]);
-    expectQuiescence(group);
+    expect(leader.appliedTexts).toContain("y");
   });
 
   test("waits for a silent follower once, and not again after the election", () => {
     const group = quiescentGroup();
-    group.cut("c");
+    group.silence("b");
     const leader = elect(group);
     expect(leader.core.status.role).toBe("candidate");
     group.pass(UNMEASURED_MS);
-    leader.propose("y");
-    group.deliver();
-    expect(leader.appliedTexts).toContain("y");
+    // The followers take turns, so one of two writes would go to the silent one.
+    for (const text of ["y", "z"]) {
+      leader.propose(text);
+      group.deliver();
+      expect(leader.appliedTexts).toContain(text);
+    }
   });
 
   test("needs one call if another election has left the leader in memory", () => {
@@ -466,15 +461,15 @@ describe("two clients that wake a group at once", () => {
     expect(only(group.take("pre_vote_reply"))).toMatchObject({ granted: false });
   });
 
-  test("cause one campaign if the second replica has already granted the first its pre-vote", () => {
+  test("cause one election if the last leader campaigns after it has granted the other its pre-vote", () => {
     const group = quiescentGroup(undefined, 0);
     for (const node of group.nodes.values()) node.restart();
     wake(group.node("b"));
     group.deliver(({ kind }) => kind === "pre_vote_reply");
     wake(group.node("a"));
-    expect(group.node("a").core.status.role).toBe("follower");
     group.deliver();
-    expect(group.node("b").view).toMatchObject({ role: "leader", term: 2 });
+    group.pass(T.electionMaxMs);
+    for (const { view } of group.nodes.values()) expect(view).toMatchObject({ leader: "a", term: 2 });
   });
 });
 

@@ -7,7 +7,7 @@ import { wantsSnapshot } from "../../../../durable/raft/replica.ts";
 import type { PeerMessage } from "../../../../durable/shard/peer-message.ts";
 import { EMPTY_STORE_STATE } from "../../../../durable/store/store.ts";
 import { StorageGoneError } from "../../../simulation/sim-storage.ts";
-import { CoreGroup, entry, Node } from "../core-group.ts";
+import { CoreGroup, electionCallOf, entry, Node } from "../core-group.ts";
 import { eventsBetween, freshnessText, logText, messageText, statusText, viewOf } from "./text.ts";
 
 /**
@@ -349,13 +349,15 @@ export class Scenario {
     else this.act(message.to, ({ replication, nowMs }) => replication.step(message, nowMs));
   }
 
-  /**
-   * An append and its reply are one call. If either direction is cut, the driver reports a failed call to the leader.
-   */
-  #reportLoss({ kind, from, to }: PeerMessage): void {
-    if (kind !== "append" && kind !== "append_reply") return;
-    const [leader, member] = kind === "append" ? [from, to] : [to, from];
-    if (!this.#down.has(leader)) this.act(leader, ({ core, nowMs }) => core.reportUnreachable(member, nowMs));
+  /** A request and its reply are one call. If either direction is cut, the caller's driver reports a failed call. */
+  #reportLoss(message: PeerMessage): void {
+    const { kind, from, to } = message;
+    let call = electionCallOf(message);
+    if (kind === "append") call = { caller: from, callee: to };
+    else if (kind === "append_reply") call = { caller: to, callee: from };
+    if (call === undefined || this.#down.has(call.caller)) return;
+    const { caller, callee } = call;
+    this.act(caller, ({ core, nowMs }) => core.reportUnreachable(callee, nowMs));
   }
 
   // --- looking ---
