@@ -6,7 +6,7 @@
 // Those cannot depose a leader that commits: its next append ends the campaign, and the voters that hear it refuse.
 
 import { othersNeeded, voteResult } from "../../routing/topology/quorum.ts";
-import { answerEstimator, CAMPAIGN_PAUSE_MS, isNearGroup } from "./config.ts";
+import { answerEstimator, CAMPAIGN_PAUSE_MS, isNearGroup, leaderAnswerMs } from "./config.ts";
 import { earliestCampaignMs, resetElectionTimer } from "./election-timer.ts";
 import { invariant } from "./invariant.ts";
 import { isMember } from "./membership/membership.ts";
@@ -158,6 +158,11 @@ function askForVotes(replica: ReplicaState, voters: readonly string[]): void {
 }
 
 export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): void {
+  // Race: a rival that asks but does not answer would end each round just before this replica stops waiting for it. Its
+  // request shows that it does not lead.
+  const isOverdue = replica.nowMs >= replica.ballot.startedMs + leaderAnswerMs(replica.config);
+  if (replica.role === "pre_candidate" && isOverdue && message.term > replica.term)
+    voterUnreachable(replica, message.from);
   const grantedMs = grantRemainingMs(replica);
   const isUpToDate = replica.log.isUpToDate(message.lastIndex, message.lastTerm);
   // While its lease grant lasts, a voter agrees only if it has missed two heartbeats too.
