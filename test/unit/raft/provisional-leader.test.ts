@@ -89,6 +89,31 @@ describe("races", () => {
     expect(group.node("c").view).toMatchObject({ role: "follower", term: 1, vote: "b" });
   });
 
+  test("on links that are slower than expected, a pre-candidate waits half as long again for the leader", () => {
+    const group = new CoreGroup();
+    const candidate = group.node("b");
+    group.silence("a");
+    report(candidate);
+    group.nowMs += 160;
+    group.deliver();
+    group.pass(79);
+    expect(candidate.view.role).toBe("pre_candidate");
+    group.pass(1);
+    expect(candidate.view.role).toBe("leader");
+  });
+
+  test("a pre-candidate with a majority does not withdraw for a rival whose answer is overdue", () => {
+    const group = new CoreGroup();
+    const candidate = group.node("b");
+    group.silence("a");
+    report(candidate);
+    group.nowMs += 160;
+    group.deliver();
+    candidate.step({ v: 1, kind: "pre_vote", from: "a", to: "b", term: 1, lastIndex: 0, lastTerm: 0 });
+    expect(only(group.take("pre_vote_reply")).granted).toBe(false);
+    expect(candidate.view).toMatchObject({ role: "candidate", term: 1 });
+  });
+
   test("a loser's request for a vote that arrives after the winner's first append does not redirect callers", () => {
     const voter = new CoreGroup().node("c");
     voter.step(append({ from: "a", to: "c", term: 1 }));
