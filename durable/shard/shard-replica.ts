@@ -345,8 +345,7 @@ export class ShardReplica {
     if (leader !== undefined && telemetry.maybeRenewed(leader.quorumAckMs)) {
       telemetry.count("lease_renewals");
     }
-    const hasChanged = leadership.changed();
-    if (hasChanged) {
+    if (leadership.changed()) {
       collector.leadershipChanged();
       mover.leadershipChanged();
       target.leadershipChanged();
@@ -377,8 +376,7 @@ export class ShardReplica {
       writes.expire(nowMs);
       leadership.expire(nowMs);
     }
-    // The writes that have waited for an election follow in the next turn, and removals should share their row.
-    if (!hasChanged) collector.turnEnded(nowMs);
+    collector.turnEnded(nowMs);
     checkpoints.turnEnded();
     states.turnEnded(nowMs);
     standby.turnEnded();
