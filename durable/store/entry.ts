@@ -142,6 +142,8 @@ export type MetadataRecord =
       readonly softMs: number;
       /** The caller of the last purge: see shares.ts. Absent: an administrator. */
       readonly owner?: string | undefined;
+      /** Purges of the scope that apply only to some slots, oldest first. Absent: none. */
+      readonly repeats?: readonly RepeatedPurge[] | undefined;
     }
   /** The slots that the shard owned before its first move, as a bitmap. */
   | { readonly kind: "bootstrap"; readonly name: string; readonly slots: Uint8Array }
@@ -188,6 +190,16 @@ export type MetadataRecord =
        */
       readonly revision: number;
     };
+
+/** A purge that was applied again, for the slots that have arrived since it was last applied. */
+export interface RepeatedPurge {
+  /** Revision at which it was last applied. */
+  readonly since: number;
+  /** Rows of those slots with a lower version are deleted, or stale. */
+  readonly revision: number;
+  /** Since when the rows are stale. Absent: they are deleted. */
+  readonly softMs?: number | undefined;
+}
 
 /** Identifies a metadata record. */
 export type MetadataName = Pick<MetadataRecord, "kind" | "name">;

@@ -58,7 +58,7 @@ export interface ShardPosition {
 
 /**
  * Identifies one purge across its retries. An edge starts a new round when rows that are not purged yet may have moved to
- * the shard. The shard applies the purge again only in a higher `round`, and only if rows have arrived since.
+ * the shard. The shard applies the purge again only in a higher `round`, and only to slots that have arrived since.
  */
 export interface PurgeAttempt {
   readonly id: string;

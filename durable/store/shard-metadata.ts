@@ -21,6 +21,7 @@ import type {
   MetadataName,
   MetadataRecord,
   PurgeKind,
+  RepeatedPurge,
   RowPosition,
   StoreState,
 } from "./entry.ts";
@@ -37,6 +38,11 @@ import { isTransactionMetadata, TransactionTable } from "./transactions/table.ts
  */
 export const RANGE_TOMBSTONES_MAX = 16_384;
 export const PURGE_NAMES_CHARS_MAX = 1_000_000;
+/**
+ * Maximum number of hard repeats, and of soft ones, in one range tombstone. A further one is combined with the newest, and
+ * then also covers the slots that had arrived for that one.
+ */
+export const REPEATS_MAX = 4;
 
 /** The record of a purge. `SlotTable` and `TransactionTable` hold the other metadata records. */
 type RangeTombstone = Extract<MetadataRecord, { hardRevision: number }>;
@@ -47,6 +53,8 @@ interface Purges {
   softRevision: number;
   softMs: number;
 }
+
+const NO_PURGES: Purges = { hardRevision: 0, softRevision: 0, softMs: 0 };
 
 export class ShardMetadata {
   readonly slots: SlotTable;
@@ -118,17 +126,25 @@ export class ShardMetadata {
     return items === 0 || this.#purgeShares.hasCapacity(owner, chars, items);
   }
 
-  /** Records a purge. Returns false, and changes nothing, if there is no capacity. `owner`: see `Shares`. */
-  purge(scope: PurgeScope, isSoft: boolean, revision: number, nowMs: number, owner?: string | undefined): boolean {
+  /**
+   * Records a purge. Returns false, and changes nothing, if there is no capacity. `owner`: see `Shares`. `since`: the purge
+   * applies only to slots that have arrived after this revision. Absent: it applies to all.
+   */
+  purge(scope: PurgeScope, isSoft: boolean, revision: number, nowMs: number, owner?: string, since?: number): boolean {
     if (!this.hasCapacityForPurges([scope], owner)) return false;
     const { kind, name } = purgeName(scope);
-    const before = this.#purges[kind].get(name) ?? { kind, name, hardRevision: 0, softRevision: 0, softMs: 0 };
-    invariant(
-      revision > Math.max(before.hardRevision, before.softRevision),
-      "a purge is newer than earlier ones of its scope",
-    );
+    const before: RangeTombstone = this.#find({ kind, name }) ?? { kind, name, ...NO_PURGES };
+    invariant(revision > newestOf(before), "a purge is newer than earlier ones of its scope");
+    if (since !== undefined) {
+      const repeat = isSoft ? { since, revision, softMs: nowMs } : { since, revision };
+      this.#set({ ...before, owner, repeats: withRepeat(before.repeats ?? [], repeat) });
+      return true;
+    }
+    // A purge of all slots replaces the earlier repeats, except that a soft one brings no deleted row back.
+    const { repeats: earlier = [], ...whole } = before;
+    const repeats = earlier.filter(({ softMs }) => isSoft && softMs === undefined);
     const after = isSoft ? { softRevision: revision, softMs: nowMs } : { hardRevision: revision };
-    this.#set({ ...before, ...after, owner });
+    this.#set({ ...whole, ...after, owner, ...(repeats.length > 0 ? { repeats } : {}) });
     return true;
   }
 
@@ -139,18 +155,18 @@ export class ShardMetadata {
   survivor<T extends Omit<Entry, "value">>(entry: T): T | undefined {
     if (!this.slots.isCurrentRow(entry)) return undefined;
     if (this.purges === 0) return entry;
-    if (isSystemKey(entry.key)) return this.#locksPurgedAt(entry.key) > revisionOf(entry) ? undefined : entry;
-    const { hardRevision, softRevision, softMs } = this.#purgesOf(entry.key, entry.extras?.tags);
+    if (isSystemKey(entry.key)) return this.#locksPurgedAt(entry) > revisionOf(entry) ? undefined : entry;
+    const { hardRevision, softRevision, softMs } = this.#purgesOf(entry, entry.extras?.tags);
     const revision = revisionOf(entry);
     if (hardRevision > revision) return undefined;
     if (softRevision <= revision || entry.extras?.purgedMs !== undefined) return entry;
     return { ...entry, extras: softened(entry.extras, softMs) };
   }
 
-  /** Whether a purge after `revision` concerns an entry with this key and these tags. */
-  isPurgedSince(key: string, tags: readonly string[] | undefined, revision: number): boolean {
+  /** Whether a purge after `revision` concerns an entry at this position with these tags. */
+  #isPurgedSince(row: RowPosition, tags: readonly string[] | undefined, revision: number): boolean {
     if (this.purges === 0) return false;
-    const { hardRevision, softRevision } = this.#purgesOf(key, tags);
+    const { hardRevision, softRevision } = this.#purgesOf(row, tags);
     return Math.max(hardRevision, softRevision) > revision;
   }
 
@@ -165,7 +181,7 @@ export class ShardMetadata {
   forgetPurges(revision: number): void {
     const upTo = Math.min(revision, this.slots.importsSince);
     for (const record of this.#tombstones()) {
-      const newest = Math.max(record.hardRevision, record.softRevision);
+      const newest = newestOf(record);
       if (newest > upTo) continue;
       this.#forgottenPurge = Math.max(this.#forgottenPurge, newest);
       this.#delete(record);
@@ -173,22 +189,37 @@ export class ShardMetadata {
   }
 
   /** Revision of the newest purge that concerns one of Halo's own rows. 0: there is none. */
-  #locksPurgedAt(key: string): number {
+  #locksPurgedAt({ slot, key }: RowPosition): number {
     const namespace = isPinnedKey(key) ? chargedNamespaceOf(key) : undefined;
     if (namespace === undefined) return 0;
-    return this.#find(purgeName({ kind: "locks", namespace }))?.hardRevision ?? 0;
+    const found = { ...NO_PURGES };
+    this.#merge(found, this.#find(purgeName({ kind: "locks", namespace })), slot);
+    return found.hardRevision;
   }
 
-  #purgesOf(key: string, tags: readonly string[] | undefined): Purges {
+  #purgesOf({ slot, key }: RowPosition, tags: readonly string[] | undefined): Purges {
     const { tag, prefix, namespace } = this.#purges;
-    const found: Purges = { hardRevision: 0, softRevision: 0, softMs: 0 };
+    const found = { ...NO_PURGES };
     const home = namespaceOf(key);
-    merge(found, namespace.get(home));
+    this.#merge(found, namespace.get(home), slot);
     for (const length of this.#prefixLengths.keys()) {
-      if (length <= key.length) merge(found, prefix.get(key.slice(0, length)));
+      if (length <= key.length) this.#merge(found, prefix.get(key.slice(0, length)), slot);
     }
-    if (tags !== undefined && tag.size > 0) for (const name of tags) merge(found, tag.get(storedKey(home, name)));
+    if (tags !== undefined && tag.size > 0) {
+      for (const name of tags) this.#merge(found, tag.get(storedKey(home, name)), slot);
+    }
     return found;
+  }
+
+  /** Adds the purges of `record` that apply to the slot. */
+  #merge(into: Purges, record: RangeTombstone | undefined, slot: number): void {
+    if (record === undefined) return;
+    merge(into, record);
+    for (const { since, revision, softMs } of record.repeats ?? []) {
+      if (!this.slots.hasArrivedSince(slot, since)) continue;
+      if (softMs === undefined) merge(into, { ...NO_PURGES, hardRevision: revision });
+      else merge(into, { ...NO_PURGES, softRevision: revision, softMs });
+    }
   }
 
   // --- loaded values ---
@@ -203,12 +234,12 @@ export class ShardMetadata {
     // log.
     if (since < this.#forgottenPurge || since < this.slots.arrivedAt(slot)) return false;
     if (this.changes.mayHaveChangedSince(key, since)) return false;
-    return tags === undefined ? this.#newestPurge() <= since : !this.isPurgedSince(key, tags, since);
+    return tags === undefined ? this.#newestPurge() <= since : !this.#isPurgedSince({ slot, key }, tags, since);
   }
 
   #newestPurge(): number {
     let newest = this.#forgottenPurge;
-    for (const record of this.#tombstones()) newest = Math.max(newest, record.hardRevision, record.softRevision);
+    for (const record of this.#tombstones()) newest = Math.max(newest, newestOf(record));
     return newest;
   }
 
@@ -286,8 +317,18 @@ export function mayConcern(scope: PurgeScope, stored: string): boolean {
   return namespace === scope.namespace && (scope.kind === "tag" || key.startsWith(scope.prefix));
 }
 
-function merge(into: Purges, record: RangeTombstone | undefined): void {
-  if (record === undefined) return;
+function newestOf({ hardRevision, softRevision, repeats }: RangeTombstone): number {
+  return Math.max(hardRevision, softRevision, repeats?.at(-1)?.revision ?? 0);
+}
+
+function withRepeat(repeats: readonly RepeatedPurge[], added: RepeatedPurge): readonly RepeatedPurge[] {
+  const alike = repeats.filter(({ softMs }) => (softMs === undefined) === (added.softMs === undefined));
+  const combined = alike[REPEATS_MAX - 1];
+  const since = Math.min(added.since, combined?.since ?? added.since);
+  return [...repeats.filter((one) => one !== combined), { ...added, since }];
+}
+
+function merge(into: Purges, record: Purges): void {
   into.hardRevision = Math.max(into.hardRevision, record.hardRevision);
   if (record.softRevision <= into.softRevision) return;
   into.softRevision = record.softRevision;

@@ -455,7 +455,8 @@ export class Store implements MoveWorkspace {
   /**
    * Race: a delayed attempt may arrive after its retry was acknowledged, and would delete the values written since. So the
    * outcome is remembered, under the empty key of the namespace. The record's fingerprint is the round. Every change of
-   * the topology begins a new round, but only rows that have moved here since need another purge.
+   * the topology begins a new round, but it applies only to the slots that have moved here since. Their former owners
+   * may have missed the purge.
    */
   #purgeOnce(mutation: PurgeMutation): Outcome {
     const { scope, owner, attempt } = mutation;
@@ -464,9 +465,9 @@ export class Store implements MoveWorkspace {
     const slot = slotOf(key);
     const known = this.remembered(slot, key, attempt.id);
     if (known !== undefined && Number(known.fingerprint) >= attempt.round) return known.outcome;
-    const earlier = known?.outcome;
-    const isDone = earlier?.kind === "purged" && !this.shardMetadata.slots.hasArrivalsSince(earlier.revision);
-    const outcome = isDone ? earlier : this.#purge(mutation);
+    const earlier = known?.outcome.kind === "purged" ? known.outcome : undefined;
+    const isDone = earlier !== undefined && !this.shardMetadata.slots.hasArrivalsSince(earlier.revision);
+    const outcome = isDone ? earlier : this.#purge(mutation, earlier?.revision);
     const idempotency = { id: attempt.id, fingerprint: String(attempt.round) };
     if (outcome.kind === "purged") this.#remember({ slot, key, owner }, idempotency, outcome);
     return outcome;
@@ -475,13 +476,13 @@ export class Store implements MoveWorkspace {
   /**
    * Applies a purge, or refuses it while a slot is frozen. Race: the slot's rows have been copied, and the move may be
    * decided at any moment. The migrated rows would not reflect this purge. The caller repeats the purge after the move,
-   * and also purges the new owner.
+   * and also purges the new owner. `since`: as in `ShardMetadata.purge`.
    */
-  #purge({ scope, isSoft, owner }: PurgeMutation): Outcome {
+  #purge({ scope, isSoft, owner }: PurgeMutation, since?: number): Outcome {
     if (this.shardMetadata.slots.hasFrozen) return { kind: "moving" };
     if (this.shardMetadata.transactions.locksAny((key) => mayConcern(scope, key))) return { kind: "conflict" };
     const revision = this.#revision + 1;
-    if (!this.shardMetadata.purge(scope, isSoft, revision, this.#clockMs, owner)) return { kind: "table_full" };
+    if (!this.shardMetadata.purge(scope, isSoft, revision, this.#clockMs, owner, since)) return { kind: "table_full" };
     this.#revision = revision;
     return { kind: "purged", revision };
   }

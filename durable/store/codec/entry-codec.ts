@@ -2,7 +2,7 @@
 // slot migrations use these encodings.
 
 import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
-import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord } from "../entry.ts";
+import type { Entry, EntryExtras, EntryHead, IdempotencyRecord, MetadataRecord, RepeatedPurge } from "../entry.ts";
 import { OUTCOME } from "../outcomes.ts";
 import { isSlotBitmap } from "../slots/slots.ts";
 import type { Attempt, Participant } from "../transactions/records.ts";
@@ -92,7 +92,10 @@ function record<Kind extends MetadataRecord["kind"]>(
   return { name, layout: new Row(fields) };
 }
 
-const TOMBSTONE = { name: string, hardRevision: count(), softRevision: count(), softMs: count(), owner };
+const repeats = optional(
+  listOf(new Row<RepeatedPurge>({ since: count(), revision: count(), softMs: optional(count()) })),
+);
+const TOMBSTONE = { name: string, hardRevision: count(), softRevision: count(), softMs: count(), owner, repeats };
 const COMMIT = record("record", { name: requestId, slot: count(), succeeded: boolean, participants: PARTICIPANTS });
 
 /** The metadata records by their stored number. Numbers are never reused. */

@@ -149,9 +149,12 @@ export class SlotTable {
 
   /** Whether rows from another shard may have arrived after `revision`. */
   hasArrivalsSince(revision: number): boolean {
-    return [...this.#records.keys()].some(
-      (slot) => this.isArriving(slot) || (this.owns(slot) && this.arrivedAt(slot) > revision),
-    );
+    return [...this.#records.keys()].some((slot) => this.hasArrivedSince(slot, revision));
+  }
+
+  /** The same for the rows of one slot. */
+  hasArrivedSince(slot: number, revision: number): boolean {
+    return this.isArriving(slot) || (this.owns(slot) && this.arrivedAt(slot) > revision);
   }
 
   /**

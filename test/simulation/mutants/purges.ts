@@ -14,7 +14,7 @@ export const PURGES: readonly Mutant[] = [
     name: "fill-outlives-purge",
     mistake: "a fill lease survives a purge",
     file: "durable/store/shard-metadata.ts",
-    find: "return tags === undefined ? this.#newestPurge() <= since : !this.isPurgedSince(key, tags, since);",
+    find: "return tags === undefined ? this.#newestPurge() <= since : !this.#isPurgedSince({ slot, key }, tags, since);",
     replace: "return true;",
   },
   {

@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
+import { decodeMetadataRecord, encodeMetadataRecord } from "../../../durable/store/codec/entry-codec.ts";
 import type { Outcome, ShardPosition } from "../../../durable/store/command.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
+import { REPEATS_MAX } from "../../../durable/store/shard-metadata.ts";
 import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
 import { PAST_SHARDS_MAX, slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { bytesOf } from "./arbitraries.ts";
@@ -90,6 +92,65 @@ describe("a purge that is repeated with a newer topology", () => {
     expect(shard.text("k")).toBe("moved");
     shard.do(inRound(2));
     expect(shard.text("k")).toBeUndefined();
+  });
+
+  /** Lets an empty slot arrive, and writes a value with the tag into it. */
+  function arrive(shard: OneShard, slot: number): void {
+    const id = { slot, move: MOVE, attempt: 1 };
+    take(shard, { step: "import", ...id, from: S });
+    take(shard, { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
+    take(shard, { step: "own", ...id, revision: 0, past: [] });
+    write(shard, slot);
+  }
+  const write = (shard: OneShard, slot: number) => shard.do({ ...put(`in ${slot}`, "v", { tags: ["t"] }), slot });
+  const stateIn = ({ store }: OneShard, slot: number) => {
+    const entry = store.read(slot, `in ${slot}`, START_MS);
+    return entry === undefined ? "gone" : entry.extras?.purgedMs === undefined ? "fresh" : "stale";
+  };
+
+  it.each([
+    [false, "gone"],
+    [true, "stale"],
+  ])("applies only to the slots that have arrived since its last round (soft: %s)", (isSoft, purged) => {
+    const shard = source();
+    const slots = [SLOT, SLOT + 1, SLOT + 2];
+    shard.do({ ...inRound(0), isSoft });
+    for (const round of [1, 2]) {
+      write(shard, SLOT + round - 1);
+      arrive(shard, SLOT + round);
+      shard.do({ ...inRound(round), isSoft });
+      expect(stateIn(shard, SLOT + round)).toBe(purged);
+    }
+    const restarted = { store: shard.store.fork() } as OneShard;
+    expect(slots.map((slot) => stateIn(restarted, slot))).toEqual(["fresh", "fresh", purged]);
+    for (const record of shard.store.shardMetadata.all()) {
+      expect(decodeMetadataRecord(encodeMetadataRecord(record))).toEqual(record);
+    }
+  });
+
+  it("is not undone by more repeats than a tombstone lists, by a soft purge, or by forgetting older purges", () => {
+    const shard = source();
+    shard.do(inRound(0));
+    write(shard, SLOT);
+    const slots = Array.from({ length: REPEATS_MAX + 2 }, (_, at) => SLOT + 1 + at);
+    for (const slot of slots) {
+      arrive(shard, slot);
+      shard.do(inRound(slot));
+    }
+    shard.do({ kind: "forget_purges", revision: shard.store.revision - 1 });
+    expect(shard.store.shardMetadata.all()[0]).toHaveProperty("repeats.length", REPEATS_MAX);
+    shard.do({ ...purge(tag("t")), isSoft: true });
+    expect([SLOT, ...slots].map((slot) => stateIn(shard, slot))).toEqual(["stale", ...slots.map(() => "gone")]);
+  });
+
+  it("revokes fill leases only in the slots that have arrived", () => {
+    const shard = source();
+    shard.do(inRound(0));
+    arrive(shard, SLOT + 1);
+    const { revision, shardMetadata } = shard.store;
+    shard.do(inRound(1));
+    const isValid = (slot: number) => shardMetadata.isFillValid({ slot, key: "loaded" }, ["t"], revision);
+    expect([SLOT, SLOT + 1].map(isValid)).toEqual([true, false]);
   });
 
   it("recognizes a duplicate of a round in which it had nothing to do", () => {
