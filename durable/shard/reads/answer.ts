@@ -9,7 +9,12 @@ import type { Freshness, LogPosition } from "../../wire/protocol.ts";
  */
 const TERMS_AHEAD_MAX = 1_000;
 
-export type Answer<T> = (level: ConsistencyLevel, nowMs: number) => T | Promise<T>;
+/**
+ * Reads the store. `atMs`: the time by which it judges expiry. The read's level held at that time, which may be in the
+ * past. Race: a leader may be deposed while a read waits, and its successor may extend a lifetime. So a wait never
+ * advances `atMs`.
+ */
+export type Answer<T> = (level: ConsistencyLevel, atMs: number) => T | Promise<T>;
 
 export function hasImplausibleTerm(after: LogPosition | undefined, { term }: { readonly term: number }): boolean {
   return after !== undefined && after.term > term + TERMS_AHEAD_MAX;

@@ -61,9 +61,9 @@ export class FillPath {
     for (let isCounted = isEarly; ; isCounted = true) {
       const seen = await this.#deps.reads.serve(
         { level: "strong" },
-        this.#deps.reads.unlocked({ keys: [key], mode: "stored" }, (_level, nowMs) => {
+        this.#deps.reads.unlocked({ keys: [key], mode: "stored" }, (_level, atMs) => {
           // Race: the slot may have moved while the caller waited.
-          return this.#deps.guard.ownerRefusal(slot) ?? this.#lookUp(request, nowMs);
+          return this.#deps.guard.ownerRefusal(slot) ?? this.#lookUp(request, atMs);
         }),
       );
       if (seen.status !== "ok") return seen;
@@ -71,7 +71,7 @@ export class FillPath {
       // Waiting for another caller's value counts as a miss, even if the value comes.
       if (!isCounted) this.#deps.hits.note(key, isHit(reply), timers.now());
       if (!mustWait || reply.fill === undefined) return reply;
-      const heldMs = Math.max(1, reply.fill.untilMs - reply.clockMs);
+      const heldMs = Math.max(1, reply.fill.untilMs - this.#deps.clock.at(timers.now()));
       const remainingMs = Math.min(deadlineMs - timers.now(), heldMs);
       if (!(await this.#deps.writes.watch.wait(key, watched, remainingMs, timers, owner))) return reply;
     }
@@ -82,10 +82,11 @@ export class FillPath {
    * happen in the turn in which this replica is known to lead. So the lease is newer than every change acknowledged
    * before.
    */
-  #lookUp(request: FillRequest, nowMs: number): FillLookup | Refusal {
-    const { eviction, fills, hotKeys, store } = this.#deps;
+  #lookUp(request: FillRequest, atMs: number): FillLookup | Refusal {
+    const { eviction, fills, hotKeys, ports, store } = this.#deps;
     const { epoch, slot, key, isEarly, holder, leaseMs, owner } = request;
-    const clockMs = this.#deps.clock.at(nowMs);
+    const clockMs = this.#deps.clock.at(atMs);
+    const nowMs = ports.timers.now();
     const entry = store.read(slot, key, clockMs);
     eviction.noteRead(key, entry !== undefined, store.usage.keys);
     hotKeys.noteRead(key, nowMs);
@@ -98,7 +99,9 @@ export class FillPath {
       return { status: "ok", reply: fill === undefined ? reply : { ...reply, fill }, mustWait, watched };
     };
     const isFresh = entry !== undefined && !isStale(entry, clockMs);
-    const lease = fills.find(key, clockMs);
+    // The time that the read has waited does not shorten a fill lease.
+    const leaseClockMs = this.#deps.clock.at(nowMs);
+    const lease = fills.find(key, leaseClockMs);
     // The caller already holds the lease. It asks again because the reply was lost.
     if (lease?.holder === holder) return done(granted(lease));
     if (isFresh && !isEarly) return done();
@@ -109,7 +112,7 @@ export class FillPath {
       return done({ state: "held", untilMs: lease.untilMs }, mustWait);
     }
     const tags = entry?.extras?.tags ?? [];
-    const own = fills.grant({ slot, key, holder, owner, tags, untilMs: clockMs + leaseMs }, clockMs);
+    const own = fills.grant({ slot, key, holder, owner, tags, untilMs: leaseClockMs + leaseMs }, leaseClockMs);
     return own === undefined ? NO_MORE_FILLS : done(granted(own));
   }
 }

@@ -110,8 +110,8 @@ export class ReadPath {
       if (core.status.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
-          resolve(isFree ? whenDecided(level, ports.timers.now()) : this.#deps.leadership.notApplied(LOCKED_REASON));
-        locks.wait({ ...claim, deadlineMs: nowMs + LOCK_WAIT_MS, settle });
+          resolve(isFree ? whenDecided(level, nowMs) : this.#deps.leadership.notApplied(LOCKED_REASON));
+        locks.wait({ ...claim, deadlineMs: ports.timers.now() + LOCK_WAIT_MS, settle });
         driver.backgroundTurn();
       });
     };
@@ -125,14 +125,15 @@ export class ReadPath {
 
   /**
    * Calls `answer` when the leader has applied all entries that were stamped before `nowMs`. The read keeps that time, so
-   * later writes cannot delay it again. Other replicas refer the read to the leader.
+   * later writes cannot delay it again. Other replicas refer the read to the leader. A weaker read becomes a strong one,
+   * because the leadership is not confirmed for its time.
    */
   async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
     const { tenure } = core.status;
     // The caller may be inside a turn, and turns do not nest.
     await Promise.resolve();
-    if (tenure === undefined) return this.#fromLeader({ level: "strong" }, answer);
+    if (tenure === undefined || level !== "strong") return this.#fromLeader({ level: "strong" }, answer);
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     let applied: Promise<boolean> | undefined;
     driver.turn((turnMs) => {
@@ -258,14 +259,16 @@ export class ReadPath {
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     // Race: the leadership may end again before this line runs.
     if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
-    const { id, applied } = this.#queue.waitForReadIndex(ports.timers.now() + READ_INDEX_WAIT_MS);
+    // The confirmation proves that this replica led when it asked, not when the confirmation arrives.
+    const askedMs = ports.timers.now();
+    const { id, applied } = this.#queue.waitForReadIndex(askedMs + READ_INDEX_WAIT_MS);
     driver.turn((nowMs) => core.readIndex(id, nowMs));
     if (!(await applied)) {
       if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
       return this.#deps.leadership.unavailable("no majority confirmed the leadership in time");
     }
     if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
-    return answer("strong", ports.timers.now());
+    return answer("strong", askedMs);
   }
 
   async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
@@ -281,16 +284,17 @@ export class ReadPath {
     return this.#deps.leadership.unavailable(`this replica has applied ${core.status.appliedIndex}, not yet ${index}`);
   }
 
-  #answer(request: ReadRequest, level: ConsistencyLevel, nowMs: number): ReadReply {
-    const { eviction, hits, hotKeys, locks, store, telemetry } = this.#deps;
+  #answer(request: ReadRequest, level: ConsistencyLevel, atMs: number): ReadReply {
+    const { eviction, hits, hotKeys, locks, ports, store, telemetry } = this.#deps;
     // Race: the slot may have moved while the read waited for its consistency level.
     const elsewhere = this.#deps.guard.ownerRefusal(request.slot);
     if (elsewhere !== undefined) return elsewhere;
-    const clockMs = this.#deps.clock.at(nowMs);
+    const clockMs = this.#deps.clock.at(atMs);
     const entry = locks.read(request.slot, request.key, clockMs);
-    if (level === "strong" && this.#deps.clock.mayHaveChanged(entry, nowMs)) {
+    if (level === "strong" && this.#deps.clock.mayHaveChanged(entry, atMs)) {
       return this.#deps.leadership.notLeader();
     }
+    const nowMs = ports.timers.now();
     eviction.noteRead(request.key, entry !== undefined, store.usage.keys);
     hotKeys.noteRead(request.key, nowMs, request.nearCacheHits);
     const found =

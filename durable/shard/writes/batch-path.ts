@@ -268,10 +268,11 @@ export class BatchPath {
     { epoch, operations, replyBytesMax, omitValues }: BatchRequest,
     done: Readonly<Items>,
     level: BatchOk["level"],
-    nowMs: number,
+    atMs: number,
   ): BatchOk {
-    const { eviction, hits, hotKeys, locks, store } = this.#deps;
-    const clockMs = this.#deps.clock.at(nowMs);
+    const { eviction, hits, hotKeys, locks, ports, store } = this.#deps;
+    const clockMs = this.#deps.clock.at(atMs);
+    const nowMs = ports.timers.now();
     const bytesMax = replyLimit(replyBytesMax);
     let bytes = returnedBytesOf(done);
     const items = operations.map((operation, at): BatchItem => {

@@ -74,7 +74,7 @@ export class ExpiryGuard {
   }
 
   /** The earliest time at which an entry that is not applied here may change the key. Infinite: the read need not care. */
-  #finalUntilMs(key: string, { level }: ReadTime): number {
+  #finalUntilMs(key: string, { level, clockMs }: ReadTime): number {
     const { core, store } = this.#deps;
     // The weaker levels promise no order between reads.
     if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
@@ -86,11 +86,14 @@ export class ExpiryGuard {
       const isApplied = drained !== undefined && drained.index <= core.status.appliedIndex;
       return isApplied ? Math.max(drained.atMs, store.clockMs) : store.clockMs;
     }
-    for (const proposed of this.#proposed) {
+    // Race: a leader without a lease answers session reads, but may be deposed. Its successor's entries are stamped after
+    // the last confirmation of its leadership.
+    const ledUntilMs = level === "session" ? (core.leaderStatus(clockMs)?.quorumAckMs ?? 0) : Number.POSITIVE_INFINITY;
+    const open = this.#proposed.find((proposed) => {
       proposed.keys ??= keysIn(proposed.batch);
-      if (proposed.keys.has(key)) return Math.max(proposed.batch.stampMs, store.clockMs);
-    }
-    return Number.POSITIVE_INFINITY;
+      return proposed.keys.has(key);
+    });
+    return Math.max(Math.min(open?.batch.stampMs ?? ledUntilMs, ledUntilMs), store.clockMs);
   }
 }
 

@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import type { KeyMutation } from "../../../durable/store/command.ts";
+import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { getOf, target, transactionOf } from "../../simulation/transactions/requests.ts";
-import { ALL_SLOTS } from "../../support/all-slots.ts";
 import { batches, type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 import { headerFor, put, Shards } from "./transactions/shards.ts";
 
@@ -28,7 +28,8 @@ const READS: Record<string, (host: Host) => Promise<boolean | string>> = {
     return reply.items.some((item) => item.kind === "entry" && item.entry !== undefined && !item.entry.stale);
   },
   async scan(host) {
-    const query = { namespace: "", prefix: KEY, slots: ALL_SLOTS, limit: 10, what: "values", level: "strong" } as const;
+    const slots = slotBitmap([AT.slot]);
+    const query = { namespace: "", prefix: KEY, slots, limit: 10, what: "values", level: "strong" } as const;
     const reply = await host.replica.scan({ ...headerFor(host), ...query });
     return reply.status === "ok" ? reply.items.some(({ extras }) => extras?.staleMs === undefined) : reply.status;
   },
@@ -78,6 +79,55 @@ describe.each(Object.entries(READS))("a strong %s", (_, read) => {
   test("finds the value expired if the write in flight fails", async () => {
     const { group, leader } = await inFlight({ ...TOUCH, ifMatch: [999] });
     expect(await group.clock.until(read(leader))).toBe(false);
+  });
+});
+
+// The leader may be deposed during each of these waits, and its successor may extend the lifetime.
+describe("a value that expires", () => {
+  /** Returns 50 ms before the value expires, when the leader's lease has ended. */
+  async function withoutLease() {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const expiresAtMs = group.clock.nowMs + 4 * T.quiesceAfterMs;
+    await group.clock.until(leader.put(KEY, "value", { expiresAtMs }));
+    await group.clock.pass(expiresAtMs - group.clock.nowMs - 50);
+    return { group, leader };
+  }
+
+  test.each(Object.entries(READS))("while a majority confirms a strong %s is found", async (_, read) => {
+    const { group, leader } = await withoutLease();
+    group.network.oneWayMs = 40;
+    expect(await group.clock.until(read(leader))).toBe(true);
+    expect(await group.clock.until(read(leader))).toBe(false);
+  });
+
+  test.each(Object.entries(READS))("while a strong %s waits for an intent is found", async (name, read) => {
+    const shards = new Shards(2);
+    const leader = await shards.groupOf(KEY).lead(0, KEY);
+    const elsewhere = shards.keyIn(1 - leader.group.shard);
+    await shards.groupOf(elsewhere).lead(0, elsewhere);
+    await shards.clock.until(leader.put(KEY, "value", { ttlMs: 200 }));
+    const { resume } = await shards.undecided(elsewhere, KEY, { onSuccess: [put(elsewhere, 1), getOf(KEY)] });
+    const found = read(leader);
+    leader.group.network.oneWayMs = 60;
+    // Each wait ends after the expiry. Scans and fills wait for the entry that ends the intent, so it is stamped before.
+    await shards.clock.pass(name === "scan" || name === "fill" ? 80 : 200);
+    await resume();
+    expect(await shards.clock.until(found)).toBe(true);
+  });
+
+  test("after the leader's last confirmation is not missing in a session read there", async () => {
+    const { group, leader } = await withoutLease();
+    group.network.fault(leader.member, "silent");
+    await group.clock.pass(51);
+    expect(await group.clock.until(leader.read(KEY, "session"))).not.toMatchObject({ status: "ok" });
+  });
+
+  test("costs session reads at a leader without a lease one round", async () => {
+    const { group, leader } = await withoutLease();
+    await group.clock.pass(51);
+    expect(textIn(await group.clock.until(leader.read(KEY, "session")))).toBeUndefined();
+    expect(leader.read(KEY, "session")).toMatchObject({ status: "ok", entry: undefined });
   });
 });
 
