@@ -43,7 +43,7 @@ export async function search({ seeds, jobs, mutant, workload, platform, onReport
       try {
         report = await simulateOn(worker, { seed, workload, platform });
       } catch (error) {
-        // A promise was not handled, or the mutated code cannot be loaded. The thread has ended; a new one goes on.
+        // The thread has ended, for example because the mutated code cannot be loaded. A new one goes on.
         worker = undefined;
         report = brokenRun(seed, error);
       }

@@ -88,6 +88,14 @@ describe("simulation", () => {
     expect(read.traceHash).toBe(unread.traceHash);
   });
 
+  it("fails the seed in which a rejection was not handled, and not the next one", async () => {
+    let lines = 0;
+    const onLine = () => void (++lines === 100 && Promise.reject(new Error("not handled")));
+    const { violations } = await simulate(8, { keepsText: true, onLine });
+    expect(violations).toMatchObject([{ checker: "invariants", message: expect.stringContaining("not handled") }]);
+    expect((await simulate(8)).violations).toEqual([]);
+  });
+
   it("gives other traces for other seeds", async () => {
     const hashes = (await reportsOf([21, 22, 23], 1)).map(({ traceHash }) => traceHash);
     expect(new Set(hashes).size).toBe(3);

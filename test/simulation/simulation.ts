@@ -1,6 +1,7 @@
 // One simulation, whole: a storm in which only safety is asked for, then a calm in which a majority must get on, then all
 // replicas together again, and the judgement of what the clients saw.
 
+import { setImmediate } from "node:timers/promises";
 import { isMembershipOf } from "../../durable/raft/membership/membership-plan.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
@@ -121,13 +122,16 @@ class SimulationRun {
   }
 
   async run(): Promise<SimulationResult> {
-    try {
-      await this.#phases();
-    } catch (error) {
-      // Whatever an event throws is as broken as a promise that a checker sees broken.
+    const errors: unknown[] = [];
+    const collect = (error: unknown) => errors.push(error);
+    process.on("unhandledRejection", collect);
+    await this.#phases().catch(collect);
+    // Race: Node reports unhandled rejections only in a turn of its own event loop, which may come during the next seed.
+    await setImmediate();
+    process.off("unhandledRejection", collect);
+    this.#world.dispose();
+    for (const error of errors) {
       this.#world.checks.report("invariants", error instanceof Error ? (error.stack ?? error.message) : String(error));
-    } finally {
-      this.#world.dispose();
     }
     const { calls, checks, coverage, loop, view } = this.#world;
     coverage.count("quorum read", calls.quorumReads);
