@@ -55,6 +55,12 @@ test("a healthy cluster passes within the stated limits, and the figures are tho
     expect(await cluster.halo.get("of-the-owner")).toBe(1);
   }));
 
+test("no standby's sync wakes a shard during the idle time before a measured request", () =>
+  withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
+    const { latency } = await run(cluster, {});
+    expect(Object.values(latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(5).fill(true));
+  }));
+
 test("one stale read fails the guarantee of consistency, and only that", () =>
   withCluster({ HALO_REPLICAS: "1" }, async (cluster) => {
     const report = await run(cluster, { quick: true, proxy: withStaleRead });

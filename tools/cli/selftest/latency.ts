@@ -2,6 +2,7 @@
 // does not depend on the distance to this machine.
 
 import { type Halo, text } from "../../../client/index.ts";
+import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import type { ConsistencyName } from "../../checkers/client-operation.ts";
 import type { Connection } from "./connection.ts";
 import { quantile } from "./estimates.ts";
@@ -23,6 +24,15 @@ export const IDLE_MS = 20_000;
 const SAMPLES = 21;
 /** Requests use several keys in turn, so that none becomes hot enough for the near cache. */
 const KEYS = 7;
+
+/** The longest wait for the standbys. It is the default of HALO_STANDBY_SECONDS. */
+const SYNC_WAIT_MS_MAX = 60_000;
+
+/** Returns the time after which every standby has the writes that it lacks now. */
+export function untilSyncedMs({ shards }: ClusterView): number {
+  const leftMs = shards.map(({ standby }) => (standby?.behindMs ? standby.behindMsMax - standby.behindMs : 0));
+  return Math.min(SYNC_WAIT_MS_MAX, Math.max(0, ...leftMs));
+}
 
 export class LatencyMeter {
   readonly #halo: Halo;

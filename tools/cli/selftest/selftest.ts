@@ -17,8 +17,8 @@ import {
   transactionProblems,
 } from "./checks.ts";
 import { Connection, type Deployment, type Limits } from "./connection.ts";
-import { checkHistory } from "./history.ts";
-import { IDLE_MS, LatencyMeter, REQUESTS } from "./latency.ts";
+import { checkHistory, LEVEL_NAMES } from "./history.ts";
+import { IDLE_MS, LatencyMeter, REQUESTS, untilSyncedMs } from "./latency.ts";
 import { failed, messageOf, notChecked, type Outcome, outcomeOf } from "./outcome.ts";
 import { EVICTABLE_AFTER_MS, EVICTED_AFTER_MS, HIBERNATED_AFTER_MS, PlatformMeter } from "./platform.ts";
 import { CHECKS, type CheckName, type Report } from "./report.ts";
@@ -132,16 +132,28 @@ class Selftest {
     await this.#measure("round trips between replicas", () => this.#findPlacement());
     if (probe) await this.#figures("call depth, open calls and the clock", () => platform.limits());
     if (!quick) {
-      for (const request of REQUESTS) {
-        await this.#measureAfter(IDLE_MS, `latency after idle time (${request})`, async () => {
-          this.#latency.idle[request] = await this.#meter.once(request);
-        });
-      }
+      await this.#measureIdleLatency();
       await this.#startsAfter("coldStart", "cold starts", EVICTED_AFTER_MS, Number.POSITIVE_INFINITY);
     }
     work.signal.throwIfAborted();
     const skipped = this.#skipped.length === 0 ? "" : `; no time was left for ${this.#skipped.join(", ")}`;
     this.#outcomes.measurements = outcomeOf(this.#measurementProblems, `--json prints the figures${skipped}`);
+  }
+
+  /**
+   * Race: up to a minute after a write, the standby's sync wakes the shard, and the next request would find it running. So
+   * the reads wait for the syncs of earlier writes, and the write comes last.
+   */
+  async #measureIdleLatency(): Promise<void> {
+    let syncMs = 0;
+    await this.#measure("the lag of the standbys", async () => {
+      syncMs = untilSyncedMs(await this.#work.admin().cluster());
+    });
+    for (const [at, request] of [...LEVEL_NAMES, "write" as const].entries()) {
+      await this.#measureAfter(IDLE_MS + (at === 0 ? syncMs : 0), `latency after idle time (${request})`, async () => {
+        this.#latency.idle[request] = await this.#meter.once(request);
+      });
+    }
   }
 
   async #checkTransactions(): Promise<Outcome> {
