@@ -53,7 +53,7 @@ export default defineConfig({
           name: "deployment",
           include: ["test/deployment/*.test.ts"],
           environment: "node",
-          // The files share the bundle of the Worker, and its isolates.
+          // The files share the bundle of the Worker.
           isolate: false,
           testTimeout: 300_000,
           hookTimeout: 300_000,

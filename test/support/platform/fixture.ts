@@ -16,13 +16,16 @@ export interface Cluster {
 /** What a healthy Worker never logs, whatever happens to its objects. */
 const BUGS = /"replica_(restart|damaged|diverged|recovers)"|"replicas_diverged"|^halo: |^uncaught/;
 
+/** The same seed gives the same run. `PLATFORM_SEED=2` tries the tests with other random numbers and IDs. */
+const SEED = Number(process.env.PLATFORM_SEED ?? 1);
+
 /** Simulated time and its deployments. It controls the process's clocks until `close`, so only one may be open. */
 export class Platform {
   readonly #time = new VirtualTime();
   readonly #uninstall: () => void;
   readonly #deployments: Deployment[] = [];
 
-  constructor(seed = 1) {
+  constructor(seed = SEED) {
     this.#uninstall = this.#time.install(seed);
   }
 
@@ -42,8 +45,12 @@ export class Platform {
   }
 }
 
-export async function withCluster<T>(variables: Variables, work: (cluster: Cluster) => Promise<T>): Promise<T> {
-  const platform = new Platform();
+export async function withCluster<T>(
+  variables: Variables,
+  work: (cluster: Cluster) => Promise<T>,
+  seed?: number,
+): Promise<T> {
+  const platform = new Platform(seed);
   try {
     return await work(platform.deploy(variables));
   } finally {

@@ -1,6 +1,5 @@
 // Evaluates the Worker's bundle once for each isolate, so that each has its own module state, timers and log.
 
-import { createHash } from "node:crypto";
 import { compileFunction } from "node:vm";
 import { build } from "esbuild";
 import { projectRoot } from "../../../tools/local/project.ts";
@@ -31,27 +30,8 @@ const { outputFiles } = await build({
   logLevel: "silent",
 });
 
-const GLOBALS = [
-  "module",
-  "require",
-  "setTimeout",
-  "clearTimeout",
-  "console",
-  "crypto",
-  "caches",
-  "Cloudflare",
-] as const;
+const GLOBALS = ["module", "require", "setTimeout", "clearTimeout", "console", "caches", "Cloudflare"] as const;
 const evaluate = compileFunction(`"use strict";${outputFiles[0]?.text}`, [...GLOBALS], { filename: "worker.js" });
-
-/** Node computes digests on another thread, and simulated time would run on meanwhile. */
-const CRYPTO = {
-  randomUUID: () => crypto.randomUUID(),
-  getRandomValues: (bytes: Uint8Array<ArrayBuffer>) => crypto.getRandomValues(bytes),
-  subtle: {
-    digest: async (_: "SHA-256", bytes: Uint8Array) =>
-      new Uint8Array(createHash("sha256").update(new Uint8Array(bytes)).digest()).buffer,
-  },
-};
 
 /** The Cache API as on workers.dev, where it stores nothing. */
 export const CACHES = {
@@ -101,7 +81,6 @@ class Isolate {
       setTimeout: (run: () => void, ms = 0) => this.scope.setTimer(ms, run),
       clearTimeout: (timer: number) => this.scope.endTimer(timer),
       console: { log, warn: log, error: log },
-      crypto: CRYPTO,
       caches: CACHES,
       Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
     };
@@ -110,13 +89,17 @@ class Isolate {
   }
 }
 
-/** Isolates of objects that have ended. As on the platform, later objects start in them, which saves the evaluation. */
-const idleIsolates: Isolate[] = [];
+/**
+ * Isolates of objects that have ended. As on the platform, later objects start in them, which saves the evaluation. Each
+ * simulated time has its own, because their module state would make a test depend on the tests before it.
+ */
+const idleIsolates = new WeakMap<VirtualTime, Isolate[]>();
 
 /** The life of an edge, or of one instance of an object, in an isolate of its own. */
 export class Scope {
   readonly ports: ScopePorts;
-  readonly #isObject: boolean;
+  /** Undefined for an edge, which always has a new isolate. */
+  readonly #idleIsolates: Isolate[] | undefined;
   readonly #timers = new Map<number, () => void>();
   #isolate: Isolate | undefined;
   #lastTimer = 0;
@@ -124,12 +107,13 @@ export class Scope {
 
   constructor(kind: "edge" | "object", ports: ScopePorts) {
     this.ports = ports;
-    this.#isObject = kind === "object";
+    if (!idleIsolates.has(ports.time)) idleIsolates.set(ports.time, []);
+    this.#idleIsolates = kind === "object" ? idleIsolates.get(ports.time) : undefined;
   }
 
   /** The Worker's exports. For an object, first read this in an event of its own: the last owner's code must be over. */
   get worker(): WorkerModule {
-    this.#isolate ??= (this.#isObject ? idleIsolates.pop() : undefined) ?? new Isolate(this);
+    this.#isolate ??= this.#idleIsolates?.pop() ?? new Isolate(this);
     this.#isolate.scope = this;
     return this.#isolate.worker;
   }
@@ -152,7 +136,7 @@ export class Scope {
     this.#isEnded = true;
     for (const cancel of this.#timers.values()) cancel();
     this.#timers.clear();
-    if (this.#isObject && this.#isolate !== undefined) idleIsolates.push(this.#isolate);
+    if (this.#isolate !== undefined) this.#idleIsolates?.push(this.#isolate);
   }
 
   setTimer(ms: number, run: () => void): number {

@@ -1,7 +1,7 @@
 // One simulated clock for the platform, the client and the test. It only advances while the test waits for something.
 
-import { SeededRandom } from "../../simulation/random.ts";
 import { ManualClock, settle } from "../manual-clock.ts";
+import { seedRandomness } from "./randomness.ts";
 
 /** A wait that has lasted this many timers never ends. */
 const STEPS_MAX = 2_000_000;
@@ -34,10 +34,10 @@ export class VirtualTime {
     return this.until(new Promise((resolve) => this.after(ms, resolve)));
   }
 
-  /** Puts the process's clocks, timers and `Math.random` under this object's control. Returns the undo function. */
+  /** Puts the process's clocks, timers and randomness under this object's control. Returns the undo function. */
   install(seed: number): () => void {
-    const real = { setTimeout, clearTimeout, now: Date.now, random: Math.random };
-    const random = new SeededRandom(seed, "platform");
+    const real = { setTimeout, clearTimeout, now: Date.now };
+    const restoreRandomness = seedRandomness(seed);
     Object.assign(globalThis, {
       setTimeout: (run: () => void, ms = 0) => this.#clientTimer(ms, run),
       clearTimeout: (timer?: { cancel?: () => void }) =>
@@ -45,13 +45,12 @@ export class VirtualTime {
     });
     Date.now = () => Math.floor(this.nowMs);
     performance.now = () => this.nowMs;
-    Math.random = () => random.next();
     return () => {
       this.#waits.clear();
       Object.assign(globalThis, { setTimeout: real.setTimeout, clearTimeout: real.clearTimeout });
       Date.now = real.now;
       Reflect.deleteProperty(performance, "now");
-      Math.random = real.random;
+      restoreRandomness();
     };
   }
 

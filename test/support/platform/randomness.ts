@@ -1,0 +1,40 @@
+// Replaces the globals whose results or timing differ from run to run. The Worker, the client and the test all use them.
+
+import { createHash } from "node:crypto";
+import { SeededRandom } from "../../simulation/random.ts";
+
+/** Seeds `Math.random` and `crypto`. Returns the undo function. */
+export function seedRandomness(seed: number): () => void {
+  const [numbers, bytes] = [new SeededRandom(seed, "platform"), new SeededRandom(seed, "crypto")];
+  const getRandomValues = <View extends ArrayBufferView>(view: View): View => {
+    const target = bytesOf(view);
+    for (let at = 0; at < target.length; at++) target[at] = bytes.below(256);
+    return view;
+  };
+  const randomUUID = (): string => {
+    const hex = getRandomValues(Buffer.alloc(15)).toString("hex");
+    return hex.replace(/(.{8})(.{4})(.{3})(.{3})(.{12})/, "$1-$2-4$3-8$4-$5");
+  };
+  const { random } = Math;
+  Math.random = () => numbers.next();
+  // These shadow the methods of the prototypes.
+  Object.assign(crypto, { getRandomValues, randomUUID });
+  Object.assign(crypto.subtle, { digest });
+  return () => {
+    Math.random = random;
+    Reflect.deleteProperty(crypto, "getRandomValues");
+    Reflect.deleteProperty(crypto, "randomUUID");
+    Reflect.deleteProperty(crypto.subtle, "digest");
+  };
+}
+
+/** Race: Node computes digests on another thread, and simulated time would run on meanwhile. */
+async function digest(algorithm: string, data: ArrayBuffer | ArrayBufferView): Promise<ArrayBuffer> {
+  return new Uint8Array(createHash(algorithm).update(bytesOf(data)).digest()).buffer;
+}
+
+function bytesOf(data: ArrayBuffer | ArrayBufferView): Uint8Array {
+  return ArrayBuffer.isView(data)
+    ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
+    : new Uint8Array(data);
+}
