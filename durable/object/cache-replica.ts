@@ -124,8 +124,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // The cast is safe: an edge sends the type of request that belongs to its `call`.
     const reply = await replica[call](request as never);
     const isRead = call === "read" || call === "quorumRead";
-    const retried = isRead ? undefined : this.#standbyAlarm.retry();
-    if (retried !== undefined) this.ctx.waitUntil(retried);
+    if (!isRead) this.#inBackground(this.#standbyAlarm.retry());
     const timed = isRead ? this.#timed(reply, startedMs) : reply;
     return pack({ ...timed, ...correction });
   }
@@ -172,6 +171,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   }
 
   async #syncStandby({ name, ...backlog }: ScheduledSync): Promise<void> {
+    await this.#standbyAlarm.noteFired();
     // The replica may have been replaced, or belong to a home that was given up.
     if (this.#retirement.isRetired || this.#placementOf(name) === undefined) return;
     await (await this.#replica(name)).syncStandby(backlog);
@@ -240,6 +240,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (message.kind === "ship_append" && message.ack === "durable")
       this.ctx.waitUntil(this.#idleExpiry.noteUse(this.#timers.now()));
     this.#topology.heardFromPeer(epoch, () => this.#open?.transport.tellEpoch(message.from));
+    if (message.kind === "append") this.#inBackground(this.#standbyAlarm.retry());
     return replica.receive(message, trace);
   }
 
@@ -356,6 +357,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (refusing !== undefined) return refusing;
     if (this.#retirement.isRetired) return refusingReplica(this.#ownership.wrongOwner());
     if (this.#open !== undefined || this.#placementOf(name) !== undefined) return this.#replica(name, epoch);
+    await this.#standbyAlarm.load();
     await this.#topology.refresh();
     const isRemoved = this.#placementOf(name) === undefined && epoch <= this.#ownership.epoch;
     return isRemoved ? refusingReplica(this.#ownership.wrongOwner()) : this.#opened(name);
@@ -368,6 +370,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   async #replica(name: string, epoch = 0): Promise<ShardReplica> {
     // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
     this.#timers.noteArrival();
+    if (this.#open === undefined) await this.#standbyAlarm.load();
     if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
     const takingOver = this.#open === undefined ? this.#standbyHolder.takingOver(name) : undefined;
     if (takingOver !== undefined) {
@@ -391,7 +394,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (this.#open === undefined) this.#open = this.#start(name);
     if (this.#open.name !== name) throw new Error(`this object is ${this.#open.name}, not ${name}`);
     this.#open.replica.noteRequest();
+    this.#inBackground(this.#standbyAlarm.rearmIfOverdue(this.#timers.now()));
     return this.#open.replica;
+  }
+
+  #inBackground(work: Promise<void> | undefined): void {
+    if (work !== undefined) this.ctx.waitUntil(work);
   }
 
   #start(name: string): OpenReplica {
@@ -412,6 +420,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       topology: this.#topology,
       timers: this.#timers,
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
+      standbyBacklog: this.#standbyAlarm.pending,
       restart: (error: unknown) => this.#restart(error),
       isDiskFull: this.isDiskFull?.bind(this),
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>

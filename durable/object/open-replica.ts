@@ -45,6 +45,8 @@ export interface ReplicaHost {
   readonly restart: (error: unknown) => void;
   /** Undefined: the host cannot see its disk. */
   readonly isDiskFull: (() => boolean) | undefined;
+  /** As in `ShardReplicaOptions`. */
+  readonly standbyBacklog: StandbyBacklog | undefined;
   /** As in `ShardReplicaPorts`. */
   readonly scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) => void;
 }
@@ -59,7 +61,8 @@ export interface OpenReplica {
 }
 
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
-  const { env, settings, ownership, topology, timers, pausedUntilMs, restart, scheduleStandbySync } = host;
+  const { env, settings, ownership, topology, timers, pausedUntilMs, standbyBacklog, restart, scheduleStandbySync } =
+    host;
   const telemetry = telemetryOf(settings);
   const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to));
   const transport = new RpcTransport(
@@ -71,7 +74,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
   const storage = openStorage(host, name, identity.shard);
   let loggedLimit: StorageLimit | undefined;
   const replica = new ShardReplica(
-    { ...identity, name, region, ...replicaSettings(settings), pausedUntilMs, random: Math.random },
+    { ...identity, name, region, ...replicaSettings(settings), pausedUntilMs, standbyBacklog, random: Math.random },
     {
       storage,
       transport,

@@ -11,15 +11,25 @@ const SCHEDULED_SYNC_KEY = "standby_sync";
 /** Key in the object's key-value storage: the last value of HALO_STANDBY that this replica has acted on. */
 const SETTING_KEY = "standby_setting";
 
+/** An alarm that is this late counts as lost. Most alarms come within milliseconds. */
+const OVERDUE_MS = 5_000;
+
 export interface ScheduledSync extends StandbyBacklog {
   /** The object's own name, which an object of a local cluster cannot read. */
   readonly name: string;
 }
 
+interface PendingAlarm {
+  readonly scheduled: ScheduledSync;
+  readonly atMs: number;
+  /** Whether the storage has refused to store it. */
+  isRefused?: boolean;
+}
+
 export class StandbyAlarm {
   readonly #storage: Pick<AlarmStorage, "getAlarm" | "setAlarm"> & Pick<DurableObjectStorage, "kv">;
-  /** The alarm that a limit of the storage has refused. */
-  #refused: Parameters<StandbyAlarm["schedule"]> | undefined;
+  #loading: Promise<void> | undefined;
+  #pending: PendingAlarm | undefined;
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
@@ -28,6 +38,11 @@ export class StandbyAlarm {
   /** What the last alarm was set for. Undefined: this object has never set one. */
   get scheduled(): ScheduledSync | undefined {
     return this.#storage.kv.get<ScheduledSync>(SCHEDULED_SYNC_KEY);
+  }
+
+  /** What the alarm is set for. Undefined: none is pending, or `load` has not resolved. */
+  get pending(): StandbyBacklog | undefined {
+    return this.#pending?.scheduled;
   }
 
   /** Whether this replica has yet to act on this value of HALO_STANDBY. */
@@ -39,22 +54,59 @@ export class StandbyAlarm {
     if (this.isNew(setting)) tryWrite(() => this.#storage.kv.put(SETTING_KEY, setting));
   }
 
+  /**
+   * Reads the alarm that an earlier instance has set. Must have resolved before the replica starts, so that `schedule`
+   * can write without an await. Race: a crash during that await would keep a write and lose its alarm.
+   */
+  load(): Promise<void> {
+    this.#loading ??= this.#load();
+    return this.#loading;
+  }
+
+  async #load(): Promise<void> {
+    const { scheduled } = this;
+    const atMs = scheduled === undefined ? null : await this.#storage.getAlarm();
+    if (scheduled !== undefined && atMs !== null) this.#pending = { scheduled, atMs };
+  }
+
+  /** Called when the alarm comes. */
+  async noteFired(): Promise<void> {
+    await this.load();
+    this.#pending = undefined;
+  }
+
+  /** Sets the alarm. A pending one is never postponed, because it is for older writes. */
   async schedule(scheduled: ScheduledSync, atMs: number): Promise<void> {
-    // An earlier instance has set it, for older writes.
-    if ((await this.#storage.getAlarm()) !== null) return;
-    try {
-      this.#storage.kv.put(SCHEDULED_SYNC_KEY, scheduled);
-      await this.#storage.setAlarm(atMs);
-    } catch (error) {
-      limitOrThrow(error);
-      this.#refused = [scheduled, atMs];
-    }
+    const pending = this.#pending;
+    if (pending !== undefined && pending.atMs <= atMs && pending.scheduled.sinceMs <= scheduled.sinceMs) return;
+    await this.#set({ scheduled, atMs: Math.min(atMs, pending?.atMs ?? atMs) });
+  }
+
+  /**
+   * Called with each request. The platform sometimes leaves an alarm in the past and never runs it, so an overdue one
+   * is set again.
+   */
+  rearmIfOverdue(nowMs: number): Promise<void> | undefined {
+    const pending = this.#pending;
+    return pending === undefined || nowMs < pending.atMs + OVERDUE_MS
+      ? undefined
+      : this.#set({ ...pending, atMs: nowMs });
   }
 
   /** Called after each write. Sets the alarm that was refused, because the replica asks for it only once. */
   retry(): Promise<void> | undefined {
-    const refused = this.#refused;
-    this.#refused = undefined;
-    return refused && this.schedule(...refused);
+    return this.#pending?.isRefused === true ? this.#set(this.#pending) : undefined;
+  }
+
+  async #set({ scheduled, atMs }: PendingAlarm): Promise<void> {
+    const pending: PendingAlarm = { scheduled, atMs };
+    this.#pending = pending;
+    try {
+      this.#storage.kv.put(SCHEDULED_SYNC_KEY, scheduled);
+      await this.#storage.setAlarm(atMs);
+    } catch (error) {
+      pending.isRefused = true;
+      limitOrThrow(error);
+    }
   }
 }

@@ -50,11 +50,11 @@ export function assembleReplica(
   const core = new Replica(config, storage, storage.checkpointIndex, timers.now());
   const store = new Store(storage, storage.checkpointState, { cache: ports.memory?.entryCache(), ...options.store });
   const driver = new Driver(core, isReadReplica(options.replica) ? NO_LOG : storage, transport, timers, {
+    stored: (entries) => parts.standby.noteStored(entries),
     apply: (entry) => {
       parts.writes.apply(entry);
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.states.applied(entry.index);
-      parts.standby.noteEntry(entry);
       parts.checkpoints.applied(entry.index, parts.memory?.update());
     },
     readConfirmed: (id, index) => parts.reads.confirm(id, index),

@@ -14,6 +14,8 @@ import { Replication } from "./replication.ts";
 import { LIMIT_REASONS, type StorageLimit, tryWrite } from "./storage-limit.ts";
 
 export interface DriverHooks {
+  /** Called with new entries, before the commit that stores them ends. */
+  stored?(entries: readonly LogEntry[]): void;
   /** Applies one committed entry to the state machine. */
   apply(entry: LogEntry): void;
   /** The linearizable read with this id may be answered once `index` is applied. */
@@ -236,6 +238,7 @@ export class Driver {
       this.#suspendWrites(limit, ready);
       return;
     }
+    if (ready.entries.length > 0) this.#hooks.stored?.(ready.entries);
     for (const message of ready.messages) this.#post(message);
     for (const entry of ready.committed) this.#hooks.apply(entry);
     this.core.advance(ready);

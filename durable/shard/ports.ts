@@ -125,7 +125,7 @@ export interface ReplicaTransport {
 export interface StandbyBacklog {
   /** Log index of the first one. The standby says so if it lacks earlier ones, too. */
   readonly from: number;
-  /** When the first one was applied, by the replica's own clock. */
+  /** When the first one was stored, by the replica's own clock. */
   readonly sinceMs: number;
 }
 

@@ -54,6 +54,8 @@ export interface ShardReplicaOptions {
   readonly checkEntries?: number | undefined;
   /** End of a pause of background work that began before this instance, by the platform's clock. */
   readonly pausedUntilMs?: number | undefined;
+  /** What the pending alarm of an earlier instance is for (`scheduleStandbySync`). Absent: no alarm is pending. */
+  readonly standbyBacklog?: StandbyBacklog | undefined;
   /** Overrides single values of DEFAULT_LIMITS. */
   readonly limits?: Partial<ReplicationLimits> | undefined;
 }
@@ -93,8 +95,8 @@ export interface ShardReplicaPorts {
    */
   readonly tellTopology?: ((member: string) => void) | undefined;
   /**
-   * Has `ShardReplica.syncStandby` called after `afterMs`, by a later instance if need be. An alarm that is pending
-   * already stays as it is. Absent: the shard has no standby.
+   * Has `ShardReplica.syncStandby` called after `afterMs`, by a later instance if need be. A pending alarm is never
+   * postponed. Absent: the shard has no standby.
    */
   readonly scheduleStandbySync?: ((backlog: StandbyBacklog, afterMs: number) => void) | undefined;
   /** Lets the simulator's checkers see the core and the store. Absent in production. */

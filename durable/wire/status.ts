@@ -140,7 +140,7 @@ export interface ReplicaStatus {
 export interface StandbyStatus {
   readonly name: string;
   readonly region: string;
-  /** How long ago the oldest write was applied that the standby may lack. 0: this replica knows of none. */
+  /** How long ago the oldest write was stored that the standby may lack. 0: this replica knows of none. */
   readonly behindMs: number;
   /** The limit for `behindMs`, from HALO_STANDBY_SECONDS. */
   readonly behindMsMax: number;

@@ -55,10 +55,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       await expect(halo.set("a", "v", text)).rejects.toMatchObject({ slug: "misconfigured" });
     }));
 
-  // Known gap: if two successive leaders of a quiescent group each lose the commit of their alarm, the standby gets the
-  // write only after another request. That happens to the first write when commits are lost.
-  const writes = point === "after" ? ["the first", "a later"] : ["a later"];
-  test.for(writes)("bring %s write to the standby without another request", (which) =>
+  test.for(["the first", "a later"])("bring %s write to the standby without another request", (which) =>
     withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "enam" }, async (cluster) => {
       const { halo, operator, time } = cluster;
       if (which === "a later") await halo.set("a", "v", text);

@@ -301,6 +301,13 @@ export class LogShipper {
     return upTo;
   }
 
+  /** Asks the standby where its log ends (`standbyIndex`), with an append that has no entries. */
+  askStandby(id: string, nowMs: number): void {
+    const from = this.#core.status.commitIndex + 1;
+    this.#sync = { id, upTo: 0, from, hasEntries: false, isWaiting: false };
+    this.#continueSync(this.#sync, from, nowMs);
+  }
+
   #continueSync(sync: Sync, from: number, nowMs: number): void {
     const { likelyLeader, role } = this.#core.status;
     const append = this.#appendFrom(sync.id, from);

@@ -1,98 +1,81 @@
-// Keeps the standby at most HALO_STANDBY_SECONDS behind. The first write after a sync sets an alarm, and the alarm
-// sends the standby everything that was committed by then. So a shard without writes sends nothing, however often it is
-// read. The alarm outlives this instance: the group may have hibernated by then. Platform-free.
+// Keeps the standby at most HALO_STANDBY_SECONDS behind. Platform-free.
+//
+// Invariant: a committed write is at the standby, or a majority of the voters have an alarm for it. A voter sets its
+// alarm in the commit that stores the first write after a sync. So a shard without writes sends nothing, however often
+// it is read. The leader's alarm sends the standby everything that is committed. A follower's alarm comes a little later,
+// and sends only if the leader has not: a quiescent group runs no timers, so nothing else would notice a lost leader.
 
 import { memberId } from "../../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
-import type { LogEntry } from "../../raft/log/entry.ts";
+import { isIntact, type LogEntry } from "../../raft/log/entry.ts";
+import { decodeBatch } from "../../store/codec/codec.ts";
 import type { StandbyStatus } from "../../wire/status.ts";
 import type { StandbyBacklog } from "../ports.ts";
 import type { Options, Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 
-/**
- * Share of HALO_STANDBY_SECONDS after which the alarm comes. The rest is for the way to the standby, and for a late
- * alarm.
- */
-const SYNC_AT = 5 / 6;
 const SECONDS_DEFAULT = 60;
+/**
+ * Shares of HALO_STANDBY_SECONDS after which the alarms come. The rest is for an election, the way to the standby, and a
+ * late alarm.
+ */
+const LEADER_SYNCS_AT = 10 / 12;
+const FOLLOWER_SYNCS_AT = 11 / 12;
+/** The same share for the shortest pause after a sync that has failed. It grows with the lag, up to LEADER_SYNCS_AT. */
+const RETRY_AT = 0.1;
 
 /** How long a sync may take. A sync that needs longer is repeated, unless it sends a snapshot. */
 const SYNC_MS_MAX = 20_000;
-/** The same share for another attempt after a sync that has failed. */
-const RETRY_AT = 0.1;
 
-type StandbySyncDeps = Options<"settings" | "shard"> &
+type StandbySyncDeps = Options<"settings" | "shard" | "standbyBacklog"> &
   Ports<"ownership" | "scheduleStandbySync" | "timers" | "topologySuspected"> &
   Services<"isReadReplica" | "core" | "driver">;
 
 export class StandbySync {
   readonly #deps: StandbySyncDeps;
-  /** Entries up to this one were committed before this instance started, so an earlier one has set an alarm. */
-  readonly #openedAt: number;
-  /** The oldest write that the standby may lack, as far as this instance knows. Undefined: there is none. */
-  #backlog: StandbyBacklog | undefined;
-  #isScheduled = false;
-  /** Index of the last entry that the running sync has to deliver. 0: no sync runs. */
-  #syncUpTo = 0;
-  #syncEnded: (() => void) | undefined;
+  /** What the pending alarm is for. It covers all later writes too. Undefined: no alarm is pending. */
+  #scheduled: StandbyBacklog | undefined;
+  /** What the running sync is for. Undefined: none runs. */
+  #running: StandbyBacklog | undefined;
+  #exchangeEnded: (() => void) | undefined;
 
   constructor(deps: StandbySyncDeps) {
     this.#deps = deps;
-    this.#openedAt = deps.core.status.commitIndex;
+    this.#scheduled = deps.options.standbyBacklog;
   }
 
   /** What this replica reports. Undefined: the shard has no standby. */
   get status(): StandbyStatus | undefined {
     const standby = this.#standby();
     if (standby === undefined) return undefined;
-    // Without an alarm, the backlog is that of another replica, which leads.
-    const sinceMs = this.#isScheduled ? this.#backlog?.sinceMs : undefined;
-    const behindMs = sinceMs === undefined ? 0 : Math.max(0, this.#deps.ports.timers.now() - sinceMs);
+    const nowMs = this.#nowMs;
+    const behindMs = nowMs - Math.min(nowMs, this.#scheduled?.sinceMs ?? nowMs, this.#running?.sinceMs ?? nowMs);
     return { name: standby.name, region: standby.region, behindMs, behindMsMax: this.#behindMsMax };
   }
 
   /** Index of the first entry that the standby may lack. Infinite: this replica neither syncs it nor is about to. */
   get neededFrom(): number {
     const { standbyIndex, isSyncing } = this.#deps.driver.replication.shipper;
-    return this.#isScheduled || isSyncing ? standbyIndex + 1 : Number.POSITIVE_INFINITY;
+    return this.#scheduled !== undefined || isSyncing ? standbyIndex + 1 : Number.POSITIVE_INFINITY;
   }
 
-  /** A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. */
-  noteEntry({ index, kind }: LogEntry): void {
-    // Race: a sync of a hibernated group causes an election, after which old entries are applied again. The sync
-    // covers them, so they need no alarm of their own.
-    const coveredUpTo = Math.max(this.#openedAt, this.#syncUpTo);
-    if (this.#backlog !== undefined || kind === "noop" || index <= coveredUpTo) return;
-    this.#backlog = { from: index, sinceMs: this.#deps.ports.timers.now() };
+  /**
+   * Called with entries that were just stored. Race: a replica may restart before it applies them. If a majority has them,
+   * quorum reads show them, and cause no election that would apply them. So the alarm is set now.
+   */
+  noteStored(entries: readonly LogEntry[]): void {
+    if (this.#scheduled !== undefined) return;
+    const { commitIndex, role } = this.#deps.core.status;
+    // A follower that catches up needs no alarm: the majority that has committed these entries has set theirs.
+    const first = entries.find((entry) => isWrite(entry) && (role === "leader" || entry.index > commitIndex));
+    if (first !== undefined) this.#scheduleInTime({ from: first.index, sinceMs: this.#nowMs });
   }
 
   /** Called at the end of a turn. */
   turnEnded(): void {
-    const { core, driver } = this.#deps;
-    const { tenure } = core.status;
+    const { driver } = this.#deps;
     // A read-only replica ships nothing.
-    if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#syncEnded?.();
-    if (this.#isScheduled || tenure === undefined) return;
-    this.#noteProposed(tenure.startIndex);
-    if (this.#backlog === undefined) return;
-    // An earlier leader has probably shipped its own entries. If not, the standby says so.
-    if (this.#backlog.from < tenure.startIndex) {
-      this.#backlog = { from: tenure.startIndex, sinceMs: this.#deps.ports.timers.now() };
-    }
-    this.#schedule(this.#backlog);
-  }
-
-  /**
-   * Race: a leader may restart before it applies its entry. If a majority has the entry, quorum reads show it, and cause no
-   * election that would apply it. So the alarm is set together with the entry.
-   */
-  #noteProposed(startIndex: number): void {
-    const { core } = this.#deps;
-    const { appliedIndex, lastIndex } = core.status;
-    const first = Math.max(startIndex, appliedIndex + 1, this.#syncUpTo + 1);
-    for (let index = first; index <= lastIndex && this.#backlog === undefined; index++)
-      for (const entry of core.entries(index, index, 0) ?? []) this.noteEntry(entry);
+    if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#exchangeEnded?.();
   }
 
   /**
@@ -100,50 +83,92 @@ export class StandbySync {
    * standby's reply says where its log ends.
    */
   syncSoon(sinceMs: number): void {
-    this.#backlog = olderOf({ from: this.#deps.core.status.commitIndex + 1, sinceMs }, this.#backlog);
-    this.#schedule(this.#backlog, RETRY_AT);
+    this.#schedule({ from: this.#deps.core.status.commitIndex + 1, sinceMs }, RETRY_AT * this.#behindMsMax);
   }
 
   /** Called when the alarm comes, perhaps in a later instance. Resolves when the sync has ended. */
   async sync(scheduled: StandbyBacklog): Promise<void> {
     const standby = this.#standby();
-    const backlog = olderOf(scheduled, this.#backlog);
-    this.#isScheduled = false;
-    this.#backlog = undefined;
-    if (standby === undefined || (await this.#hasShippedAll(memberId(standby), backlog.from))) return;
+    const backlog = olderOf(scheduled, this.#scheduled);
+    this.#scheduled = undefined;
+    if (standby === undefined) return;
+    this.#running = backlog;
+    try {
+      const id = memberId(standby);
+      if (await this.#wasShippedByAnother(id, backlog)) this.#scheduleRest(backlog);
+      else if (!(await this.#hasShippedAll(id, backlog))) this.#scheduleRetry(backlog);
+    } finally {
+      this.#running = undefined;
+    }
+  }
+
+  /** A follower first asks the standby where its log ends. Sending its newest entries might take an election. */
+  async #wasShippedByAnother(standby: string, { from }: StandbyBacklog): Promise<boolean> {
+    const { core, driver } = this.#deps;
+    const { shipper } = driver.replication;
+    if (core.status.role === "leader" || core.status.membership.voters.length === 1) return false;
+    await this.#exchange((nowMs) => shipper.askStandby(standby, nowMs));
+    return shipper.standbyIndex >= from;
+  }
+
+  async #hasShippedAll(standby: string, { from }: StandbyBacklog): Promise<boolean> {
+    const { shipper } = this.#deps.driver.replication;
+    let upTo = 0;
+    await this.#exchange((nowMs) => {
+      upTo = shipper.syncStandby(standby, from, nowMs);
+    });
+    return shipper.standbyIndex >= upTo;
+  }
+
+  /** Runs `start` in a turn. Resolves when the shipper has finished what that starts, or after SYNC_MS_MAX. */
+  async #exchange(start: (nowMs: number) => void): Promise<void> {
+    const { driver, ports } = this.#deps;
+    const ended = new Promise<void>((resolve) => {
+      this.#exchangeEnded = resolve;
+    });
+    const cancel = ports.timers.after(SYNC_MS_MAX, () => this.#exchangeEnded?.());
+    driver.turn(start);
+    await ended;
+    cancel();
+    this.#exchangeEnded = undefined;
+  }
+
+  /** Sets the alarm for the first write that the standby still lacks, if there is one. */
+  #scheduleRest(shipped: StandbyBacklog): void {
+    const { core, driver } = this.#deps;
+    for (let from = driver.replication.shipper.standbyIndex + 1; from <= core.status.lastIndex; from++) {
+      const entry = core.entries(from, from, 0)?.[0];
+      if (entry !== undefined && !isWrite(entry)) continue;
+      // The stamp is of the leader's clock. An entry that is compacted or has no stamp counts as early as it can be.
+      const stampMs = entry?.kind === "batch" && isIntact(entry) ? decodeBatch(entry.data).stampMs : 0;
+      this.#scheduleInTime({ from, sinceMs: Math.min(Math.max(stampMs, shipped.sinceMs), this.#nowMs) });
+      return;
+    }
+  }
+
+  #scheduleRetry(backlog: StandbyBacklog): void {
     // A removed voter may never learn whether its last entries were committed, so it would retry until it is wiped. The
     // change of members has set an alarm at the leader.
     if (this.#isRemoved) return;
     // Race: the group may have removed this voter without telling it. Its sync then waits in vain for a leader.
     if (this.#deps.core.status.leader === undefined) this.#deps.ports.topologySuspected?.();
-    this.#backlog = olderOf(backlog, this.#backlog);
-    this.#schedule(this.#backlog, RETRY_AT);
+    const excess = (this.#nowMs - backlog.sinceMs) / this.#behindMsMax - 1;
+    this.#schedule(backlog, Math.min(Math.max(excess, RETRY_AT), LEADER_SYNCS_AT) * this.#behindMsMax);
   }
 
-  async #hasShippedAll(standby: string, from: number): Promise<boolean> {
-    const { driver, ports } = this.#deps;
-    const { shipper } = driver.replication;
-    let upTo = 0;
-    const ended = new Promise<void>((resolve) => {
-      this.#syncEnded = resolve;
-    });
-    const cancel = ports.timers.after(SYNC_MS_MAX, () => this.#syncEnded?.());
-    driver.turn((nowMs) => {
-      upTo = shipper.syncStandby(standby, from, nowMs);
-      this.#syncUpTo = upTo;
-    });
-    await ended;
-    cancel();
-    this.#syncEnded = undefined;
-    this.#syncUpTo = 0;
-    return shipper.standbyIndex >= upTo;
+  #scheduleInTime(backlog: StandbyBacklog): void {
+    const share = this.#deps.core.status.role === "leader" ? LEADER_SYNCS_AT : FOLLOWER_SYNCS_AT;
+    this.#schedule(backlog, Math.max(0, backlog.sinceMs + share * this.#behindMsMax - this.#nowMs));
   }
 
-  #schedule(backlog: StandbyBacklog, share = SYNC_AT): void {
-    const { ports } = this.#deps;
-    if (ports.scheduleStandbySync === undefined || this.#standby() === undefined) return;
-    this.#isScheduled = true;
-    ports.scheduleStandbySync(backlog, this.#behindMsMax * share);
+  #schedule(backlog: StandbyBacklog, afterMs: number): void {
+    if (this.#standby() === undefined) return;
+    this.#scheduled = olderOf(backlog, this.#scheduled);
+    this.#deps.ports.scheduleStandbySync?.(this.#scheduled, afterMs);
+  }
+
+  get #nowMs(): number {
+    return this.#deps.ports.timers.now();
   }
 
   get #isRemoved(): boolean {
@@ -163,6 +188,11 @@ export class StandbySync {
     if (isReadReplica || ports.scheduleStandbySync === undefined) return undefined;
     return ports.ownership.standby(options.shard, options.settings?.HALO_STANDBY ?? "auto");
   }
+}
+
+/** A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. */
+function isWrite({ kind }: LogEntry): boolean {
+  return kind !== "noop";
 }
 
 function olderOf(backlog: StandbyBacklog, other: StandbyBacklog | undefined): StandbyBacklog {

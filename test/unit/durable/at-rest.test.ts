@@ -24,8 +24,8 @@ test("single writes leave few entries to apply at the next start, and the log st
   }
   for (const { replica } of hosts)
     expect(replica.status()).toMatchObject({ firstIndex: 1, counters: { checkpoints: 2 } });
-  // Only the alarm for the standby is left.
-  expect(clock.pending).toBe(1);
+  // Only the alarms for the standby are left, one at each voter.
+  expect(clock.pending).toBe(3);
 });
 
 test("a group that becomes quiescent after many changes takes a checkpoint", async () => {

@@ -39,14 +39,17 @@ test("a shard without readers has a copy elsewhere within a minute", async () =>
   expect(stored(all.standby)).toBe("first");
 });
 
-test("it costs at most two calls a minute while there are writes, and none while there are only reads", async () => {
+test("it costs each voter at most two calls a minute while there are writes, and none while there are only reads", async () => {
   const all = await scene();
   for (let second = 0; second < 300; second++) {
     await all.group.clock.until(all.leader.put("key", String(second)));
     await all.group.clock.pass(SECOND);
   }
-  expect(callsOf(all)).toBeGreaterThanOrEqual(5);
-  expect(callsOf(all)).toBeLessThanOrEqual(10);
+  for (const { member } of all.group.hosts) {
+    const calls = all.group.network.calls.filter(({ from, to }) => from === member && to === all.standby.member);
+    expect(calls.length).toBeGreaterThanOrEqual(5);
+    expect(calls.length).toBeLessThanOrEqual(10);
+  }
   expect(Number(stored(all.standby))).toBeGreaterThan(240);
   await all.group.clock.pass(MINUTE);
   const before = callsOf(all);

@@ -143,7 +143,7 @@ function shardViewOf(
   };
 }
 
-/** What the replicas know of the standby. Only one of them knows what it lacks: the leader, or the last one. */
+/** What the replicas know of the standby. Each knows only of the writes that it has stored, so the oldest counts. */
 function standbyAmong(statuses: readonly ReplicaStatus[]): ReplicaStatus["standby"] {
   return statuses.flatMap(({ standby }) => standby ?? []).toSorted((one, other) => other.behindMs - one.behindMs)[0];
 }
