@@ -270,7 +270,7 @@ export const SETTINGS = {
     kind: integer({ unit: "seconds", min: 60, max: 7 * 86_400, zero: { means: "never", value: 0 } }),
     default: "0",
     reader: "edge",
-    help: "Time after which an unreachable replica is replaced.",
+    help: "Time after which an unreachable or faulty replica is replaced.",
   },
   HALO_LEASE_MS: {
     kind: integer({ unit: "milliseconds", min: 100, max: 10_000 }),

@@ -7,7 +7,7 @@ import { isolateBudget } from "../common/memory-budget.ts";
 import { VERSION } from "../common/version.ts";
 import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
 import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
-import { type HaloEnv, missingClasses } from "../durable/wire/stubs/namespaces.ts";
+import { type HaloEnv, missingClasses, stubOf } from "../durable/wire/stubs/namespaces.ts";
 import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
@@ -155,6 +155,7 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
       background: (work) => waitUntil(work),
     },
     readHealth: () => directory.health(),
+    reaches: async (probe, member) => stubOf(env, probe).reaches(probe.name, member),
     readSlowLog: (address) => port.slowLog(address),
     readStandbys: (topology, region) => readStandbys(env, topology, region),
     findReadReplica: (address) => port.readReplica(address),

@@ -27,7 +27,7 @@ import { parseMoves, parseTopology, type TopologyResult } from "../../routing/to
 import { clusterOf } from "../../settings/cluster.ts";
 import { objectSettings, type Variables } from "../../settings/read.ts";
 import type { MovesReply } from "../shard/ports.ts";
-import type { HealthCheckRecord, HealthView } from "../wire/health-protocol.ts";
+import type { HealthCheckRecord, HealthView, RefusedWrite } from "../wire/health-protocol.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
@@ -35,6 +35,10 @@ import type { PublishReply } from "../wire/topology-replies.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
 const HEALTH_CHECK_KEY = "healthCheck";
+/** Key in the object's key-value storage: the last refused write of each shard, oldest first. */
+const REFUSED_WRITES_KEY = "refused_writes";
+/** As many as a cluster can have shards. Older reports are those of removed shards. */
+const REFUSED_WRITES_MAX = 256;
 const PAUSED_KEY = "paused_until";
 const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 /** Present once a Directory of a new incarnation has the last topology of the lost home. */
@@ -113,8 +117,15 @@ class DirectoryDocument extends createDurable() {
     if (!next.ok) return { status: "invalid", problem: next.problem };
     const { topology } = next;
     if (topology !== this.read()) {
+      const stored = this.topology;
       this.topology = topology;
-      await this.persist();
+      try {
+        await this.persist();
+      } catch (error) {
+        // The object survives a storage limit, and must not serve an epoch that it will forget.
+        this.topology = stored;
+        throw error;
+      }
     }
     return { status: "ok", topology };
   }
@@ -166,10 +177,12 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
 
   async health(): Promise<HealthView> {
     const healthCheck = this.ctx.storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
+    const refusedWrites = this.ctx.storage.kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY);
     const nowMs = this.#timers.now();
     const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
     return {
       ...(healthCheck === undefined ? {} : { healthCheck }),
+      ...(refusedWrites === undefined ? {} : { refusedWrites }),
       ...(pausedUntilMs > nowMs ? { pausedUntilMs } : {}),
     };
   }
@@ -191,6 +204,13 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   async noteHealthCheck(record: HealthCheckRecord): Promise<void> {
     const { kv } = this.ctx.storage;
     kv.put(HEALTH_CHECK_KEY, newestHealthCheck(kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY), record));
+  }
+
+  /** Records that a replica of the shard could not write, so that the next health check tests the shard's writes. */
+  async noteRefusedWrite(shard: number): Promise<void> {
+    const { kv } = this.ctx.storage;
+    const others = (kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY) ?? []).filter((refused) => refused.shard !== shard);
+    kv.put(REFUSED_WRITES_KEY, [...others, { shard, atMs: this.#timers.now() }].slice(-REFUSED_WRITES_MAX));
   }
 
   async completeMoves(moves: readonly SlotMove[]): Promise<MovesReply> {

@@ -83,8 +83,13 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       memory,
       restart,
       limitReached(limit) {
-        if (limit !== loggedLimit) console.error(JSON.stringify({ event: "replica_read_only", replica: name, limit }));
+        if (limit === loggedLimit) return;
         loggedLimit = limit;
+        console.error(JSON.stringify({ event: "replica_read_only", replica: name, limit }));
+        // The object forgets the limit when it hibernates, and cannot store it. At the quota, the Directory cannot either.
+        if (limit === "quota" || isReadReplica(identity.replica)) return;
+        const directory = createDirectoryClient(env, ownership.view.topology.cluster);
+        directory.noteRefusedWrite(identity.shard).catch(() => undefined);
       },
       evictionStarted: (namespace) =>
         console.warn(JSON.stringify({ event: "eviction_started", replica: name, namespace })),

@@ -65,7 +65,7 @@ export class TopologyWatch {
   heardFromPeer(epoch: number, tell: () => void): void {
     if (epoch === this.epoch) return;
     if (epoch > this.epoch) {
-      this.refresh();
+      this.#refreshInBackground();
       return;
     }
     const nowMs = this.#options.timers.now();
@@ -82,7 +82,12 @@ export class TopologyWatch {
     const nowMs = this.#options.timers.now();
     if (nowMs - this.#lastSuspicionMs < SUSPECT_INTERVAL_MS) return;
     this.#lastSuspicionMs = nowMs;
-    this.refresh();
+    this.#refreshInBackground();
+  }
+
+  /** If the storage fails, the replica keeps its old topology. The health check reports the failing writes. */
+  #refreshInBackground(): void {
+    this.refresh().catch(() => undefined);
   }
 
   /** Reads the topology from the Directory. Resolves even if the Directory does not answer. */

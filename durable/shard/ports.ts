@@ -40,6 +40,8 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
    */
   appendLog(entries: readonly LogEntry[], commitIndex: number): void;
   saveHardState(state: HardState): void;
+  /** Throws if the storage refuses a small write now. Stores nothing. Absent: it never refuses one. */
+  testWrite?(): void;
   /** Marks the state as damaged: the next instance that opens this storage starts without it. */
   condemn(): void;
   /** Damage that was found and repaired when this storage was opened. */

@@ -37,7 +37,7 @@ import type { PendingWork } from "./pending-work.ts";
 import type { Pong, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "./ports.ts";
 import { fitting } from "./reads/batched-reads.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
-import { statusOf } from "./status.ts";
+import { statusOf, testWrite } from "./status.ts";
 import { RateGate } from "./writes/load-gate.ts";
 
 /** Minimum time between two checks of the deadlines of waiting requests. */
@@ -197,11 +197,13 @@ export class ShardReplica {
     return this.#parts.waker.suspect(request);
   }
 
-  status({ wantsStates, wakes }: Pick<StatusRequest, "wantsStates" | "wakes"> = {}): ReplicaStatus {
+  status({ testsWrite, wantsStates, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {
     if (wakes === true) this.#parts.waker.wakeOwnGroup();
+    const tested = testsWrite === true ? { limit: testWrite(this.#parts) } : {};
     const status = statusOf(this.#parts, this.#parts.checkpoints, this.#parts.members);
     return {
       ...status,
+      ...tested,
       standby: this.#parts.standby.status,
       ...(status.role === "leader" ? { moves: this.#parts.mover.status } : {}),
       ...(wantsStates === true ? { states: this.#parts.states.all() } : {}),

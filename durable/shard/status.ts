@@ -7,11 +7,12 @@ import type { Checkpoints } from "./maintenance/checkpoints.ts";
 import { replicaOf } from "./ownership.ts";
 import type { Options, Ports } from "./replica-options.ts";
 import type { Services } from "./services.ts";
+import { type StorageLimit, tryWrite } from "./storage-limit.ts";
 import type { ActivityMeter } from "./telemetry/activity.ts";
 
 interface StatusDeps
   extends Options<"generation" | "name" | "region" | "replica" | "shard">,
-    Ports<"ownership" | "storage" | "timers">,
+    Ports<"isDiskFull" | "ownership" | "storage" | "timers">,
     Services<"core" | "driver" | "store" | "leadership" | "telemetry" | "hotKeys" | "hits"> {
   readonly activity: ActivityMeter;
 }
@@ -39,6 +40,9 @@ export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: Me
     checkpointIndex: storage.checkpointIndex,
     leaseRemainingMs: leader?.leaseRemainingMs ?? 0,
     quiesced: core.status.quiescent,
+    limit: driver.limit,
+    isFull: storage.reserve?.isReleased === true || ports.isDiskFull?.() === true,
+    lostIndex: core.status.lost?.index,
     epoch: ports.ownership.epoch,
     ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
     keys: store.usage.keys,
@@ -68,4 +72,11 @@ export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: Me
     hotKeys: hotKeys.list(nowMs),
     hits: hits.list(nowMs),
   };
+}
+
+/** Finds out whether the storage refuses writes now. Undefined: it takes them. Must be called between turns. */
+export function testWrite({ driver, ports }: StatusDeps): StorageLimit | undefined {
+  // The turn repeats a refused write, which may be larger than that of the test.
+  if (driver.limit !== undefined) driver.turn();
+  return driver.limit ?? tryWrite(() => ports.storage.testWrite?.());
 }

@@ -13,6 +13,8 @@ export type MetaName =
   | "checkpoint"
   /** Set while the reserve is released (space-reserve.ts). */
   | "full"
+  /** Written by a write test, which is always rolled back. */
+  | "write_test"
   /** Set when corruption was found. The next instance must reset the storage. */
   | "condemned";
 

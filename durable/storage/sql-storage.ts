@@ -37,6 +37,9 @@ import type { SqlPort } from "./sql-port.ts";
 
 export const DEFAULT_STORAGE_LIMITS = { log: DEFAULT_LOG_LIMITS, checkpoint: DEFAULT_CHECKPOINT_STORAGE_LIMITS };
 
+/** Size of the row of a write test. It needs new pages, because a full database may have room in those that it has. */
+const WRITE_TEST_BYTES = 16 * 1024;
+
 export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS & {
   /** Whether the database holds space back (space-reserve.ts). Default: true. */
   readonly hasReserve?: boolean;
@@ -255,6 +258,20 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   // --- limits ---
+
+  testWrite(): void {
+    const rollback = new Error("a write test is always rolled back");
+    try {
+      this.#writeLog(() =>
+        this.#storage.transactionSync(() => {
+          this.#meta.set("write_test", " ".repeat(WRITE_TEST_BYTES));
+          throw rollback;
+        }),
+      );
+    } catch (error) {
+      if (error !== rollback) throw error;
+    }
+  }
 
   /** Runs a write of the log or the hard state. If the database is full, it may use the reserve. */
   #writeLog(write: () => void): void {

@@ -1,10 +1,33 @@
 // Pure. What the Directory stores about the health of the cluster.
 
+export { limitOf } from "../shard/storage-limit.ts";
+
+/**
+ * How long to wait for a replica's status. Its object may have to be loaded first, which takes a few hundred
+ * milliseconds.
+ */
+export const ANSWER_DEADLINE_MS = 2_000;
+
+/**
+ * What can be wrong with a replica that answers. `full`, `quota`: its storage refuses writes at that limit.
+ * `write_failed`: its writes fail with another error. `lost_entries`: it has deleted damaged entries, and cannot lead
+ * until it has them again. `outbound`: it reaches no other replica. `inbound`: no other replica reaches it.
+ */
+export const REPLICA_FAULTS = ["full", "quota", "write_failed", "lost_entries", "outbound", "inbound"] as const;
+export type ReplicaFault = (typeof REPLICA_FAULTS)[number];
+
 export interface HealthView {
   /** Result of the latest health check. Absent before the first one. */
   readonly healthCheck?: HealthCheckRecord | undefined;
   /** When the pause of background work ends, by the Directory's clock. Absent: there is no pause. */
   readonly pausedUntilMs?: number | undefined;
+  /** For each shard, when a replica last reported a refused write, by the Directory's clock. Absent: none has. */
+  readonly refusedWrites?: readonly RefusedWrite[] | undefined;
+}
+
+export interface RefusedWrite {
+  readonly shard: number;
+  readonly atMs: number;
 }
 
 /** The result of a health check. The next health check continues from it. */
@@ -14,7 +37,11 @@ export interface HealthCheckRecord {
   /** Index of the first shard that the next health check asks. Each health check asks a limited number of shards. */
   readonly nextShard: number;
   readonly unreachable: readonly UnreachableReplica[];
+  readonly faulty: readonly FaultyReplica[];
   readonly underReplicated: readonly UnderReplicatedShard[];
+  readonly cannotCommit: readonly BlockedShard[];
+  /** For each shard, a number that changes whenever one of its replicas writes to its log, or fails to. */
+  readonly activity: readonly { readonly shard: number; readonly sum: number }[];
   readonly diverged: readonly DivergedShard[];
   /** Number of objects that are due to be wiped and may still hold data. Absent: none. */
   readonly unwiped?: number | undefined;
@@ -33,9 +60,24 @@ export interface UnreachableReplica {
   readonly sinceMs: number;
 }
 
+/** A replica that answers, but cannot do all of its work. */
+export interface FaultyReplica {
+  readonly shard: number;
+  readonly name: string;
+  readonly fault: ReplicaFault;
+  /** Time of the first health check that found a fault. Every health check since has found one. */
+  readonly sinceMs: number;
+}
+
+/** A shard that cannot commit a write. */
+export interface BlockedShard {
+  readonly shard: number;
+  readonly reason: string;
+}
+
 export interface UnderReplicatedShard {
   readonly shard: number;
-  /** Names of listed replicas that do not answer or are not voters. */
+  /** Names of listed replicas that do not answer, are faulty or are not voters. */
   readonly missing: readonly string[];
 }
 

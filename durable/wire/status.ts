@@ -34,6 +34,11 @@ export interface StatusRequest {
   readonly wantsStates?: true | undefined;
   /** Asks the leader of a quiescent group to wake it, so that all replicas soon apply the whole log. */
   readonly wakes?: true | undefined;
+  /**
+   * Asks the replica to write a row and roll it back, so that `limit` is current. The platform bills that row. The call
+   * rejects if the write fails for another reason than a limit.
+   */
+  readonly testsWrite?: true | undefined;
 }
 
 /**
@@ -76,6 +81,12 @@ export interface ReplicaStatus {
   /** Milliseconds until the leader's lease ends; 0 if this replica is not the leader. */
   readonly leaseRemainingMs: number;
   readonly quiesced: boolean;
+  /** The limit at which the storage refuses writes. Absent: this instance of the object has had no write refused. */
+  readonly limit?: "full" | "quota" | undefined;
+  /** Whether the database has no space for more values. It may still store entries that delete some. */
+  readonly isFull?: boolean | undefined;
+  /** Where the log ended before damaged entries were deleted. Absent: the replica has all that it has acknowledged. */
+  readonly lostIndex?: number | undefined;
   readonly epoch: number;
   readonly keys: number;
   /** Size of all rows, as budgets and quotas count it. */

@@ -3,6 +3,7 @@
 // operator's path.
 
 import type { HealthCheckRecord } from "../../durable/wire/health-protocol.ts";
+import type { ChangeConditions } from "../../durable/wire/stubs/topology-changes.ts";
 import { replicaName } from "../../routing/topology/replica-name.ts";
 import { withWiped } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
@@ -112,7 +113,7 @@ export class Sweeping {
     return {
       now: () => Math.round(loop.nowMs),
       topology: () => this.#askDirectory(() => this.#world.directory),
-      lastRecord: () => this.#askDirectory(() => this.#record),
+      health: () => this.#askDirectory(() => ({ healthCheck: this.#record })),
       record: (record) => this.#askDirectory(() => this.#keep(record, healthCheckNumber)),
       status: async (replica) => {
         const status = await this.#call(replica, "status", (instance) => instance.replica.status());
@@ -130,7 +131,7 @@ export class Sweeping {
         (await this.#call(probe, `reaches ${member}`, (instance) => instance.reaches(member))) === true,
       wakeUp: (topology, others) =>
         new Operator(this.#world, { tellDeadlineMs: ANSWER_DEADLINE_MS }).watchMoves(topology, others),
-      replace: (lost, epoch) => this.#replace(lost, epoch),
+      replace: (lost, epoch, conditions) => this.#replace(lost, epoch, conditions),
     };
   }
 
@@ -149,10 +150,11 @@ export class Sweeping {
   #keep(record: HealthCheckRecord, healthCheckNumber: number): void {
     if (healthCheckNumber !== this.#sweeps) return;
     this.#record = record;
+    for (const { name } of record.faulty) this.#reached.delete(name);
     for (const [name, atMs] of this.#reached) this.#checker.answered(name, atMs);
   }
 
-  async #replace(lost: Replacement, epoch: number): Promise<number | undefined> {
+  async #replace(lost: Replacement, epoch: number, conditions: ChangeConditions): Promise<number | undefined> {
     const { checks, coverage, directory, loop } = this.#world;
     if (!this.#reshaping.hasCapacityFor(directory, lost.shard)) return undefined;
     const host = this.#world.listedHostsOf(lost.shard).find(({ options }) => options.replica === lost.replica);
@@ -161,7 +163,7 @@ export class Sweeping {
       if (host === undefined) checks.report("replacement", `shard ${lost.shard} has no replica ${lost.replica}`);
       else this.#checker.replaced(host.options.name, loop.nowMs, this.#config.replaceAfterMs);
     };
-    const options = { onlyIfUnreachable: true, tellDeadlineMs: ANSWER_DEADLINE_MS, onPublished };
+    const options = { ...conditions, tellDeadlineMs: ANSWER_DEADLINE_MS, onPublished };
     const operator = new Operator(this.#world, options);
     const reply = await operator.change({ kind: "replace_replica", ...lost }, epoch);
     return reply.status === "ok" ? reply.topology.epoch : undefined;

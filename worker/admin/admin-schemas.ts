@@ -3,6 +3,7 @@
 
 import * as z from "zod/mini";
 import { PLANS } from "../../common/plan-limits.ts";
+import { REPLICA_FAULTS } from "../../durable/wire/health-protocol.ts";
 import { JURISDICTIONS } from "../../routing/regions/jurisdiction.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
 import { named, queryFlag, queryNumber, shardNumber } from "../v1/schemas/schema-parts.ts";
@@ -33,12 +34,15 @@ export const replicaViewSchema = named(
         z.describe("The ID of the isolate, or null if unknown. Replicas in one isolate fail together."),
       ),
       health: z
-        .enum(["alive", "suspect", "dead"])
+        .enum(["alive", "faulty", "suspect", "dead"])
         .check(
           z.describe(
-            "A replica is `suspect` if it did not respond, and `dead` if it also failed the last health check.",
+            "A replica is `faulty` if it responded and has a `fault`, `suspect` if it did not respond, and `dead` if it also failed the last health check.",
           ),
         ),
+      fault: z
+        .optional(z.enum(REPLICA_FAULTS))
+        .check(z.describe("What the replica cannot do, according to itself or to the last check. Omitted if nothing.")),
       error: known(z.string()).check(
         z.describe("The reason why the replica did not respond. If set, its other figures are null."),
       ),
@@ -94,6 +98,9 @@ export const shardViewSchema = named(
     term: known(z.int()),
     keys: z.int(),
     bytes: z.int(),
+    cannotCommit: z
+      .optional(z.string())
+      .check(z.describe("The reason why the shard could not commit at the last check. Omitted if it could.")),
     standby: z.optional(standbySchema),
     replicas: z.array(replicaViewSchema),
   }),
@@ -128,7 +135,9 @@ export const clusterViewSchema = named(
     }),
     underReplicated: z
       .array(z.object({ shard: shardNumber, missing: z.readonly(z.array(z.string())) }))
-      .check(z.describe("The shards with replicas that do not respond, are not voters yet, or need a snapshot.")),
+      .check(
+        z.describe("The shards with replicas that do not respond, are faulty, are not voters yet, or need a snapshot."),
+      ),
     ownership: z.optional(
       z
         .object({

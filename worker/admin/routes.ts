@@ -5,6 +5,7 @@ import { DATA_ROUTES, STATUS_ROUTES } from "../v1/routes.ts";
 import { unstorageRoutes } from "../v1/unstorage.ts";
 import { auditRoutes } from "./routes/audit.ts";
 import { backgroundRoutes } from "./routes/background.ts";
+import { checkRoutes } from "./routes/check.ts";
 import { clusterRoutes } from "./routes/cluster.ts";
 import { costRoutes } from "./routes/cost.ts";
 import { eventRoutes } from "./routes/events.ts";
@@ -35,6 +36,7 @@ export const ROUTES: readonly Route[] = [
   costRoutes,
   regionRoutes,
   topologyRoutes,
+  checkRoutes,
   verifyRoutes,
   probeRoutes,
   auditRoutes,

@@ -1,20 +1,21 @@
-// The health check, run by a cron trigger. It asks replicas for their status, a limited number of shards per run, and
-// records in the Directory which replicas are unreachable and which shards lack voters. A status call wakes no Raft
-// group. The check wakes only shards with unfinished slot migrations or transactions, which may have no clients to do
-// so.
+// The health check, run by a cron trigger. It examines a limited number of shards per run (examination.ts), and records
+// in the Directory which replicas are unreachable or faulty, which shards lack voters, and which cannot commit. An
+// examination wakes no Raft group. The check wakes only shards with unfinished slot migrations or transactions, which
+// may have no clients to do so.
 //
-// The check also repairs, one replica per cooldown. It replaces a replica that has been unreachable for the configured
-// time, if a majority of the shard answers and another replica cannot reach it either: the check itself may be cut off.
-// It also replaces voters that share an isolate (separation.ts). A replacement is validated like an operator's
-// `replace_replica`. Platform-free.
+// The check also repairs, one replica per cooldown. It replaces a replica that has been unreachable or faulty for the
+// configured time, if the shard can commit without it. It also replaces voters that share an isolate (separation.ts).
+// A replacement is validated like an operator's `replace_replica`. Platform-free.
 
-import type {
-  DivergedShard,
-  HealthCheckRecord,
-  UnderReplicatedShard,
-  UnreachableReplica,
+import {
+  type DivergedShard,
+  type FaultyReplica,
+  type HealthCheckRecord,
+  type HealthView,
+  limitOf,
+  type UnderReplicatedShard,
+  type UnreachableReplica,
 } from "../../durable/wire/health-protocol.ts";
-import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { haveFormerLeft } from "../../durable/wire/stubs/former-replicas.ts";
 import type { ChangeConditions } from "../../durable/wire/stubs/topology-changes.ts";
 import { hasMajorityWithFormerVoters, newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
@@ -26,11 +27,13 @@ import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { type ReplicaView, type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
 import { agreementOf } from "./agreement.ts";
+import { isStorageFault } from "./diagnosis.ts";
+import { type Examination, type ExaminationPorts, examine, type ShardStatuses } from "./examination.ts";
 import { nextSeparation, type Replacement } from "./separation.ts";
 
 /**
- * Maximum number of shards that one health check asks. With five replicas per shard these are 320 calls. One invocation
- * may make 10,000.
+ * Maximum number of shards that one health check asks. With five replicas per shard these are 640 calls, or 960
+ * with write tests. One invocation may make 10,000.
  */
 export const HEALTH_CHECK_SHARDS_MAX = 64;
 /**
@@ -43,16 +46,12 @@ const SHARDS_AT_ONCE = 2;
  */
 export const REPLACE_COOLDOWN_MS = 600_000;
 
-export interface HealthCheckPorts {
+export interface HealthCheckPorts extends ExaminationPorts {
   now(): number;
   topology(): Promise<Topology>;
-  /** The result of the previous health check. Undefined before the first one. */
-  lastRecord(): Promise<HealthCheckRecord | undefined>;
+  /** What the Directory has stored, including the result of the previous health check. */
+  health(): Promise<HealthView>;
   record(record: HealthCheckRecord): Promise<void>;
-  /** Asks a replica for its status. Undefined if the replica does not answer in time. Never rejects. */
-  status(replica: ReplicaView): Promise<ReplicaStatus | undefined>;
-  /** Whether `probe` reaches the member of its shard with this id. Never rejects. */
-  reaches(probe: ReplicaView, member: string): Promise<boolean>;
   /**
    * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
    * Returns true once it holds no data. May be repeated. Never rejects.
@@ -71,7 +70,7 @@ export interface HealthCheckPorts {
 
 export interface HealthCheckOptions {
   /**
-   * How long health checks must have failed to reach a replica before it is replaced. 0: replicas are never replaced.
+   * How long a replica must have been unreachable or faulty before it is replaced. 0: replicas are never replaced.
    */
   readonly replaceAfterMs: number;
   /** Minimum time between two replacements. Default: REPLACE_COOLDOWN_MS. */
@@ -80,50 +79,87 @@ export interface HealthCheckOptions {
   readonly regions?: readonly Region[] | undefined;
 }
 
-/** The replies of one shard's replicas, by replica name. */
-interface ShardStatuses {
-  readonly shard: ShardView;
-  readonly answers: ReadonlyMap<string, ReplicaStatus>;
+export interface HealthCheckResult extends HealthCheckRecord {
+  /** Set if the Directory has reached a storage limit, and could not store the record. */
+  readonly isUnrecorded?: true;
 }
 
-export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckOptions): Promise<HealthCheckRecord> {
+/** Rejects if the Directory does not answer. */
+export async function healthCheck(ports: HealthCheckPorts, options: HealthCheckOptions): Promise<HealthCheckResult> {
   const view = new TopologyView(await ports.topology());
-  const last = await ports.lastRecord();
-  const { chosen, nextShard } = chooseShards(view, last?.nextShard ?? 0);
-  const statuses: ShardStatuses[] = [];
-  for (let at = 0; at < chosen.length; at += SHARDS_AT_ONCE) {
-    statuses.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map((shard) => ask(ports, shard)))));
-  }
-  const nowMs = ports.now();
-  // For shards that this health check does not ask, the findings of earlier health checks remain valid.
-  const isListed = ({ shard }: { readonly shard: number }) => view.shard(shard) !== undefined;
-  const isKept = (kept: { readonly shard: number }) =>
-    isListed(kept) && !chosen.some((asked) => asked.shard === kept.shard);
-  const found: HealthCheckRecord = {
-    atMs: nowMs,
-    epoch: view.epoch,
-    nextShard,
-    unreachable: [
-      ...(last?.unreachable ?? []).filter(isKept),
-      ...statuses.flatMap((shard) => unreachableIn(shard, last, nowMs)),
-    ],
-    underReplicated: [...(last?.underReplicated ?? []).filter(isKept), ...statuses.flatMap(underReplicated)],
-    diverged: [...(last?.diverged ?? []).filter(isKept), ...statuses.flatMap(divergedIn)],
-    ...(last?.replaced === undefined ? {} : { replaced: last.replaced }),
-  };
-  const repaired = await maybeRepair(
-    ports,
-    options,
-    { ...found, separated: last?.separated?.filter(isListed) },
-    statuses,
-  );
+  const health = await ports.health();
+  const last = health.healthCheck;
+  const { found, statuses } = await examineShards(ports, view, health, false);
+  const separated = last?.separated?.filter(({ shard }) => view.shard(shard) !== undefined);
+  const repaired = await maybeRepair(ports, options, { ...found, separated }, statuses);
   const wiping = await wipeRetired(ports, view.topology, statuses, last?.nextWipe ?? 0);
   const unfinished = statuses.filter(hasOpenTransactions).map(({ shard }) => shard.shard);
   const isMoving = (view.topology.moves ?? view.topology.cancelled) !== undefined;
   if (isMoving || unfinished.length > 0) await ports.wakeUp(view.topology, unfinished);
   const record = { ...found, ...repaired, ...wiping };
-  await ports.record(record);
-  return record;
+  try {
+    await ports.record(record);
+    return record;
+  } catch (error) {
+    const limit = limitOf(error);
+    if (limit === undefined) throw error;
+    // The quota is the account's, so it has probably stopped the replicas too, and they had no way to report that.
+    const again = limit === "quota" ? (await examineShards(ports, view, health, true)).found : found;
+    return { ...again, ...repaired, ...wiping, isUnrecorded: true };
+  }
+}
+
+/**
+ * Examines the next shards. A replica forgets a refused write when it hibernates, and a write test costs a row. So
+ * unless `testsAllWrites` is set, only shards that have written or tried to since their last examination are tested, and
+ * replicas whose last test has failed. An idle cluster writes nothing.
+ */
+async function examineShards(
+  ports: HealthCheckPorts,
+  view: TopologyView,
+  { healthCheck: last, refusedWrites = [] }: HealthView,
+  testsAllWrites: boolean,
+): Promise<{ readonly found: HealthCheckRecord; readonly statuses: readonly Examination[] }> {
+  const { chosen, nextShard } = chooseShards(view, last?.nextShard ?? 0);
+  const activityOf = ({ shard }: ShardView, answers: ShardStatuses["answers"]): number => {
+    const refusedMs = refusedWrites.find((refused) => refused.shard === shard)?.atMs ?? 0;
+    return [...answers.values()].reduce((sum, { term, lastIndex }) => sum + term + lastIndex, refusedMs);
+  };
+  const examineShard = (shard: ShardView) =>
+    examine(ports, shard, (name, answers) => {
+      const { sum = 0 } = last?.activity.find((before) => before.shard === shard.shard) ?? {};
+      const { fault } = last?.faulty.find((before) => before.name === name) ?? {};
+      return testsAllWrites || isStorageFault(fault) || activityOf(shard, answers) !== sum;
+    });
+  const statuses: Examination[] = [];
+  for (let at = 0; at < chosen.length; at += SHARDS_AT_ONCE) {
+    statuses.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map(examineShard))));
+  }
+  const nowMs = ports.now();
+  // For shards that this health check does not ask, the findings of earlier health checks remain valid.
+  const isKept = ({ shard }: { readonly shard: number }) =>
+    view.shard(shard) !== undefined && !chosen.some((asked) => asked.shard === shard);
+  const updated = <Finding extends { readonly shard: number }>(
+    before: readonly Finding[] | undefined,
+    findIn: (examined: Examination) => readonly Finding[],
+  ) => [...(before ?? []).filter(isKept), ...statuses.flatMap(findIn)];
+  const found: HealthCheckRecord = {
+    atMs: nowMs,
+    epoch: view.epoch,
+    nextShard,
+    unreachable: updated(last?.unreachable, (examined) => unreachableIn(examined, last, nowMs)),
+    faulty: updated(last?.faulty, (examined) => faultyIn(examined, last, nowMs)),
+    underReplicated: updated(last?.underReplicated, underReplicated),
+    cannotCommit: updated(last?.cannotCommit, ({ shard: { shard }, commitProblem: reason }) =>
+      reason === undefined ? [] : [{ shard, reason }],
+    ),
+    diverged: updated(last?.diverged, divergedIn),
+    activity: updated(last?.activity, ({ shard, answers }) => [
+      { shard: shard.shard, sum: activityOf(shard, answers) },
+    ]),
+    ...(last?.replaced === undefined ? {} : { replaced: last.replaced }),
+  };
+  return { found, statuses };
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {
@@ -137,17 +173,6 @@ function chooseShards({ shards }: TopologyView, from: number) {
   return { chosen: chosen.filter((shard) => shard !== undefined), nextShard: (from + count) % shards.length };
 }
 
-async function ask(ports: HealthCheckPorts, shard: ShardView): Promise<ShardStatuses> {
-  const answers = new Map<string, ReplicaStatus>();
-  await Promise.all(
-    shard.replicas.map(async (replica) => {
-      const status = await ports.status(replica);
-      if (status !== undefined) answers.set(replica.name, status);
-    }),
-  );
-  return { shard, answers };
-}
-
 function unreachableIn(
   { shard, answers }: ShardStatuses,
   last: HealthCheckRecord | undefined,
@@ -155,22 +180,42 @@ function unreachableIn(
 ): UnreachableReplica[] {
   return shard.replicas
     .filter(({ name }) => !answers.has(name))
-    .map(({ name }) => ({
-      shard: shard.shard,
-      name,
-      sinceMs: last?.unreachable.find((before) => before.name === name)?.sinceMs ?? nowMs,
-    }));
+    .map(({ name }) => ({ shard: shard.shard, name, sinceMs: failingSinceMs(name, last) ?? nowMs }));
+}
+
+function faultyIn(
+  { shard, faults }: ShardStatuses,
+  last: HealthCheckRecord | undefined,
+  nowMs: number,
+): FaultyReplica[] {
+  return [...faults].map(([name, fault]) => ({
+    shard: shard.shard,
+    name,
+    fault,
+    sinceMs: failingSinceMs(name, last) ?? nowMs,
+  }));
+}
+
+/** Since when the replica has been unreachable or faulty, or each in turn. */
+function failingSinceMs(name: string, last: HealthCheckRecord | undefined): number | undefined {
+  return last && failingIn(last).find((before) => before.name === name)?.sinceMs;
+}
+
+/** The replicas that a new object may cure. It cannot cure the quota, which is the account's. */
+function failingIn({ unreachable, faulty }: HealthCheckRecord): readonly UnreachableReplica[] {
+  return [...unreachable, ...faulty.filter(({ fault }) => fault !== "quota")];
 }
 
 /**
- * Returns the shard if a listed replica does not answer, is not a voter, or is so far behind that it needs a snapshot.
- * Otherwise returns an empty list.
+ * Returns the shard if a listed replica does not answer, is faulty, is not a voter, or is so far behind that it needs a
+ * snapshot. Otherwise returns an empty list.
  */
-export function underReplicated({ shard, answers }: ShardStatuses): UnderReplicatedShard[] {
+export function underReplicated({ shard, answers, faults }: ShardStatuses): UnderReplicatedShard[] {
   const { voters, firstIndex = 0 } = newestStatus(answers) ?? {};
   const missing = shard.replicas.filter((replica) => {
     const answer = answers.get(replica.name);
-    return answer === undefined || voters?.includes(memberId(replica)) === false || answer.lastIndex + 1 < firstIndex;
+    if (answer === undefined || faults.has(replica.name)) return true;
+    return voters?.includes(memberId(replica)) === false || answer.lastIndex + 1 < firstIndex;
   });
   return missing.length === 0 ? [] : [{ shard: shard.shard, missing: missing.map(({ name }) => name) }];
 }
@@ -227,7 +272,7 @@ async function maybeRepair(
   ports: HealthCheckPorts,
   options: HealthCheckOptions,
   found: HealthCheckRecord,
-  statuses: readonly ShardStatuses[],
+  statuses: readonly Examination[],
 ): Promise<Pick<HealthCheckRecord, "replaced" | "separated">> {
   const { replaceAfterMs, cooldownMs = REPLACE_COOLDOWN_MS } = options;
   const { atMs, replaced, separated } = found;
@@ -263,23 +308,20 @@ async function maybeSeparate(
 async function maybeReplaceLost(
   ports: HealthCheckPorts,
   { replaceAfterMs, regions }: HealthCheckOptions,
-  { atMs, epoch, unreachable }: HealthCheckRecord,
-  statuses: readonly ShardStatuses[],
+  found: HealthCheckRecord,
+  statuses: readonly Examination[],
 ): Promise<HealthCheckRecord["replaced"]> {
-  const due = unreachable
+  const { atMs, epoch } = found;
+  const due = failingIn(found)
     .filter(({ sinceMs }) => atMs - sinceMs >= replaceAfterMs)
     .toSorted((left, right) => left.sinceMs - right.sinceMs);
   for (const { name } of due) {
     const checked = statuses.find(({ shard }) => shard.replicas.some((replica) => replica.name === name));
     const lost = checked?.shard.replicas.find((replica) => replica.name === name);
-    if (checked === undefined || lost === undefined || !(await hasMajority(ports, checked))) continue;
-    const probe = checked.shard.replicas.find((replica) => checked.answers.has(replica.name));
-    // Replaces the lost replica only if another replica does not reach it either. Otherwise the health check itself is
-    // cut off.
-    if (probe === undefined || (await ports.reaches(probe, memberId(lost)))) continue;
+    if (checked === undefined || lost === undefined || !(await isReplaceable(ports, checked, lost))) continue;
     const region = successorRegion(lost, checked.shard, statuses, regions);
     const inEpoch = await ports.replace({ shard: checked.shard.shard, replica: lost.replica, region }, epoch, {
-      onlyIfUnreachable: true,
+      onlyIfUnreachable: !checked.faults.has(name),
     });
     // What prevented this replacement (another change, a lost majority) may prevent others too. So the health check
     // tries no other replica.
@@ -288,11 +330,30 @@ async function maybeReplaceLost(
   return undefined;
 }
 
+/** Whether the shard can adopt a successor of `lost`, and that would help. */
+async function isReplaceable(ports: HealthCheckPorts, checked: Examination, lost: ReplicaView): Promise<boolean> {
+  const { shard, answers, faults, commitProblem } = checked;
+  const others = new Map([...answers].filter(([name]) => name !== lost.name && !isStorageFault(faults.get(name))));
+  if (commitProblem !== undefined || !(await hasMajority(ports, shard, others))) return false;
+  const fault = faults.get(lost.name);
+  // If the same data fills another replica too, it would also fill the successor.
+  if (fault === "full") return ![...others.values()].some(({ isFull }) => isFull === true);
+  if (fault !== undefined) return true;
+  // An unreachable replica is replaced only if a healthy one does not reach it either. Otherwise the health check itself
+  // is cut off.
+  const probe = shard.replicas.find(({ name }) => answers.has(name) && !faults.has(name));
+  return probe !== undefined && !(await ports.reaches(probe, memberId(lost)));
+}
+
 /**
  * Whether a majority of the listed replicas and a majority of the voters answer; the two sets differ while members
  * change. If too few listed replicas are left, the voters that are no longer listed may still make up a majority.
  */
-async function hasMajority({ status }: HealthCheckPorts, { shard, answers }: ShardStatuses): Promise<boolean> {
+async function hasMajority(
+  { status }: HealthCheckPorts,
+  shard: ShardView,
+  answers: ShardStatuses["answers"],
+): Promise<boolean> {
   const voters = newestStatus(answers)?.voters ?? [];
   const answering = shard.replicas.filter(({ name }) => answers.has(name));
   const voting = answering.filter((replica) => voters.includes(memberId(replica)));

@@ -2,10 +2,11 @@
 
 import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";
+import { ANSWER_DEADLINE_MS, limitOf } from "../../durable/wire/health-protocol.ts";
 import { createDirectoryClient } from "../../durable/wire/stubs/directory-client.ts";
 import type { HaloEnv } from "../../durable/wire/stubs/namespaces.ts";
 import { stubOf } from "../../durable/wire/stubs/namespaces.ts";
-import { ANSWER_DEADLINE_MS, changeTopology, statusOn, wakeSources } from "../../durable/wire/stubs/topology-admin.ts";
+import { changeTopology, statusOn, wakeSources } from "../../durable/wire/stubs/topology-admin.ts";
 import { withReplicaChange } from "../../routing/topology/topology-change.ts";
 import type { HealthCheckPorts } from "./health-check.ts";
 
@@ -16,13 +17,13 @@ export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPort
   return {
     now: () => timers.now(),
     topology: () => directory.read(),
-    lastRecord: async () => (await directory.health()).healthCheck,
+    health: () => directory.health(),
     record: (record) => {
       for (const found of record.diverged ?? [])
         console.error(JSON.stringify({ event: "replicas_diverged", ...found }));
       return directory.noteHealthCheck(record);
     },
-    status: statusOn(env, timers, { wantsStates: true }),
+    status: (replica, options) => statusOn(env, timers, { wantsStates: true, ...options })(replica),
     reaches: async (probe, member) => (await call(stubOf(env, probe).reaches(probe.name, member))) === true,
     wipe: async (replica, epoch) => (await call(stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
     settleWiped: async (wiped) => {
@@ -31,7 +32,12 @@ export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPort
     wakeUp: (topology, others) => wakeSources(env, topology, others),
     replace: async (replacement, epoch, conditions) => {
       const change = { kind: "replace_replica", ...replacement } as const;
-      const reply = await changeTopology(env, cluster, withReplicaChange, change, epoch, conditions);
+      const reply = await changeTopology(env, cluster, withReplicaChange, change, epoch, conditions).catch(
+        (error: unknown) => {
+          if (limitOf(error) === undefined) throw error;
+          return { status: "full" } as const;
+        },
+      );
       if (reply.status === "ok") return reply.topology.epoch;
       console.error(JSON.stringify({ event: "replacement_refused", ...replacement, status: reply.status }));
       return undefined;

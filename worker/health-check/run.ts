@@ -8,7 +8,7 @@ import { pushReplicas, StatusRecorder } from "../telemetry/replica-push.ts";
 import { healthCheck } from "./health-check.ts";
 import { healthCheckPorts } from "./ports.ts";
 
-/** Asks every replica for its status, and replaces those that have been gone for too long. */
+/** Examines the replicas, logs what is wrong, and replaces those that have been gone or faulty for too long. */
 export async function runHealthCheck(env: Variables): Promise<void> {
   const read = readSettings(env);
   if (!read.ok) throw new Error(read.problems.join("; "));
@@ -16,8 +16,19 @@ export async function runHealthCheck(env: Variables): Promise<void> {
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
   const regions = regionsIn(read.settings.HALO_JURISDICTION);
   const recorder = new StatusRecorder(healthCheckPorts(env, cluster.cluster));
-  const { unreachable, underReplicated, replaced } = await healthCheck(recorder.ports, { replaceAfterMs, regions });
-  const found = { unreachable: unreachable.length, underReplicated: underReplicated.length, replaced };
+  const result = await healthCheck(recorder.ports, { replaceAfterMs, regions });
+  const { unreachable, faulty, underReplicated, cannotCommit, replaced, isUnrecorded } = result;
+  for (const { name, fault } of faulty)
+    console.error(JSON.stringify({ event: "replica_faulty", replica: name, fault }));
+  for (const blocked of cannotCommit) console.error(JSON.stringify({ event: "shard_cannot_commit", ...blocked }));
+  const found = {
+    unreachable: unreachable.length,
+    faulty: faulty.length,
+    underReplicated: underReplicated.length,
+    cannotCommit: cannotCommit.length,
+    replaced,
+    unrecorded: isUnrecorded,
+  };
   const { otlp } = telemetry;
   const deps = {
     cluster: cluster.cluster,

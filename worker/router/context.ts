@@ -9,6 +9,7 @@ import type { ChangeReply } from "../../durable/wire/topology-replies.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { Planner, TopologyChange } from "../../routing/topology/topology-change.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { Variables } from "../../settings/read.ts";
 import type { OpenStreams } from "../admin/routes/open-streams.ts";
 import type { AccessDeps } from "../audit/audit.ts";
@@ -37,6 +38,8 @@ export interface AdminDeps {
   readonly variables?: Variables | undefined;
   /** Asks the Directory which replicas are healthy. */
   readonly readHealth?: (() => Promise<HealthView>) | undefined;
+  /** Asks a replica whether it reaches the member of its shard with this id. */
+  readonly reaches?: ((probe: ReplicaView, member: string) => Promise<boolean>) | undefined;
   readonly readSlowLog?: ((address: ReplicaAddress) => Promise<readonly SlowEntry[]>) | undefined;
   /** Reads the state of the standbys in a region. */
   readonly readStandbys?: ((known: Topology, region: Region) => Promise<Standbys>) | undefined;

@@ -42,6 +42,7 @@ export const METRICS = {
   halo_edge_series_dropped_total: counter([], "Samples dropped by the cardinality limit"),
 
   halo_replica_up: gauge([...REPLICA, "region"], "1 if the replica responded"),
+  halo_replica_faulty: gauge(REPLICA, "1 if the replica refuses writes or has lost entries"),
   halo_replica_role: gauge([...REPLICA, "role"], "1 for the current role"),
   halo_replica_term: gauge(REPLICA, "Raft term"),
   halo_replica_last_index: gauge(REPLICA, "Last log index"),

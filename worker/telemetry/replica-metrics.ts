@@ -1,6 +1,7 @@
 // Pure. Turns the statuses of replicas (`ReplicaStatus`) into metrics.
 
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
+import { reportedFault } from "../health-check/diagnosis.ts";
 import type { MetricName } from "./catalogue.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
@@ -60,6 +61,7 @@ function addReplica(
   furthestCommit: number,
 ): void {
   const { counters, histograms, hotKeys, moves } = status;
+  set.add("halo_replica_faulty", labels, reportedFault(status) === undefined ? 0 : 1);
   set.add("halo_replica_role", { ...labels, role: status.role }, 1);
   set.add("halo_replica_term", labels, status.term);
   set.add("halo_replica_last_index", labels, status.lastIndex);

@@ -32,9 +32,10 @@ export class StatusRecorder {
         this.#view = new TopologyView(topology);
         return topology;
       },
-      status: async (replica) => {
-        const status = await ports.status(replica);
-        this.#answers.set(replica.name, status);
+      status: async (replica, options) => {
+        const status = await ports.status(replica, options);
+        // A replica whose write test fails has still answered.
+        this.#answers.set(replica.name, status ?? this.#answers.get(replica.name));
         return status;
       },
     };

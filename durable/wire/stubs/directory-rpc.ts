@@ -14,6 +14,7 @@ export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;
   noteHealthCheck(record: HealthCheckRecord): Promise<void>;
+  noteRefusedWrite(shard: number): Promise<void>;
   completeMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply>;

@@ -8,6 +8,7 @@ import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Planner, TopologyChange } from "../../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import { disposed } from "../disposed.ts";
+import { ANSWER_DEADLINE_MS } from "../health-protocol.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../protocol.ts";
 import type { ChangeReply } from "../topology-replies.ts";
 import { createDirectoryClient } from "./directory-client.ts";
@@ -19,11 +20,6 @@ import { type ChangeConditions, publishChange, tellSources } from "./topology-ch
  * its peers.
  */
 const TELL_DEADLINE_MS = 2_000;
-/**
- * How long to wait for a replica's status. Its object may have to be loaded first, which takes a few hundred
- * milliseconds.
- */
-export const ANSWER_DEADLINE_MS = 2_000;
 
 /**
  * Carries out an operator's change, in a Worker. `expectedEpoch`: epoch of the topology on which the operator based the decision.
@@ -60,7 +56,7 @@ export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaVi
 export function statusOn(
   env: HaloEnv,
   timers: ReplicaTimers,
-  wanted: Pick<StatusRequest, "wantsStates"> = {},
+  wanted: Pick<StatusRequest, "testsWrite" | "wantsStates"> = {},
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
     const request = { v: PROTOCOL_VERSION, to: replica.name, isolate: isolateId(), ...wanted };

@@ -1,4 +1,4 @@
-// Nobody is replaced by a sweep that has answered one within the time after which replicas are replaced.
+// A health check replaces no replica that it has found healthy within the time after which replicas are replaced.
 
 import type { Report } from "./report.ts";
 

@@ -631,7 +631,17 @@ describe("GET /v1/status", () => {
 
   it("shows the health of the replicas as the Directory knows it, and does not wait for a frozen Directory", async () => {
     const health: HealthView = {
-      healthCheck: { atMs: 5, epoch: 0, nextShard: 0, unreachable: [], underReplicated: [], diverged: [] },
+      healthCheck: {
+        atMs: 5,
+        epoch: 0,
+        nextShard: 0,
+        unreachable: [],
+        underReplicated: [],
+        diverged: [],
+        faulty: [],
+        cannotCommit: [],
+        activity: [],
+      },
     };
     const known = setUp({}, { readHealth: () => Promise.resolve(health) });
     known.port.onStatus = () => new Error("gone");

@@ -66,7 +66,7 @@ class Cluster implements HealthCheckPorts {
 
   now = () => this.nowMs;
   topology = async () => this.document;
-  lastRecord = async () => this.kept;
+  health = async () => ({ healthCheck: this.kept });
   record = async (record: HealthCheckRecord) => {
     this.kept = record;
   };
@@ -82,7 +82,7 @@ class Cluster implements HealthCheckPorts {
     const voters = this.voters ?? listed;
     const states = [{ index: 7, hash: this.differing.has(name) ? 1 : 0, hashVersion: 1, ranges: [] }];
     const role = name.includes(":r0:") ? "leader" : "follower";
-    const status = { name, role, commitIndex: 7, voters, states, isolate: this.isolateOf(name) };
+    const status = { name, role, term: 0, lastIndex: 0, commitIndex: 7, voters, states, isolate: this.isolateOf(name) };
     return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;
   };
 
@@ -173,8 +173,11 @@ describe("a health check", () => {
       epoch: 0,
       nextShard: 0,
       unreachable: [],
+      faulty: [],
       underReplicated: [],
+      cannotCommit: [],
       diverged: [],
+      activity: [0, 1].map((shard) => ({ shard, sum: 0 })),
     });
     expect(cluster.asked.toSorted()).toEqual([...cluster.names(0), ...cluster.names(1)].toSorted());
   });
@@ -192,6 +195,28 @@ describe("a health check", () => {
     cluster.down.add(name);
     const later = await cluster.healthCheck(0, MINUTE_MS);
     expect(later.unreachable).toEqual([{ shard: 1, name, sinceMs: later.atMs }]);
+  });
+
+  test("finds no fault if a single ping or write test is lost", async () => {
+    const cluster = new Cluster(1);
+    const { status } = cluster;
+    const calls = { pings: 0, writeTests: 0 };
+    cluster.down.add(cluster.names(0)[2] ?? "");
+    cluster.reports = () => ({ lastIndex: 1 });
+    cluster.reaches = async () => calls.pings++ > 0;
+    cluster.status = async (replica, options) =>
+      options?.testsWrite === true && calls.writeTests++ === 0 ? undefined : status(replica);
+    expect(await cluster.healthCheck()).toMatchObject({ faulty: [], cannotCommit: [] });
+    expect(calls).toEqual({ pings: 4, writeTests: 3 });
+  });
+
+  test("finds that a shard cannot commit if only replicas that have lost entries had the newest one", async () => {
+    const cluster = new Cluster(1);
+    const [intact] = cluster.names(0);
+    cluster.reports = (name) => (name === intact ? { role: "follower", lastIndex: 8 } : { lostIndex: 8 });
+    expect((await cluster.healthCheck()).cannotCommit).toEqual([]);
+    cluster.reports = (name) => (name === intact ? { role: "follower", lastIndex: 8 } : { lostIndex: 9 });
+    expect((await cluster.healthCheck()).cannotCommit).toMatchObject([{ shard: 0 }]);
   });
 
   test("counts a shard as under-replicated until its new replica votes", async () => {
@@ -251,6 +276,49 @@ describe("replacement", () => {
     expect((await cluster.healthCheck(AFTER_MS, MINUTE_MS)).underReplicated).toHaveLength(1);
     cluster.learners.clear();
     expect(await cluster.healthCheck(AFTER_MS, MINUTE_MS)).toMatchObject({ underReplicated: [], unreachable: [] });
+  });
+
+  test("of a full replica happens only if the same data does not fill another one", async () => {
+    const cluster = new Cluster(1);
+    const [full] = cluster.names(0);
+    cluster.reports = (name) => (name === full ? { limit: "full" } : { isFull: true });
+    await cluster.healthCheck(AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, AFTER_MS);
+    expect(cluster.replaced).toEqual([]);
+    cluster.reports = (name) => (name === full ? { limit: "full" } : {});
+    expect((await cluster.healthCheck(AFTER_MS, MINUTE_MS)).replaced).toMatchObject({ name: full });
+  });
+
+  test("never happens for the daily quota, whose time does not count towards a later failure", async () => {
+    const cluster = new Cluster(1);
+    const [limited = ""] = cluster.names(0);
+    cluster.reports = (name) => (name === limited ? { limit: "quota" } : {});
+    await cluster.healthCheck(AFTER_MS);
+    await cluster.healthCheck(AFTER_MS, AFTER_MS);
+    cluster.down.add(limited);
+    await cluster.healthCheck(AFTER_MS, AFTER_MS);
+    expect(cluster.replaced).toEqual([]);
+  });
+
+  test("happens if a replica is unreachable and faulty in turn", async () => {
+    const cluster = new Cluster(1);
+    const [failing = ""] = cluster.names(0);
+    cluster.down.add(failing);
+    await cluster.healthCheck(AFTER_MS);
+    cluster.down.clear();
+    cluster.reports = (name) => (name === failing ? { lostIndex: 9 } : {});
+    expect((await cluster.healthCheck(AFTER_MS, AFTER_MS)).replaced).toMatchObject({ name: failing });
+  });
+
+  test("does not rely on the opinion of a replica whose own calls fail", async () => {
+    const cluster = new Cluster(1);
+    const [mute, , hidden = ""] = cluster.names(0);
+    const { reaches } = cluster;
+    cluster.reaches = async (probe, member) => probe.name !== mute && reaches(probe, member);
+    cluster.hidden.add(hidden);
+    await cluster.healthCheck(AFTER_MS);
+    const { faulty, cannotCommit } = await cluster.healthCheck(AFTER_MS, AFTER_MS);
+    expect([faulty, cannotCommit, cluster.replaced]).toMatchObject([[{ name: mute, fault: "outbound" }], [], []]);
   });
 
   test("happens one at a time, with a pause in between", async () => {

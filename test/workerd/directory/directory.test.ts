@@ -237,6 +237,7 @@ describe("the guard", () => {
       "fetch",
       "health",
       "noteHealthCheck",
+      "noteRefusedWrite",
       "pauseBackground",
       "publish",
       "read",
@@ -260,6 +261,9 @@ describe("health", () => {
       unreachable: [],
       underReplicated: [{ shard: 0, missing: ["a"] }],
       diverged: [],
+      faulty: [],
+      cannotCommit: [],
+      activity: [],
     };
     await client.noteHealthCheck(record);
     await evictDurableObject(directoryStub());
@@ -268,7 +272,16 @@ describe("health", () => {
   });
 
   test("keeps the newest of health checks that overlap, and the newest replacement of any", async () => {
-    const record = { epoch: 0, nextShard: 0, unreachable: [], underReplicated: [], diverged: [] };
+    const record = {
+      epoch: 0,
+      nextShard: 0,
+      unreachable: [],
+      underReplicated: [],
+      diverged: [],
+      faulty: [],
+      cannotCommit: [],
+      activity: [],
+    };
     const replaced = { atMs: 6, name: "b", epoch: 1 };
     await client.noteHealthCheck({ ...record, atMs: 5, replaced: { atMs: 2, name: "a", epoch: 0 } });
     await client.noteHealthCheck({ ...record, atMs: 4, nextShard: 9, replaced });

@@ -5,6 +5,7 @@ import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { changeTopology } from "../../../durable/wire/stubs/topology-admin.ts";
+import { memberId } from "../../../routing/topology/replica-name.ts";
 import { changedTopology } from "../../../routing/topology/topology-change.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { type HealthCheckPorts, healthCheck, REPLACE_COOLDOWN_MS } from "../../../worker/health-check/health-check.ts";
@@ -58,6 +59,17 @@ test("a health check by the cron trigger wakes neither hibernated groups nor unu
   expect(await status.json()).toMatchObject({ health: { healthCheck: { underReplicated: [] } } });
 });
 
+test("a write test succeeds on the real storage, and is rolled back", async () => {
+  const [replica] = shardOf("{tested}").replicas;
+  if (replica === undefined) throw new Error("a shard has three replicas");
+  const before = await statusOf(replica.name);
+  const tested = await until(
+    () => healthCheckPorts(bindings, bindings.HALO_CLUSTER).status(replica, { testsWrite: true }),
+    (status) => status !== undefined,
+  );
+  expect([tested?.limit, tested?.storedBytes]).toEqual([undefined, before.storedBytes]);
+});
+
 test("a replica that neither the health check nor its group reaches is replaced, and its shard is whole again", async () => {
   await put("{lost}/kept", "here");
   const shard = shardOf("{lost}");
@@ -70,7 +82,8 @@ test("a replica that neither the health check nor its group reaches is replaced,
     now: () => nowMs,
     // Without a deadline: nothing but the lost one may be missing, however busy the machine is.
     status: async ({ name }) => (name === lost.name ? undefined : statusOf(name)),
-    reaches: () => Promise.resolve(false),
+    reaches: async (probe, member) =>
+      !shard.replicas.some(({ name }) => name === probe.name) || member !== memberId(lost),
     replace: async (gone, epoch) => {
       const change = { kind: "replace_replica", ...gone } as const;
       const reply = await changeTopology(bindings, bindings.HALO_CLUSTER, changedTopology, change, epoch);

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import type { Start } from "../run.ts";
+import { problemOf } from "../shared/faults.ts";
 import { shardStatus } from "../shared/shard-status.ts";
 import type { Output } from "../terminal/output.ts";
 import type { Cell, Paint } from "../terminal/table.ts";
@@ -49,6 +50,12 @@ export function summaryOf(view: ClusterView): readonly (readonly [string, string
     ["data", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
     ["defaults", `${defaults.consistency}, ${defaults.balance}`],
   ];
+  for (const { shard, cannotCommit } of shards) {
+    if (cannotCommit !== undefined) pairs.push(["cannot commit", `shard ${shard}: ${cannotCommit}`]);
+  }
+  for (const replica of replicas) {
+    if (replica.fault !== undefined) pairs.push(["faulty", `${replica.name} (${problemOf(replica)})`]);
+  }
   if (pending + cancelled > 0) pairs.push(["migrating", `${plural(pending, "slot")}, ${cancelled} being cancelled`]);
   const waiting = waitingText(moves);
   if (waiting !== undefined) pairs.push(["target full", waiting]);
@@ -135,8 +142,9 @@ function replicaRow(out: Output): (replica: ReplicaView) => Cell[] {
   ];
 }
 
-function healthText({ health, error }: ReplicaView): string {
-  return error === null ? health : `${health}: ${error}`;
+function healthText(replica: ReplicaView): string {
+  const problem = problemOf(replica);
+  return problem === undefined ? replica.health : `${replica.health}: ${problem}`;
 }
 
 function healthPaint(out: Output, { health, error }: ReplicaView): Paint {

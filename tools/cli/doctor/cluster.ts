@@ -1,7 +1,8 @@
 // Pure. Checks a running cluster by its own reports.
 
 import type { ClusterConfig } from "../../../routing/topology/cluster-config.ts";
-import type { ClusterView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
+import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../shared/faults.ts";
 import { shardStatus } from "../shared/shard-status.ts";
 import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/units.ts";
 import { shardNames, slotsOf, waitingText } from "../view.ts";
@@ -50,6 +51,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     checkHome(findings.view, findings.local?.placement),
     ...checkJurisdiction(findings.view, findings.local?.placement),
     checkPlacement(findings.view),
+    checkCommits(findings.view),
     checkReplication(findings.view),
     checkStandby(findings.view),
     ...checkIncarnation(findings.view, findings.local?.cluster),
@@ -99,7 +101,30 @@ function checkTopology({ view, local }: ClusterFindings): Check {
   return fail(name, `the cluster has ${differences.join("; ")}`, advice);
 }
 
-function checkReplication({ underReplicated }: ClusterView): Check {
+const REPLACE_ADVICE =
+  "if this persists, run `npx halo-cache replica replace <shard> <replica>`; the health check does so after HALO_REPLACE_AFTER_SECONDS";
+
+/** What to do if a limit stops the shard, which no new replica would cure. Undefined: no limit does. */
+function limitAdvice(shards: readonly ShardView[]): string | undefined {
+  if (shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "quota")))
+    return "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan";
+  const isFull = ({ replicas }: ShardView) =>
+    replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
+  return shards.some(isFull)
+    ? "free storage in the account or on the disk, then delete values or add a shard"
+    : undefined;
+}
+
+function checkCommits({ shards }: ClusterView): Check {
+  const blocked = shards.filter(({ cannotCommit }) => cannotCommit !== undefined);
+  if (blocked.length === 0) return pass("commits", "every shard can commit");
+  const text = blocked.map(({ shard, cannotCommit }) => `shard ${shard} cannot commit: ${cannotCommit}`).join("; ");
+  const advice =
+    "check cloudflarestatus.com, and redeploy to restart the replicas; a replacement needs a majority, so if none returns, see docs/operate/lost-region.md";
+  return fail("commits", text, limitAdvice(blocked) ?? advice);
+}
+
+function checkReplication({ shards, underReplicated }: ClusterView): Check {
   const name = "replication";
   if (underReplicated.length === 0) return pass(name, "all replicas are voters");
   const text = underReplicated
@@ -108,27 +133,27 @@ function checkReplication({ underReplicated }: ClusterView): Check {
   return fail(
     name,
     text,
-    "wait if the replica was just added or deployed; otherwise run `npx halo-cache replica replace <shard> <replica>`",
+    limitAdvice(shards) ??
+      "wait if the replica was just added or deployed; otherwise run `npx halo-cache replica replace <shard> <replica>`",
   );
 }
 
 function checkReplicas({ shards }: ClusterView): Check[] {
   const replicas = shards.flatMap((shard) => shard.replicas);
-  const dead = replicas.filter(({ health }) => health === "dead");
-  const suspected = replicas.filter(({ health }) => health === "suspect");
-  const alive = replicas.length - dead.length - suspected.length;
-  const advice =
-    "if this persists, run `npx halo-cache replica replace <shard> <replica>`; the health check does so after HALO_REPLACE_AFTER_SECONDS";
+  const unhealthy = (["dead", "faulty", "suspect"] as const)
+    .map((state) => ({ state, found: replicas.filter(({ health }) => health === state) }))
+    .filter(({ found }) => found.length > 0);
+  const alive = replicas.filter(({ health }) => health === "alive").length;
+  const lists = unhealthy.map(({ state, found }) => `${state}: ${found.map(described).join("; ")}`);
+  const verdict = unhealthy.every(({ state }) => state === "suspect") ? warn : fail;
   const health =
-    dead.length > 0
-      ? fail("replicas", `${alive} of ${replicas.length} healthy; dead: ${dead.map(described).join("; ")}`, advice)
-      : suspected.length > 0
-        ? warn(
-            "replicas",
-            `${alive} of ${replicas.length} healthy; suspect: ${suspected.map(described).join("; ")}`,
-            advice,
-          )
-        : pass("replicas", `all ${replicas.length} healthy`);
+    unhealthy.length === 0
+      ? pass("replicas", `all ${replicas.length} healthy`)
+      : verdict(
+          "replicas",
+          `${alive} of ${replicas.length} healthy; ${lists.join("; ")}`,
+          limitAdvice(shards) ?? REPLACE_ADVICE,
+        );
   const leaderless = shards.filter((shard) => shardStatus(shard) === "no leader");
   const quiescent = shards.filter((shard) => shardStatus(shard) === "quiescent");
   const leaders =
@@ -147,8 +172,9 @@ function checkReplicas({ shards }: ClusterView): Check[] {
   return [health, leaders];
 }
 
-function described({ name, error }: ReplicaView): string {
-  return error === null ? name : `${name} (${error})`;
+function described(replica: ReplicaView): string {
+  const problem = problemOf(replica);
+  return problem === undefined ? replica.name : `${replica.name} (${problem})`;
 }
 
 function checkLag({ shards }: ClusterView): Check {

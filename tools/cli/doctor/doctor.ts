@@ -7,7 +7,7 @@ import { HaloError, HaloUnauthorizedError } from "../../../client/errors.ts";
 import { storageBudgetOf } from "../../../common/keys/budget.ts";
 import type { Plan } from "../../../common/plan-limits.ts";
 import { VERSION } from "../../../common/version.ts";
-import { costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
+import { clusterViewSchema, costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
 import type { Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
@@ -121,8 +121,18 @@ async function checkDeployment(
     const local = localOf(configured);
     const cost = await admin.read("/admin/v1/cost", costSchema, { signal: session.signal });
     const regions = await admin.read("/admin/v1/regions", regionsSchema, { signal: session.signal });
+    // This comes last, because its calls and commits would count as traffic in the estimate of the cost.
+    const checked = await admin.post("/admin/v1/check", {}, clusterViewSchema, { signal: session.signal });
     checks.push(
-      ...checkCluster({ view, askedMs, answeredMs, healthCheck, local, localVersion: VERSION }),
+      // The clocks are compared by the view whose request was timed.
+      ...checkCluster({
+        view: { ...checked, atMs: view.atMs },
+        askedMs,
+        answeredMs,
+        healthCheck,
+        local,
+        localVersion: VERSION,
+      }),
       checkReadReplicas(regions),
       ...(await checkProxy(await session.halo())),
     );

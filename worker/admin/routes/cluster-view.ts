@@ -5,7 +5,7 @@ import { describeConsistency } from "../../../common/http/consistency.ts";
 import { isolateId } from "../../../common/isolate.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import { VERSION } from "../../../common/version.ts";
-import type { HealthView } from "../../../durable/wire/health-protocol.ts";
+import type { BlockedShard, FaultyReplica, HealthView, ReplicaFault } from "../../../durable/wire/health-protocol.ts";
 import { addedHits } from "../../../durable/wire/hit-counts.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { hexHasSlot } from "../../../routing/slots.ts";
@@ -15,6 +15,7 @@ import {
   type ReplicaView as Placed,
   TopologyView,
 } from "../../../routing/topology/topology-view.ts";
+import { reportedFault } from "../../health-check/diagnosis.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
@@ -29,9 +30,16 @@ export interface Findings {
   readonly reports: ReadonlyMap<string, ReplicaReport>;
   /** The health of the replicas, as the Directory knows it. Null: the Directory did not answer. */
   readonly health: HealthView | null;
+  /** What an examination has found just now. Absent: the view shows what the last health check has found. */
+  readonly examined?: Examined | undefined;
 }
 
-export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
+export interface Examined {
+  readonly faulty: readonly Pick<FaultyReplica, "name" | "fault">[];
+  readonly cannotCommit: readonly BlockedShard[];
+}
+
+export async function readClusterView(deps: EdgeDeps, examined?: Examined): Promise<ClusterView> {
   const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
   const options = { wantsColo: true, isolate: isolateId() } as const;
   const reports = await Promise.all(addressesIn(topology).map((address) => replicaReport(deps, address, options)));
@@ -45,7 +53,7 @@ export async function readClusterView(deps: EdgeDeps): Promise<ClusterView> {
     },
     atMs: deps.now(),
     background: { paused: health?.pausedUntilMs !== undefined, untilMs: health?.pausedUntilMs ?? null },
-    ...clusterViewOf({ view: topology, reports: byName, health }),
+    ...clusterViewOf({ view: topology, reports: byName, health, examined }),
   };
 }
 
@@ -67,19 +75,42 @@ export function addressesIn({ shards }: TopologyView): readonly ReplicaAddress[]
 }
 
 /** Builds the part of the view that depends only on the findings. */
-export function clusterViewOf({ view, reports, health }: Findings) {
+export function clusterViewOf({ view, reports, health, examined = health?.healthCheck }: Findings) {
   const { topology, epoch } = view;
   const unreachable = new Set(health?.healthCheck?.unreachable.map(({ name }) => name));
-  const shards = view.shards.map((shard) => shardViewOf(shard, topology, reports, unreachable));
+  const faults = faultsAmong(reports, examined);
+  const shards = view.shards.map((listed) => ({
+    ...shardViewOf(listed, topology, reports, { unreachable, faults }),
+    cannotCommit: examined?.cannotCommit.find(({ shard }) => shard === listed.shard)?.reason,
+  }));
   return {
     cluster: topology.cluster,
     epoch,
     moves: { ...progressOf(topology), ...waitingAmong(view, reports) },
     hits: addedHits([...reports.values()].flatMap((report) => ("error" in report ? [] : report.hits))),
-    underReplicated: view.shards.flatMap((shard) => underReplicated({ shard, answers: answersOf(shard, reports) })),
+    underReplicated: view.shards.flatMap((shard) =>
+      underReplicated({ shard, answers: answersOf(shard, reports), faults }),
+    ),
     ...ownershipAmong(view, reports),
     shards,
   };
+}
+
+/** What is known to be wrong with replicas, by name. */
+interface Failures {
+  readonly unreachable: ReadonlySet<string>;
+  readonly faults: ReadonlyMap<string, ReplicaFault>;
+}
+
+/** A replica knows best whether it lacks entries. Other faults it may not know of, or have forgotten. */
+function faultsAmong(reports: Findings["reports"], examined: Examined | undefined): Failures["faults"] {
+  const found = (examined?.faulty ?? []).filter(({ fault }) => fault !== "lost_entries");
+  const faults = new Map(found.map(({ name, fault }) => [name, fault]));
+  for (const [name, report] of reports) {
+    const fault = "error" in report ? undefined : reportedFault(report);
+    if (fault !== undefined) faults.set(name, fault);
+  }
+  return faults;
 }
 
 /**
@@ -121,7 +152,7 @@ function shardViewOf(
   listed: ListedShard,
   { slots }: Topology,
   reports: Findings["reports"],
-  unreachable: ReadonlySet<string>,
+  failures: Failures,
 ): ShardView {
   const { shard, weight, replicas } = listed;
   const owned = slots.filter((owner) => owner === shard).length;
@@ -139,7 +170,7 @@ function shardViewOf(
     keys: best?.keys ?? 0,
     bytes: best?.bytes ?? 0,
     standby: standbyAmong(statuses),
-    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, unreachable)),
+    replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, failures)),
   };
 }
 
@@ -167,7 +198,7 @@ function replicaViewOf(
   { name, replica, generation, region }: Placed,
   report: ReplicaReport | undefined,
   leader: ReplicaStatus | undefined,
-  unreachable: ReadonlySet<string>,
+  { unreachable, faults }: Failures,
 ): ReplicaView {
   const placed = { name, shard, replica, generation, region };
   if (report === undefined || "error" in report) {
@@ -179,7 +210,8 @@ function replicaViewOf(
     ...placed,
     colo: report.colo ?? null,
     isolate: report.isolate ?? null,
-    health: "alive",
+    health: faults.has(name) ? "faulty" : "alive",
+    fault: faults.get(name),
     error: null,
     role,
     term,

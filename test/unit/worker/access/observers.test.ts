@@ -18,6 +18,7 @@ const operations = ROUTES.flatMap(({ path, methods }) =>
 describe("an observer", () => {
   /** Operations that change nothing and return no values. */
   const SEEN = [
+    "checkCluster",
     "headStatus",
     "hotKeys",
     "inspectKey",

@@ -123,7 +123,17 @@ describe("GET /admin/v1/cluster", () => {
 
   test("shows a silent replica as suspect, and as dead if the last health check did not reach it either", async () => {
     const unreachable = [0, 1].map((replica) => ({ shard: 0, name: `halo:test:s0:r${replica}:g1`, sinceMs: 1 }));
-    const healthCheck = { atMs: 1, epoch: 0, nextShard: 0, unreachable, underReplicated: [], diverged: [] };
+    const healthCheck = {
+      atMs: 1,
+      epoch: 0,
+      nextShard: 0,
+      unreachable,
+      underReplicated: [],
+      diverged: [],
+      faulty: [],
+      cannotCommit: [],
+      activity: [],
+    };
     const { port, view } = edge({ readHealth: async () => ({ healthCheck }) });
     port.onStatus = (address) => (address.replica === 0 ? statusOf(address) : new Error("gone"));
     expect((await view()).shards[0]?.replicas.map(({ health }) => health)).toEqual(["alive", "dead", "suspect"]);

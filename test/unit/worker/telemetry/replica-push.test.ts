@@ -2,7 +2,6 @@
 // replicas.
 
 import { describe, expect, test } from "vitest";
-import type { HealthCheckRecord } from "../../../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../../../durable/wire/protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { type HealthCheckPorts, healthCheck } from "../../../../worker/health-check/health-check.ts";
@@ -48,10 +47,10 @@ function swept(shards: number, silent?: number) {
   const ports: HealthCheckPorts = {
     now: () => NOW_MS,
     topology: async () => topology,
-    lastRecord: async (): Promise<HealthCheckRecord | undefined> => undefined,
+    health: async () => ({}),
     record: async () => undefined,
-    status: async (replica) => {
-      asked.push(replica.name);
+    status: async (replica, options) => {
+      if (options?.testsWrite !== true) asked.push(replica.name);
       if (replica.replica === silent) return undefined;
       return statusOf({ ...replica, shard: 0 }, { counters: { elections: 7 }, startedMs: STARTED_MS, nowMs: NOW_MS });
     },

@@ -1,6 +1,7 @@
 // Badges that show a status. Each has its own shape or word, so that its colour is not needed to tell it apart.
 
 import type { ReplicaView, ShardView } from "../../../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../../../cli/shared/faults.ts";
 import { shardColour } from "../theme.ts";
 
 export function ShardBadge({ shard }: { readonly shard: number }) {
@@ -14,12 +15,12 @@ export function ShardBadge({ shard }: { readonly shard: number }) {
   );
 }
 
-export function Health({ replica }: { readonly replica: Pick<ReplicaView, "health" | "error"> }) {
+export function Health({ replica }: { readonly replica: Pick<ReplicaView, "health" | "error" | "fault"> }) {
   const { health, error } = replica;
   const isAnswering = error === null;
   const state = health === "alive" && isAnswering ? "ok" : health === "dead" || !isAnswering ? "bad" : "warn";
   return (
-    <span class={`health ${state}`} title={error ?? undefined}>
+    <span class={`health ${state}`} title={problemOf(replica)}>
       <i class="dot" aria-hidden="true" />
       {isAnswering ? health : health === "dead" ? "dead" : "unreachable"}
     </span>

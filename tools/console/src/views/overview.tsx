@@ -42,7 +42,8 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
   const replicas = shards.flatMap((shard) => shard.replicas);
   const answering = replicas.filter(({ error, health }) => error === null && health === "alive").length;
   const owning = shards.filter(({ slots }) => slots > 0);
-  const leaderless = owning.filter((shard) => shardStatus(shard) === "no leader").length;
+  const blocked = owning.filter(({ cannotCommit }) => cannotCommit !== undefined).length;
+  const down = owning.filter((shard) => shard.cannotCommit !== undefined || shardStatus(shard) === "no leader").length;
   const lag = lagOf(replicas);
   return (
     <dl class="figures">
@@ -53,9 +54,9 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
       <Figure name="Data" value={bytes(sum(shards.map((shard) => shard.bytes)))} />
       <Figure
         name="Shards available"
-        value={`${owning.length - leaderless}/${owning.length}`}
-        state={leaderless === 0 ? "ok" : "bad"}
-        note={leaderless === 0 ? undefined : `${leaderless} without a leader`}
+        value={`${owning.length - down}/${owning.length}`}
+        state={down === 0 ? "ok" : "bad"}
+        note={down === 0 ? undefined : blocked > 0 ? `${blocked} cannot commit` : `${down} without a leader`}
       />
       <Figure
         name="Replicas alive"

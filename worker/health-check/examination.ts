@@ -1,0 +1,93 @@
+// Examines the replicas of one shard: whether each answers, can write, and can call the others. It wakes no Raft group.
+// A healthy shard costs three calls per replica: its status, a request to ping the next replica, and that ping.
+// Platform-free.
+
+import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus, StatusRequest } from "../../durable/wire/protocol.ts";
+import { newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
+import { memberId } from "../../routing/topology/replica-name.ts";
+import type { ReplicaView, ShardView } from "../../routing/topology/topology-view.ts";
+import { commitProblem, faultOf } from "./diagnosis.ts";
+
+export interface ExaminationPorts {
+  /** Asks a replica for its status. Undefined if the replica does not answer in time. Never rejects. */
+  status(replica: ReplicaView, options?: Pick<StatusRequest, "testsWrite">): Promise<ReplicaStatus | undefined>;
+  /** Whether `probe` reaches the member of its shard with this id. Never rejects. */
+  reaches(probe: ReplicaView, member: string): Promise<boolean>;
+}
+
+/** What is known of the listed replicas of one shard. The maps are by replica name. */
+export interface ShardStatuses {
+  readonly shard: ShardView;
+  readonly answers: ReadonlyMap<string, ReplicaStatus>;
+  readonly faults: ReadonlyMap<string, ReplicaFault>;
+}
+
+export interface Examination extends ShardStatuses {
+  /** Why the shard cannot commit. Undefined: nothing that was examined prevents it. */
+  readonly commitProblem: string | undefined;
+}
+
+interface Answer {
+  readonly replica: ReplicaView;
+  readonly status: ReplicaStatus;
+}
+
+/** `needsWriteTest`: decides from the statuses of the listed replicas whether to test a write of the named one. */
+export async function examine(
+  ports: ExaminationPorts,
+  shard: ShardView,
+  needsWriteTest: (name: string, answers: ReadonlyMap<string, ReplicaStatus>) => boolean,
+): Promise<Examination> {
+  const listed = await ask(ports, shard.replicas);
+  const answers = new Map(listed.map(({ replica, status }) => [replica.name, status]));
+  const voters = newestStatus(answers)?.voters ?? [];
+  // While members change, replicas that the topology no longer lists may still vote.
+  const former = (shard.former ?? []).filter((replica) => voters.includes(memberId(replica)));
+  const answering = [...listed, ...(await ask(ports, former))];
+  const unreached = await testCalls(ports, answering);
+  const members = await Promise.all(
+    answering.map(async ({ replica, status }, at) => {
+      // A quiescent replica goes on reporting a limit that has ended, until it tries to write again.
+      const isTested = status.limit !== undefined || needsWriteTest(replica.name, answers);
+      const tested = isTested ? await testWrite(ports, replica) : status;
+      const found = { status: tested ?? status, hasFailedWrite: tested === undefined, unreached: unreached[at] ?? [] };
+      return { id: memberId(replica), name: replica.name, ...found };
+    }),
+  );
+  const faults = new Map<string, ReplicaFault>();
+  for (const member of members) {
+    const fault = faultOf(member, members);
+    if (fault !== undefined && answers.has(member.name)) faults.set(member.name, fault);
+  }
+  return { shard, answers, faults, commitProblem: commitProblem(voters, members) };
+}
+
+async function ask(ports: ExaminationPorts, replicas: readonly ReplicaView[]): Promise<Answer[]> {
+  const asked = await Promise.all(replicas.map(async (replica) => ({ replica, status: await ports.status(replica) })));
+  return asked.filter((answer): answer is Answer => answer.status !== undefined);
+}
+
+/** Undefined: two attempts have failed. A single failure may be a lost call. */
+async function testWrite(ports: ExaminationPorts, replica: ReplicaView): Promise<ReplicaStatus | undefined> {
+  const attempt = () => ports.status(replica, { testsWrite: true });
+  return (await attempt()) ?? attempt();
+}
+
+/**
+ * Returns for each replica the ids of those that it does not reach. First each calls only the next one, which tests the
+ * outgoing and incoming calls of all. If one of these calls fails, each replica calls all others.
+ */
+async function testCalls(ports: ExaminationPorts, answering: readonly Answer[]): Promise<readonly string[][]> {
+  const replicas = answering.map(({ replica }) => replica);
+  const callNext = (count: number) =>
+    Promise.all(
+      replicas.map(async (replica, at) => {
+        const others = [...replicas.slice(at + 1), ...replicas.slice(0, at)].slice(0, count).map(memberId);
+        const reached = await Promise.all(others.map((other) => ports.reaches(replica, other)));
+        return others.filter((_, index) => !reached[index]);
+      }),
+    );
+  const first = await callNext(1);
+  return first.flat().length === 0 ? first : callNext(replicas.length);
+}
