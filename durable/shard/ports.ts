@@ -40,6 +40,8 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
    */
   appendLog(entries: readonly LogEntry[], commitIndex: number): void;
   saveHardState(state: HardState): void;
+  /** Throws if the storage refuses a small write now. Stores nothing. Absent: it never refuses one. */
+  testWrite?(): void;
   /** Marks the state as damaged: the next instance that opens this storage starts without it. */
   condemn(): void;
   /** Damage that was found and repaired when this storage was opened. */
@@ -123,7 +125,7 @@ export interface ReplicaTransport {
 export interface StandbyBacklog {
   /** Log index of the first one. The standby says so if it lacks earlier ones, too. */
   readonly from: number;
-  /** When the first one was applied, by the replica's own clock. */
+  /** When the first one was stored, by the replica's own clock. */
   readonly sinceMs: number;
 }
 
