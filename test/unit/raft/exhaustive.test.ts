@@ -1,0 +1,26 @@
+// Every order of messages, timeouts, requests and crashes in small groups of the real Raft core, up to a depth. See
+// docs/understand/correctness.md, "Exhaustive search".
+
+import { expect, test } from "vitest";
+import { CONFIGURATIONS } from "./exhaustive/configurations.ts";
+import { search } from "./exhaustive/search.ts";
+
+/** A search that ends with fewer states has lost its steps. */
+const STATES_MIN = 200;
+
+test.each(Object.entries(CONFIGURATIONS))("every state is safe and can commit while %s", (_, configuration) => {
+  const { counterexample, states } = search(configuration);
+  if (counterexample !== undefined) expect.fail(counterexample);
+  expect(states).toBeGreaterThan(STATES_MIN);
+});
+
+test("a disk that loses an acknowledged entry is found, with the shortest steps", () => {
+  const { counterexample } = search({
+    members: { voters: ["a"], learners: [] },
+    start: "quiescent",
+    delivery: "message",
+    depth: 3,
+    limits: { write: 1, crash: 1, diskLoss: 1 },
+  });
+  expect(counterexample).toMatch(/^stale read: .*\n1\. a restarts without its last entry$/);
+});
