@@ -104,17 +104,16 @@ export class CoreAdapter {
 
   /** As in durable/shard/leadership/leadership.ts. */
   get #redirect(): string | undefined {
-    const { leader, likelyLeader, suspectsLeader } = this.#core.status;
-    return leader !== undefined && suspectsLeader ? undefined : likelyLeader;
+    return this.#core.status.leader;
   }
 
-  /** As in durable/shard/leadership/. A leader that refuses a client still answers the probe. */
+  /** As in durable/shard/leadership/. `tried`: how the replica's last redirect has failed the client. */
   #request(tried: "silent" | "refused" | undefined, nowMs: number): void {
-    const redirect = this.#redirect;
-    if (redirect === undefined) this.#core.wake(nowMs, "write");
-    else if (tried === "silent") this.#core.suspect(redirect, nowMs);
+    const core = this.#core;
+    if (tried !== undefined) core.suspect(core.status.term, nowMs);
+    else if (this.#redirect === undefined) core.wake(nowMs);
     else return;
-    this.#core.tick(nowMs);
+    core.tick(nowMs);
   }
 
   /** In the order of durable/raft/ready.ts. */
