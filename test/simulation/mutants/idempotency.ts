@@ -50,8 +50,8 @@ export const IDEMPOTENCY: readonly Mutant[] = [
     name: "broken-taken-for-unsent",
     mistake: "the edge treats a broken connection as one that was never opened, and retries the write",
     file: "worker/shards/call/transport-errors.ts",
-    find: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: true };',
-    replace: 'const BROKEN: TransportFailure = { kind: "refused", maybeDelivered: false };',
+    find: 'return { kind: isOwn ? "failed" : "refused", maybeDelivered };',
+    replace: 'return { kind: isOwn ? "failed" : "refused", maybeDelivered: isOwn };',
   },
   {
     name: "timeout-reported-as-failed",
