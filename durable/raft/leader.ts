@@ -117,11 +117,19 @@ export function resolveReads(replica: ReplicaState, leader: LeaderState): void {
 
 /** Sends the member what it lacks, as far as its window allows. `mustSend`: at least one append, even without entries. */
 export function sendMissing(replica: ReplicaState, leader: LeaderState, progress: Progress, mustSend: boolean): void {
-  const lacksEntries = () =>
-    progress.next <= replica.log.lastIndex && progress.canSend(replica.config.appendsInFlightMax);
+  const lacksEntries = () => progress.next <= replica.log.lastIndex && mayGetEntries(replica, leader, progress);
   if (!mustSend && !lacksEntries()) return;
   do sendAppend(replica, leader, progress);
   while (progress.state === "replicate" && lacksEntries());
+}
+
+/**
+ * A learner gets no entries until one of this term is committed. Race: an earlier leader has begun to promote it, and this
+ * leader dies. If only the learner had the newest log, it would refuse that leader its vote, and could not campaign itself.
+ */
+function mayGetEntries({ commitIndex, config, membership }: ReplicaState, leader: LeaderState, to: Progress): boolean {
+  const isTooEarly = commitIndex < leader.tenure.startIndex && membership.learners.includes(to.id);
+  return !isTooEarly && to.canSend(config.appendsInFlightMax);
 }
 
 function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progress): void {
@@ -129,7 +137,7 @@ function sendAppend(replica: ReplicaState, leader: LeaderState, progress: Progre
   // During a snapshot transfer the leader sends appends without entries, which renew its lease.
   const prevIndex = progress.state === "snapshot" ? 0 : progress.next - 1;
   const prevTerm = log.term(prevIndex);
-  const hasCapacity = progress.canSend(config.appendsInFlightMax);
+  const hasCapacity = mayGetEntries(replica, leader, progress);
   const entries = hasCapacity ? log.slice(progress.next, log.lastIndex, config.appendBytesMax) : [];
   if (prevTerm === undefined || entries === undefined) {
     progress.becomeSnapshot();
